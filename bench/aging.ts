@@ -1,4 +1,6 @@
-/** Measures whether memory and descriptors level off under light churn, while the live data stays the same. */
+/**
+ * Measures whether memory and descriptors level off under light churn, while the live data stays the same.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connections, failures, type Operation, requests, Target } from "../test/e2e/load/memory/churn.ts";

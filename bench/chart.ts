@@ -11,7 +11,10 @@ export interface Recording {
 
 interface Row {
   readonly label: string;
-  /** Matches a metric's title, or those of a table's column: its workloads, which the pattern captures, and their mean. */
+  /**
+   * Matches a metric's title, or those of a table's column: its workloads, which the pattern captures, and
+   * their mean.
+   */
   readonly titles: RegExp;
   readonly isHigherBetter?: boolean;
 }

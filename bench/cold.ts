@@ -1,4 +1,7 @@
-/** Compares servers that have just started, with etcd's `benchmark` tool and with the first read of a data set. */
+/**
+ * Compares servers that have just started, with etcd's `benchmark` tool and with the first read of a data
+ * set.
+ */
 import { mustExec } from "../test/framework/exec.ts";
 import { tool } from "../test/framework/tools.ts";
 import { type Column, compare, describeSettings } from "./comparison.ts";
@@ -72,7 +75,9 @@ export function cold(context: Context): Promise<void> {
   return compare(context, comparisons);
 }
 
-/** Time for both servers to write preloaded keys to their databases, so that the read does not pay for that. */
+/**
+ * Time for both servers to write preloaded keys to their databases, so that the read does not pay for that.
+ */
 export const flushMs = 6_000;
 const keyBytes = 40;
 

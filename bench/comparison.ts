@@ -1,4 +1,6 @@
-/** Measures several workloads on each subject, and reports them in one table with ratios and geometric means. */
+/**
+ * Measures several workloads on each subject, and reports them in one table with ratios and geometric means.
+ */
 import { table } from "../test/framework/table.ts";
 import { type Context, orderForRound, type Subject } from "./context.ts";
 import { format, type Metric, type Results } from "./results.ts";

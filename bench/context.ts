@@ -22,7 +22,9 @@ export interface Context {
   readonly keys: number;
   /** Duration of the steady load on each server. */
   readonly minutes: number;
-  /** Multiplier for the number of requests in a throughput run, and for the keys that an application preloads. */
+  /**
+   * Multiplier for the number of requests in a throughput run, and for the keys that an application preloads.
+   */
   readonly scale: number;
   /** A directory with Kubernetes binaries. If undefined, they are built from source. */
   readonly kubernetesDir: string | undefined;

@@ -43,8 +43,8 @@ export interface Deployment {
 }
 
 /**
- * Runs `body` against new servers with empty data directories, which are deleted afterwards. Servers without TLS are
- * healthy by then; with TLS, the load generator must wait for them.
+ * Runs `body` against new servers with empty data directories, which are deleted afterwards. Servers without
+ * TLS are healthy by then; with TLS, the load generator must wait for them.
  * @throws Error with the tail of each server log if `body` fails.
  */
 export async function withDeployment<T>(
@@ -89,7 +89,10 @@ export async function withDeployment<T>(
   }
 }
 
-/** Uses the file system of the power suite, but never cuts its power. Unlike strace, it also works with Go binaries. */
+/**
+ * Uses the file system of the power suite, but never cuts its power. Unlike strace, it also works with Go
+ * binaries.
+ */
 function slowDisksFor({ members }: Cluster, { syncDelayMs, card }: Shape): (PowerDisk | Card)[] {
   if (card !== undefined) return members.map(({ dataDir }) => new Card(dataDir, card));
   if (syncDelayMs === undefined) return [];

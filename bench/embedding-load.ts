@@ -1,4 +1,7 @@
-/** One measurement of embedding.ts, in a new process: `embedding-load.mjs STORE DIR SECONDS`. Prints an `EmbeddingResult` as JSON. */
+/**
+ * One measurement of embedding.ts, in a new process: `embedding-load.mjs STORE DIR SECONDS`. Prints an
+ * `EmbeddingResult` as JSON.
+ */
 import { join } from "node:path";
 import process from "node:process";
 import { setImmediate as nextIteration } from "node:timers/promises";
@@ -77,7 +80,10 @@ async function longestPause(work: () => Promise<void>): Promise<number> {
   return longestMs;
 }
 
-/** Resolves with the calls per second. A caller yields once per millisecond, because a synchronous store never would. */
+/**
+ * Resolves with the calls per second. A caller yields once per millisecond, because a synchronous store never
+ * would.
+ */
 async function rateOf(callers: number, call: (key: string) => unknown): Promise<number> {
   const fromMs = performance.now();
   let calls = 0;

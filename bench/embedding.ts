@@ -1,6 +1,7 @@
 /**
- * Compares an embedded server with Deno KV and plain SQLite: `bun bench/embedding.ts [options]`, after `npm run pack`. Each
- * measurement is a new process. The first round creates the data and is not counted, and the table has the medians of the others.
+ * Compares an embedded server with Deno KV and plain SQLite: `bun bench/embedding.ts [options]`, after
+ * `npm run pack`. Each measurement is a new process. The first round creates the data and is not counted, and
+ * the table has the medians of the others.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";

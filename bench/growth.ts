@@ -1,4 +1,7 @@
-/** Compares the CPU time of single operations on a store with much data. Each runs in a process that has just opened that store. */
+/**
+ * Compares the CPU time of single operations on a store with much data. Each runs in a process that has just
+ * opened that store.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { KV, Lease, Maintenance, Watch } from "../src/codec/gen/etcdserverpb/rpc_pb.ts";
@@ -13,7 +16,10 @@ import { cpuSecondsOf, shapes, withDeployment } from "./deployment.ts";
 
 type Step = (client: TestClient, keys: number) => Promise<unknown>;
 
-/** `load` runs before the restart and `prepare` after it. Only `run` is measured, with the background work that it causes. */
+/**
+ * `load` runs before the restart and `prepare` after it. Only `run` is measured, with the background work
+ * that it causes.
+ */
 interface Operation {
   readonly keys: number;
   readonly load?: Step;
@@ -143,8 +149,8 @@ const operations: Readonly<Record<string, Operation>> = {
 export const growthNames: readonly string[] = Object.keys(operations);
 
 /**
- * Most of a measurement is spent waiting for the server to become idle. Each operation therefore has a server of its own, and
- * their waits overlap. Only one of them receives requests at a time.
+ * Most of a measurement is spent waiting for the server to become idle. Each operation therefore has a server
+ * of its own, and their waits overlap. Only one of them receives requests at a time.
  */
 export async function growth(context: Context): Promise<void> {
   const names = context.applications.workloads.filter((name) => growthNames.includes(name));

@@ -32,7 +32,9 @@ function rowOf({ label, title, isRelative }: Figure, { metrics }: Recording): st
   return `| ${label} | ${show(etcd)} | **${show(own)}** |\n`;
 }
 
-/** Replaces the rows of the README's table of measurements. @throws Error if the table or a figure is missing. */
+/**
+ * Replaces the rows of the README's table of measurements. @throws Error if the table or a figure is missing.
+ */
 export function withHeadline(readme: string, recording: Recording): string {
   const table = /^(\| Measured on .*\n.*\n)(?:\|.*\n)+/m;
   if (!table.test(readme)) throw new Error("the README has no table of measurements");

@@ -73,7 +73,10 @@ export async function idle(context: Context): Promise<void> {
   ]);
 }
 
-/** Runs every scenario on every subject at the same time. Returns a function that looks up a result, or rejects with its error. */
+/**
+ * Runs every scenario on every subject at the same time. Returns a function that looks up a result, or
+ * rejects with its error.
+ */
 async function measureAll(context: Context, scenarios: readonly Scenario[]) {
   const runs = scenarios.flatMap((scenario) =>
     context.subjects.map((subject) => ({ scenario, subject, ready: Promise.withResolvers<void>() })),

@@ -1,4 +1,7 @@
-/** Measures what the datastore costs under a real Kubernetes control plane, in each phase of the control plane's life. */
+/**
+ * Measures what the datastore costs under a real Kubernetes control plane, in each phase of the control
+ * plane's life.
+ */
 import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -42,7 +45,10 @@ const renewalsPerSecond = 2;
 const deploymentsPath = "/apis/apps/v1/namespaces/default/deployments";
 const leasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const polling = { timeoutMs: 300_000, intervalMs: 500 };
-/** With the defaults, the phases would mostly wait for the rate limiter, or for the killed manager's lease to expire. */
+/**
+ * With the defaults, the phases would mostly wait for the rate limiter, or for the killed manager's lease to
+ * expire.
+ */
 const controllerFlags = ["--kube-api-qps=200", "--kube-api-burst=200", "--leader-elect=false"];
 
 const sizeOf = ({ scale, applications }: Context) => ({
@@ -57,7 +63,8 @@ export async function kubernetes(context: Context): Promise<void> {
   if (context.applications.peerLatencyMs > 0) throw new Error("--peer-latency is not supported");
   const binaries = await kubeBinaries(context.kubernetesDir);
   const version = (await mustExec(binaries.apiserver, ["--version"])).stdout.trim();
-  // Each phase needs the state that the previous one leaves, so they are all measured before they are compared.
+  // Each phase needs the state that the previous one leaves, so they are all measured before they are
+  // compared.
   const runs: Map<Subject, CostByPhase>[] = [];
   for (let round = 0; round < context.rounds; round++) {
     console.error(`kubernetes, round ${round + 1}`);

@@ -1,4 +1,7 @@
-/** Writes a run's results into the repository. `bun bench/publish.ts` updates the README from the recorded run. */
+/**
+ * Writes a run's results into the repository. `bun bench/publish.ts` updates the README from the recorded
+ * run.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../test/framework/paths.ts";

@@ -1,4 +1,6 @@
-/** Measures memory and CPU time at ten updates per second, and the memory that remains a minute after a burst. */
+/**
+ * Measures memory and CPU time at ten updates per second, and the memory that remains a minute after a burst.
+ */
 import { join } from "node:path";
 import { GrpcClient } from "../test/framework/grpc-client.ts";
 import { table } from "../test/framework/table.ts";

@@ -1,7 +1,10 @@
 /** Collects samples by metric and subject. The reported value of a metric is the median of its samples. */
 import { type Cell, table } from "../test/framework/table.ts";
 
-/** What one member on a shared log, which has the name "etclite", is compared with. The last two are clusters of two members. */
+/**
+ * What one member on a shared log, which has the name "etclite", is compared with. The last two are clusters
+ * of two members.
+ */
 export const sharedLogSubjects = [
   "kine on PostgreSQL",
   "etclite on its WAL",

@@ -150,7 +150,10 @@ async function runWorkloads(context: Context, chosen: ReadonlySet<string>): Prom
   return isOk;
 }
 
-/** Measures etclite again, alternately with fastetcd. The tables name the workloads that failed, but the run still succeeds. */
+/**
+ * Measures etclite again, alternately with fastetcd. The tables name the workloads that failed, but the run
+ * still succeeds.
+ */
 async function compareWithFastetcd(binary: string) {
   const version = (await mustExec(binary, ["--version"])).stdout.trim();
   // By default, all members would bind the same metrics port. fastetcd ignores `--log-level`.

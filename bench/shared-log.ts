@@ -1,4 +1,6 @@
-/** Measures `--shared-log`: against kine on the same PostgreSQL server, and against etclite on its own WAL. */
+/**
+ * Measures `--shared-log`: against kine on the same PostgreSQL server, and against etclite on its own WAL.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../test/framework/exec.ts";

@@ -34,7 +34,9 @@ export async function slowDisk(context: Context): Promise<void> {
   await compare(context, [comparison]);
 }
 
-/** @throws Error if a put did not wait for a sync: either the server is not durable, or the disk is not slow. */
+/**
+ * @throws Error if a put did not wait for a sync: either the server is not durable, or the disk is not slow.
+ */
 async function measureDurable(context: Context, subject: Subject, shape: Shape): Promise<Measurement> {
   const measured = await measure(context, subject, { ...shape, syncDelayMs }, "get-beside-puts");
   if (measured.fastestPutMs >= syncDelayMs) return measured;

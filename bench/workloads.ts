@@ -41,7 +41,9 @@ export const publishedNames = [
   "failover",
 ];
 
-/** The workloads that `--fastetcd` repeats. They need nothing from a server but etcd's flags and client API. */
+/**
+ * The workloads that `--fastetcd` repeats. They need nothing from a server but etcd's flags and client API.
+ */
 export const fastetcdNames = ["applications", "slow-disk"];
 
 export const workloads: readonly Workload[] = [

@@ -1,4 +1,7 @@
-/** Follows a JSON configuration without restarting, and keeps the last valid one. See README.md for how to run it. */
+/**
+ * Follows a JSON configuration without restarting, and keeps the last valid one. See README.md for how to run
+ * it.
+ */
 import { connect } from "etclite/client";
 
 const client = await connect();

@@ -1,7 +1,7 @@
 /**
  * Generates the descriptions of the API, comments included: src/codec/gen/descriptors.ts for gRPC server
- * reflection, and src/codec/gen/openapi.json for the JSON gateway. This is a step of `npm run gen`; a test fails when the
- * output is out of date.
+ * reflection, and src/codec/gen/openapi.json for the JSON gateway. This is a step of `npm run gen`; a test
+ * fails when the output is out of date.
  */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";

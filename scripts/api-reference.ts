@@ -1,6 +1,6 @@
 /**
- * Generates docs/reference/api.md from the npm package's type declarations: `npm run api-reference`. TypeDoc needs the
- * JavaScript API of TypeScript 5, so both are installed on demand and are not dependencies.
+ * Generates docs/reference/api.md from the npm package's type declarations: `npm run api-reference`. TypeDoc
+ * needs the JavaScript API of TypeScript 5, so both are installed on demand and are not dependencies.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -108,7 +108,10 @@ function sectionOf(item: Reflection): string {
     .join("\n\n");
 }
 
-/** The exported types that `item` extends. Several options extend `KeyRange` through a type that is not exported. */
+/**
+ * The exported types that `item` extends. Several options extend `KeyRange` through a type that is not
+ * exported.
+ */
 function basesOf(item: Reflection): Reflection[] {
   const { extendedTypes = [], children = [] } = item;
   const bases = new Set(extendedTypes.flatMap((base) => exported.get(base.name) ?? []));
@@ -151,7 +154,9 @@ function declarationOf({ name, flags, type, parameters, typeParameters, kind }: 
   return `${flags.isRest ? "..." : ""}${name}${flags.isOptional ? "?" : ""}${generics}${call}: ${short}`;
 }
 
-/** The doc comment, followed by its tags (`@throws X` becomes "Throws X") and the comments of the parameters. */
+/**
+ * The doc comment, followed by its tags (`@throws X` becomes "Throws X") and the comments of the parameters.
+ */
 function textOf({ comment, parameters = [] }: Reflection): string {
   const plain = (parts: Text = []) => parts.map(({ text }) => text).join("");
   const notes = [

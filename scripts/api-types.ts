@@ -1,8 +1,8 @@
 /**
  * Generates what the product needs to know about the API without `@bufbuild/protobuf`: the methods and enums
- * (src/codec/gen/services.ts), the messages' fields (src/codec/gen/fields.ts), and their types as plain objects with their .proto
- * field names (src/codec/gen/plain.ts). Only the compiler reads the last file, so Git ignores it, and the npm scripts
- * run this first.
+ * (src/codec/gen/services.ts), the messages' fields (src/codec/gen/fields.ts), and their types as plain
+ * objects with their .proto field names (src/codec/gen/plain.ts). Only the compiler reads the last file, so
+ * Git ignores it, and the npm scripts run this first.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import {

@@ -1,6 +1,7 @@
 /**
- * Bundles src/console into src/codec/gen/console-assets.ts, which the server imports and Git ignores. The npm scripts
- * and Deno tasks that need the bundle run this first. It prints nothing, and does nothing if the bundle is current.
+ * Bundles src/console into src/codec/gen/console-assets.ts, which the server imports and Git ignores. The npm
+ * scripts and Deno tasks that need the bundle run this first. It prints nothing, and does nothing if the
+ * bundle is current.
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -37,7 +38,10 @@ const bunArgs = [
   "--chunk-naming=[name]-[hash].[ext]",
 ];
 
-/** Hashes everything that determines the bundle: the console's files, the modules that they import, and the npm packages. */
+/**
+ * Hashes everything that determines the bundle: the console's files, the modules that they import, and the
+ * npm packages.
+ */
 function inputsHash(source: string): string {
   const own = readdirSync(source, { recursive: true, encoding: "utf8" })
     .filter((name) => /(?<!\.test)\.(ts|json|css|html|svg)$/.test(name))

@@ -1,7 +1,8 @@
 /**
- * Adds a CPU check to a Linux x86-64 executable. Bun rejects a CPU that does not report SSE4.2, but on a CPU that also lacks
- * POPCNT, such as QEMU's default, it dies of SIGILL before it gets that far. No JavaScript can explain that, so a few
- * instructions run before Bun's entry point. They test the same CPUID bit as Bun, and so reject no host that Bun accepts.
+ * Adds a CPU check to a Linux x86-64 executable. Bun rejects a CPU that does not report SSE4.2, but on a CPU
+ * that also lacks POPCNT, such as QEMU's default, it dies of SIGILL before it gets that far. No JavaScript
+ * can explain that, so a few instructions run before Bun's entry point. They test the same CPUID bit as Bun,
+ * and so reject no host that Bun accepts.
  * @see elf(5), and CPUID in volume 2 of Intel's Software Developer's Manual.
  */
 
@@ -31,7 +32,8 @@ export function withCpuCheck(executable: Buffer): Buffer {
   const lastLoad = loads.at(-1)!;
   const endAddress = readOffset(executable, lastLoad + 16) + readOffset(executable, lastLoad + 40);
 
-  // The table cannot grow, so the code takes an empty header, or else that of the smallest note, which is not needed at run time.
+  // The table cannot grow, so the code takes an empty header, or else that of the smallest note, which is not
+  // needed at run time.
   const spare = headers
     .filter((at) => at > lastLoad && [nullType, noteType].includes(executable.readUInt32LE(at)))
     .toSorted((a, b) => readOffset(executable, a + 32) - readOffset(executable, b + 32))[0];
@@ -43,14 +45,18 @@ export function withCpuCheck(executable: Buffer): Buffer {
 
   file.writeUInt32LE(loadType, spare);
   file.writeUInt32LE(readAndExecute, spare + 4);
-  // The file offset, the virtual and physical addresses, the sizes in the file and in memory, and the alignment.
+  // The file offset, the virtual and physical addresses, the sizes in the file and in memory, and the
+  // alignment.
   for (const [index, field] of [offset, address, address, code.length, code.length, pageBytes].entries())
     file.writeBigUInt64LE(BigInt(field), spare + 8 + 8 * index);
   file.writeBigUInt64LE(BigInt(address), entryAt);
   return file;
 }
 
-/** Returns position-independent code. `entryDistance` is the address of the original entry point minus that of the code. */
+/**
+ * Returns position-independent code. `entryDistance` is the address of the original entry point minus that of
+ * the code.
+ */
 function checkCode(entryDistance: number): Buffer {
   const readFeatures = [
     0x52, // push rdx; the dynamic loader passes an argument in it

@@ -1,6 +1,6 @@
 /**
- * Assembles the kernel of src/lib/crc32c-fold.ts into src/lib/crc32c-kernel.ts. Bun compiles WebAssembly ahead of time only if
- * the module is a literal, and interprets any other.
+ * Assembles the kernel of src/lib/crc32c-fold.ts into src/lib/crc32c-kernel.ts. Bun compiles WebAssembly
+ * ahead of time only if the module is a literal, and interprets any other.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { degree, exponents, wordBytes } from "../src/lib/crc32c-fold.ts";
@@ -10,7 +10,8 @@ const distances = exponents.map((exponent) => (degree - exponent) * wordBytes);
 /**
  * Builds a module with one page of memory `m` and this function:
  *
- *     f(end) { at = 0; do { word = m[at]; for (d of distances) m[at + d] ^= word; at += 16 } while (at < end) }
+ *     f(end) { at = 0; do { word = m[at]; for (d of distances) m[at + d] ^= word; at += 16 } while (at < end)
+ *     }
  *
  * @see https://webassembly.github.io/spec/core/binary/
  */

@@ -1,8 +1,9 @@
-// Prepares a clone: installs the dependencies that package-lock.json pins, unless node_modules is current, and writes the
-// generated files that Git ignores. Any arguments are then passed to the pinned Bun, because `bun` in a script of
-// package.json can be the user's own version.
+// Prepares a clone: installs the dependencies that package-lock.json pins, unless node_modules is current,
+// and writes the generated files that Git ignores. Any arguments are then passed to the pinned Bun, because
+// `bun` in a script of package.json can be the user's own version.
 //
-// The scripts run this first, so it is plain JavaScript for Node 20, Bun and Deno. Without Node, `bun run` stands in for `node`.
+// The scripts run this first, so it is plain JavaScript for Node 20, Bun and Deno. Without Node, `bun run`
+// stands in for `node`.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -16,8 +17,9 @@ const npmMarker = join(modules, ".package-lock.json");
 const bunMarker = join(modules, ".installed-by-bun");
 
 /**
- * Exits with `status` after the pinned Bun, or its install script, has failed. On an unsupported CPU, Bun prints nothing
- * but "Illegal instruction". The CPU is checked only after a failure, so that the check never stops a host that works.
+ * Exits with `status` after the pinned Bun, or its install script, has failed. On an unsupported CPU, Bun
+ * prints nothing but "Illegal instruction". The CPU is checked only after a failure, so that the check never
+ * stops a host that works.
  */
 function fail(status) {
   const cpuInfo = existsSync("/proc/cpuinfo") ? readFileSync("/proc/cpuinfo", "utf8") : "";
@@ -44,10 +46,16 @@ async function run(command, args) {
   return code ?? 1;
 }
 
-/** Fails if package-lock.json does not match package.json. `npm install` would choose versions that nobody has tested. */
+/**
+ * Fails if package-lock.json does not match package.json. `npm install` would choose versions that nobody has
+ * tested.
+ */
 const installWithNpm = () => run("npm", ["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
 
-/** Downloads and runs the pinned Bun, which installs the same tree as npm. Deno rejects the lock file's aliases. */
+/**
+ * Downloads and runs the pinned Bun, which installs the same tree as npm. Deno rejects the lock file's
+ * aliases.
+ */
 async function installWithBun() {
   const { version } = JSON.parse(readFileSync(lockFile, "utf8")).packages["node_modules/bun"];
   const flags = process.versions.deno ? ["--quiet", "--yes", "-A", "--allow-scripts=npm:bun"] : [];

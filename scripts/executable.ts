@@ -14,7 +14,9 @@ const isMusl = process.platform === "linux" && readFileSync("/proc/self/maps", "
 /** Bun's name of this host's platform. */
 export const hostTarget = `bun-${process.platform.replace("win32", "windows")}-${process.arch}${isMusl ? "-musl" : ""}`;
 
-/** Whether this host can build machine code for `target`: its own platform, or arm64 Linux under emulation. */
+/**
+ * Whether this host can build machine code for `target`: its own platform, or arm64 Linux under emulation.
+ */
 export function canCompileAot(target: string): boolean {
   return target === hostTarget || (target === emulatedTarget && process.platform === "linux");
 }
@@ -48,7 +50,8 @@ const commonFlags = [
 ];
 
 /**
- * Compiles `entry`, a path in the repository, and the workers into `outfile`. Shows progress on stderr. Must run on Bun.
+ * Compiles `entry`, a path in the repository, and the workers into `outfile`. Shows progress on stderr. Must
+ * run on Bun.
  * @param target Bun's name of the platform. Machine code requires `canCompileAot(target)`.
  * @throws Error with the compiler's output if it fails.
  */

@@ -1,11 +1,11 @@
 /**
  * Generates src/console/kubernetes/schema.json, with which the console decodes Kubernetes objects:
- * `bun scripts/kubernetes-schema.ts [VERSION]`, where VERSION is a version of k8s.io/api (default: the current one).
- * Requires Go, but compiles nothing.
+ * `bun scripts/kubernetes-schema.ts [VERSION]`, where VERSION is a version of k8s.io/api (default: the
+ * current one). Requires Go, but compiles nothing.
  *
- * Field numbers and types come from the generated.proto files. What kubectl prints also depends on the JSON tags of the
- * Go structs beside them: some names differ, embedded structs are inlined, and most zero values are omitted.
- * src/console/DESIGN.md describes the output.
+ * Field numbers and types come from the generated.proto files. What kubectl prints also depends on the JSON
+ * tags of the Go structs beside them: some names differ, embedded structs are inlined, and most zero values
+ * are omitted. src/console/DESIGN.md describes the output.
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -146,7 +146,9 @@ interface GoField {
   readonly options: readonly string[];
 }
 
-/** Returns "?" if JSON omits the field's zero value, "!" if it has null for an absent field, and otherwise "". */
+/**
+ * Returns "?" if JSON omits the field's zero value, "!" if it has null for an absent field, and otherwise "".
+ */
 function presenceOf({ type, shape, isPointer, options }: GoField): string {
   const omitsEmpty = options.includes("omitempty");
   const omitsZero = options.includes("omitzero");
@@ -161,7 +163,10 @@ function presenceOf({ type, shape, isPointer, options }: GoField): string {
   return type === "y" ? "!" : "";
 }
 
-/** For a definition such as `type MatchCondition v1.MatchCondition`, returns the fully qualified name of the original. */
+/**
+ * For a definition such as `type MatchCondition v1.MatchCondition`, returns the fully qualified name of the
+ * original.
+ */
 function aliasedType(go: string, name: string): string | undefined {
   const definition = new RegExp(`^type ${name} (\\w+)\\.(\\w+)`, "m").exec(go);
   if (definition === null) return undefined;

@@ -1,4 +1,6 @@
-/** Builds the OpenAPI 3.1 document of the JSON gateway from the protobuf descriptors and the gateway's paths. */
+/**
+ * Builds the OpenAPI 3.1 document of the JSON gateway from the protobuf descriptors and the gateway's paths.
+ */
 import {
   type DescEnum,
   type DescField,
@@ -188,7 +190,9 @@ const paragraphs = (...texts: readonly (string | undefined)[]): string | undefin
 
 type Declaration = DescService | DescMethod | DescMessage | DescEnum | DescField;
 
-/** Returns a declaration's path in SourceCodeInfo: pairs of a field number in descriptor.proto and an index. */
+/**
+ * Returns a declaration's path in SourceCodeInfo: pairs of a field number in descriptor.proto and an index.
+ */
 function pathOf(desc: Declaration): number[] {
   switch (desc.kind) {
     case "service":

@@ -1,7 +1,7 @@
 /**
- * `npm run pack` builds the npm package, dist/etclite-VERSION.tgz. Its code is in dist/npm: the type declarations and a few
- * JavaScript bundles. Dependencies are inlined so that `npx etclite` downloads one package and opens few
- * files.
+ * `npm run pack` builds the npm package, dist/etclite-VERSION.tgz. Its code is in dist/npm: the type
+ * declarations and a few JavaScript bundles. Dependencies are inlined so that `npx etclite` downloads one
+ * package and opens few files.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -40,8 +40,8 @@ function chunkWith(dir: string, excerpt: string): { path: string; text: string }
 }
 
 /**
- * Bun's helper for bundled CommonJS packages calls `createRequire(import.meta.url)` at load, and every chunk imports
- * it. That throws in an application's CommonJS bundle. The packages require only built-in modules.
+ * Bun's helper for bundled CommonJS packages calls `createRequire(import.meta.url)` at load, and every chunk
+ * imports it. That throws in an application's CommonJS bundle. The packages require only built-in modules.
  */
 function removeCreateRequire(dir: string): void {
   const call = "/* @__PURE__ */ createRequire(import.meta.url)";
@@ -67,15 +67,17 @@ function inlineWorkers(dir: string): void {
 }
 
 /**
- * Writes the entry points: ES modules, declarations and CommonJS files. Node's `require` loads the ES modules, so that a
- * process has one copy of each class. The CommonJS client is for loaders that cannot, such as Jest's.
+ * Writes the entry points: ES modules, declarations and CommonJS files. Node's `require` loads the ES
+ * modules, so that a process has one copy of each class. The CommonJS client is for loaders that cannot, such
+ * as Jest's.
  */
 async function writeEntryPoints(dir: string): Promise<void> {
   // Both kinds of module can import CommonJS declarations.
   writeFileSync(join(types, "package.json"), '{ "type": "commonjs" }\n');
   mkdirSync(dir);
   for (const name of ["index", "client", "methods"]) {
-    // The bundler names its output after the sources, whose paths must not show in the package's entry points.
+    // The bundler names its output after the sources, whose paths must not show in the package's entry
+    // points.
     writeFileSync(join(dir, `${name}.js`), `export * from "../embed/npm/${name}.js";\n`);
     for (const extension of ["d.ts", "d.cts"])
       writeFileSync(
@@ -90,7 +92,8 @@ async function writeEntryPoints(dir: string): Promise<void> {
   ];
   const flags = ["--target=node", "--format=cjs", "--minify-syntax", "--entry-naming=[name].cjs"];
   run(process.execPath, "build", ...flags, `--outdir=${dir}`, ...sources);
-  // Node versions without the module-sync condition cannot link the server, so these check the version before loading it.
+  // Node versions without the module-sync condition cannot link the server, so these check the version before
+  // loading it.
   const names = Object.keys(await import(join(dir, "index.js"))).join(", ");
   const check = "version.checkRuntimeVersion();";
   writeFileSync(
@@ -103,7 +106,10 @@ async function writeEntryPoints(dir: string): Promise<void> {
   );
 }
 
-/** Packs a copy of the files with a manifest of its own: the package bundles its dependencies, and cannot run the clone's scripts. */
+/**
+ * Packs a copy of the files with a manifest of its own: the package bundles its dependencies, and cannot run
+ * the clone's scripts.
+ */
 function pack(): void {
   const stage = join(root, "dist", "package");
   rmSync(stage, { recursive: true, force: true });
@@ -130,7 +136,8 @@ run(
   "--root=src",
   `--outdir=${out}`,
   `--metafile=${metafile}`,
-  // Workers are located by their path in src/, relative to a sibling directory; see lib/runtime/start-worker.ts.
+  // Workers are located by their path in src/, relative to a sibling directory; see
+  // lib/runtime/start-worker.ts.
   "--chunk-naming=chunks/[name]-[hash].js",
   // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
@@ -159,7 +166,8 @@ for (const name of ["client", "methods"]) {
 writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(...metafiles)));
 for (const path of metafiles) rmSync(path);
 
-// `etclite/gen/*` imports the application's @bufbuild/protobuf, so it is generated as JavaScript and not bundled.
+// `etclite/gen/*` imports the application's @bufbuild/protobuf, so it is generated as JavaScript and not
+// bundled.
 const plugin = {
   local: "node_modules/.bin/protoc-gen-es",
   out: join(out, "gen"),

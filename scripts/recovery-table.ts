@@ -1,4 +1,7 @@
-/** Generates docs/reference/recovery.md from the recovery decision. Run it with Bun; test/e2e/docs checks that the page is current. */
+/**
+ * Generates docs/reference/recovery.md from the recovery decision. Run it with Bun; test/e2e/docs checks that
+ * the page is current.
+ */
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { Config } from "../src/config/config.ts";

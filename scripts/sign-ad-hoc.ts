@@ -1,6 +1,6 @@
 /**
- * Replaces the code signature of a macOS executable with an ad hoc one, which consists only of page hashes. Bun does
- * this for arm64. For x64 it keeps the runtime's own signature, which no longer matches the file.
+ * Replaces the code signature of a macOS executable with an ad hoc one, which consists only of page hashes.
+ * Bun does this for arm64. For x64 it keeps the runtime's own signature, which no longer matches the file.
  * @see osfmk/kern/cs_blobs.h in XNU for the format, which is big-endian, unlike the load commands.
  */
 import { createHash } from "node:crypto";
@@ -35,7 +35,8 @@ export function signAdHoc(executable: Buffer): Buffer {
   file.writeUInt32LE(signatureBytes, signature + 12);
 
   const superBlob = [0xfade0cc0, signatureBytes, 1, 0, superBlobBytes];
-  // Magic, length, version, flags (ad hoc, linker-signed), two offsets, special slots, code slots, code limit.
+  // Magic, length, version, flags (ad hoc, linker-signed), two offsets, special slots, code slots, code
+  // limit.
   const header = [
     0xfade0c02,
     signatureBytes - superBlobBytes,
@@ -64,7 +65,9 @@ export function signAdHoc(executable: Buffer): Buffer {
   return file;
 }
 
-/** Returns the file offsets of the load commands for two segments (LC_SEGMENT_64) and for LC_CODE_SIGNATURE. */
+/**
+ * Returns the file offsets of the load commands for two segments (LC_SEGMENT_64) and for LC_CODE_SIGNATURE.
+ */
 function loadCommandsOf(file: Buffer): { text: number; linkEdit: number; signature: number } {
   if (file.readUInt32LE(0) !== 0xfeedfacf) throw new Error("the executable is not a 64-bit Mach-O file");
   const offsets = new Map<string, number>();

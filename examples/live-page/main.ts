@@ -1,4 +1,7 @@
-/** A counter that every open tab shares. The page calls etclite directly; see ../README.md for how to serve it. */
+/**
+ * A counter that every open tab shares. The page calls etclite directly; see ../README.md for how to serve
+ * it.
+ */
 import { connect } from "etclite/client";
 
 const key = "examples/clicks";

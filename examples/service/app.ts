@@ -1,6 +1,6 @@
 /**
- * A service that counts page visits, with its database inside. Every instance serves requests, and the elected one writes a report.
- * It runs as one process or as three. See ../README.md for how to run it.
+ * A service that counts page visits, with its database inside. Every instance serves requests, and the
+ * elected one writes a report. It runs as one process or as three. See ../README.md for how to run it.
  */
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -18,7 +18,10 @@ const Config = z.strictObject({
   reportIntervalMs: z.int().min(100).max(3_600_000).default(5_000),
 });
 
-/** `peers` lists every instance, such as "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,c=http://10.0.0.3:2380". */
+/**
+ * `peers` lists every instance, such as
+ * "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,c=http://10.0.0.3:2380".
+ */
 function clusterSettings(peers: string) {
   const url = new Map(peers.split(",").map((peer) => peer.split("=") as [string, string])).get(name);
   if (url === undefined) throw new Error(`PEERS does not list the name "${name}"`);

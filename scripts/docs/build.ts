@@ -1,9 +1,11 @@
 /**
- * `npm run docs` builds the documentation site into dist/docs with VitePress. `npm run docs -- --serve` then serves it.
+ * `npm run docs` builds the documentation site into dist/docs with VitePress. `npm run docs -- --serve` then
+ * serves it.
  *
- * The site has the pages of docs/ and every file that they link to, so it needs no other host. The build fails for a dead
- * link or anchor, and for a page that docs/README.md does not list. VitePress is pinned by the manifest in this directory,
- * and installed outside the project's node_modules, because no other command needs it.
+ * The site has the pages of docs/ and every file that they link to, so it needs no other host. The build
+ * fails for a dead link or anchor, and for a page that docs/README.md does not list. VitePress is pinned by
+ * the manifest in this directory, and installed outside the project's node_modules, because no other command
+ * needs it.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -20,7 +22,10 @@ const outDir = join(root, "dist", "docs");
 
 const isImage = (path: string): boolean => /\.(png|svg)$/.test(path);
 
-/** Where a file of the repository is stored among the site's sources. Scripts and configuration files become pages. */
+/**
+ * Where a file of the repository is stored among the site's sources. Scripts and configuration files become
+ * pages.
+ */
 function sitePathOf(path: string): string {
   if (path === contentsPage) return "index.md";
 

@@ -1,4 +1,7 @@
-/** Follows the links between the repository's documents. All paths are relative to the repository, with forward slashes. */
+/**
+ * Follows the links between the repository's documents. All paths are relative to the repository, with
+ * forward slashes.
+ */
 import { readFileSync, statSync } from "node:fs";
 import { join, posix } from "node:path";
 import { root } from "../release/paths.ts";
@@ -15,7 +18,10 @@ const relativePath = /(?<=\]\(|src=")(?!\w+:)(?<path>[^)"#\s]+)/;
 /** Code is matched too, so that text in it which resembles a link is skipped. */
 const codeOrPath = new RegExp(`${codeBlock.source}|${codeSpan.source}|${relativePath.source}`, "gm");
 
-/** Replaces the path of each relative link in `text`, the content of `page`. `replace` receives the linked file. */
+/**
+ * Replaces the path of each relative link in `text`, the content of `page`. `replace` receives the linked
+ * file.
+ */
 export function replaceLinks(page: string, text: string, replace: (file: string) => string): string {
   return text.replace(codeOrPath, (match, path: string | undefined) =>
     path === undefined ? match : replace(posix.join(page, "..", path)),

@@ -1,4 +1,7 @@
-/** Derives the site's navigation from docs/README.md, which is the table of contents on GitHub and in the archives. */
+/**
+ * Derives the site's navigation from docs/README.md, which is the table of contents on GitHub and in the
+ * archives.
+ */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../release/paths.ts";

@@ -1,18 +1,20 @@
 /**
- * The licences (SPDX identifiers) and copyright holders of the code in Bun's executable, which Bun's packages do not include. The
- * keys are the names in Bun's own list, and the values come from each project's licence file. Where a project offers a choice
- * of licences, one is chosen. `bun` in components.ts fails if Bun lists a library that is missing here.
+ * The licences (SPDX identifiers) and copyright holders of the code in Bun's executable, which Bun's packages
+ * do not include. The keys are the names in Bun's own list, and the values come from each project's licence
+ * file. Where a project offers a choice of licences, one is chosen. `bun` in components.ts fails if Bun lists
+ * a library that is missing here.
  */
 const joyent = "Joyent, Inc. and other Node contributors";
 const halliday = "James Halliday";
 
 /**
- * The version of `bun-types` whose notice stands in for a Bun that was published without that package. Add an entry only after
- * adding what is new in Bun's LICENSE.md and in `process.versions` to `bunLibraries`.
+ * The version of `bun-types` whose notice stands in for a Bun that was published without that package. Add an
+ * entry only after adding what is new in Bun's LICENSE.md and in `process.versions` to `bunLibraries`.
  */
 export const substituteNotices: Readonly<Record<string, string>> = {
-  // Compared with LICENSE.md at oven-sh/bun@00a632f9, which covers the features of 1.5 but is not the release's commit. The
-  // sources of Bun's linter, formatter and embedded type declarations are not listed, because `--trim` removes those tools.
+  // Compared with LICENSE.md at oven-sh/bun@00a632f9, which covers the features of 1.5 but is not the
+  // release's commit. The sources of Bun's linter, formatter and embedded type declarations are not listed,
+  // because `--trim` removes those tools.
   "1.5.0": "1.4.5",
 };
 

@@ -23,8 +23,8 @@ interface LockFile {
 }
 
 /**
- * Lists the packages in a build, according to the bundler's metafiles. The console is bundled separately and appears
- * there as one generated file, so its packages are added.
+ * Lists the packages in a build, according to the bundler's metafiles. The console is bundled separately and
+ * appears there as one generated file, so its packages are added.
  */
 export function bundledPackages(...metafiles: readonly string[]): Component[] {
   const inputs = metafiles.flatMap((path) =>
@@ -119,8 +119,10 @@ const versionOf = (name: string): string =>
     .version;
 
 /**
- * Describes Bun, which is embedded in every executable. Bun publishes its notice only in the package `bun-types`.
- * @throws Error if that package has a version that was not checked for this Bun, or lists a library that bun-libraries.ts lacks.
+ * Describes Bun, which is embedded in every executable. Bun publishes its notice only in the package
+ * `bun-types`.
+ * @throws Error if that package has a version that was not checked for this Bun, or lists a library that
+ * bun-libraries.ts lacks.
  */
 export function bun(): Component {
   const version = versionOf("bun");

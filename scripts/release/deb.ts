@@ -1,4 +1,7 @@
-/** Builds the Debian package that deploy/debian/nfpm.yaml describes. nfpm is built from the version pinned in nfpm/go.mod. */
+/**
+ * Builds the Debian package that deploy/debian/nfpm.yaml describes. nfpm is built from the version pinned in
+ * nfpm/go.mod.
+ */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

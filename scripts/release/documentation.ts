@@ -17,8 +17,9 @@ const topLevelFiles = [
 export const shippedDirs = ["docs", "deploy", "examples"];
 
 /**
- * Copies the top-level documents and `files`, the contents of `shippedDirs`, into `dir`. Every file that they link to,
- * such as a design note among the sources, is copied too, because a reader of the archive has no repository.
+ * Copies the top-level documents and `files`, the contents of `shippedDirs`, into `dir`. Every file that they
+ * link to, such as a design note among the sources, is copied too, because a reader of the archive has no
+ * repository.
  * @throws Error if a link does not lead to a file.
  */
 export function copyDocumentation(dir: string, files: readonly string[]): void {

@@ -1,6 +1,7 @@
 /**
- * Runs arm64 Linux executables on another architecture, with QEMU's user-mode emulation. Bun cannot cross-compile machine
- * code, so its arm64 build compiles under the emulator. The commands name the emulator, so binfmt_misc is not needed.
+ * Runs arm64 Linux executables on another architecture, with QEMU's user-mode emulation. Bun cannot
+ * cross-compile machine code, so its arm64 build compiles under the emulator. The commands name the emulator,
+ * so binfmt_misc is not needed.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -20,7 +21,10 @@ export const emulatorHint = "install QEMU's user-mode emulators (on Debian, qemu
 const cpu = "cortex-a53";
 const bunPackage = "@oven/bun-linux-aarch64";
 
-/** Returns the command that emulates `architecture`, which is QEMU's name for it, or undefined if none is installed. */
+/**
+ * Returns the command that emulates `architecture`, which is QEMU's name for it, or undefined if none is
+ * installed.
+ */
 export function findEmulator(architecture: "aarch64" | "arm" | "x86_64"): string | undefined {
   if (process.platform !== "linux") return undefined;
   const commands = [`qemu-${architecture}-static`, `qemu-${architecture}`];
@@ -45,7 +49,8 @@ export async function arm64Emulator(): Promise<string[]> {
 }
 
 /**
- * Returns the command that runs the arm64 Bun that package-lock.json pins. Downloads it with npm on first use.
+ * Returns the command that runs the arm64 Bun that package-lock.json pins. Downloads it with npm on first
+ * use.
  * @throws Error if QEMU or npm is not installed, or a download fails.
  */
 export async function arm64Bun(): Promise<string[]> {
@@ -66,7 +71,10 @@ export async function arm64Bun(): Promise<string[]> {
   return [...emulator, join(unpacked, "bin", "bun")];
 }
 
-/** Returns a directory of the download cache, which `fill` populates once. An interrupted download is never used. */
+/**
+ * Returns a directory of the download cache, which `fill` populates once. An interrupted download is never
+ * used.
+ */
 async function cached(name: string, fill: (dir: string) => Promise<void>): Promise<string> {
   const dir = join(root, ".scratch", "packages", name);
   if (existsSync(dir)) return dir;

@@ -19,7 +19,10 @@ const ociType = (name: string): string => `application/vnd.oci.image.${name}`;
 /** The users of etcd's base image, which `--user` can select by name. Any numeric ID works too. */
 const users = { root: 0, nonroot: 65532, nobody: 65534 };
 
-/** Data directories commonly used with etcd's image. A new volume inherits their mode, so `--user` can select any user. */
+/**
+ * Data directories commonly used with etcd's image. A new volume inherits their mode, so `--user` can select
+ * any user.
+ */
 export const dataDirs = ["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"];
 
 /**
@@ -30,9 +33,12 @@ export const binaryLinks = ["etclite", "etcdctl", "etcdutl"];
 
 /**
  * As in etcd's image, and for these reasons:
- * - The user is root, because root owns the directories that an engine creates and the volumes that etcd wrote.
- * - There is no health check. None suits every TLS and authentication setting, and Swarm publishes a member's name only once it is healthy.
- * - There is no volume. An anonymous one would hide a mount of a parent directory, and outlive a container that Compose recreates.
+ * - The user is root, because root owns the directories that an engine creates and the volumes that etcd
+ *   wrote.
+ * - There is no health check. None suits every TLS and authentication setting, and Swarm publishes a member's
+ *   name only once it is healthy.
+ * - There is no volume. An anonymous one would hide a mount of a parent directory, and outlive a container
+ *   that Compose recreates.
  * - There are no ETCD_* variables and no flags, because the server rejects a setting that is given both ways.
  */
 export const settings = {

@@ -7,9 +7,11 @@ import { sha256 } from "./sums.ts";
 export const nativeTargets: readonly string[] = ["linux-amd64", "linux-arm64"];
 
 /**
- * Returns the paths of the binary and the bundler's metafile in `dir`/`target`. This host may be unable to run the binary, so
- * its builder records the output of `--version` and of `sha256sum` in build.txt. That detects a mix-up, but not a forgery.
- * @throws Error unless the files are the recorded ones, and the binary is the AOT build of `commit` for `target`.
+ * Returns the paths of the binary and the bundler's metafile in `dir`/`target`. This host may be unable to
+ * run the binary, so its builder records the output of `--version` and of `sha256sum` in build.txt. That
+ * detects a mix-up, but not a forgery.
+ * @throws Error unless the files are the recorded ones, and the binary is the AOT build of `commit` for
+ * `target`.
  */
 export function nativeBuild(
   dir: string,

@@ -1,6 +1,6 @@
 /**
- * Generates the release notes: download verification, upgrade paths (from docs/operations/upgrading.md) and changes
- * (from CHANGELOG.md).
+ * Generates the release notes: download verification, upgrade paths (from docs/operations/upgrading.md) and
+ * changes (from CHANGELOG.md).
  */
 import { namespace, type SigningKey, signer, signersName } from "./sign.ts";
 import { sumsName } from "./sums.ts";

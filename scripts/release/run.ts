@@ -3,11 +3,13 @@
  * default. Each has the layout of etcd's archives, a directory with etcd, etcdctl and etcdutl, which here are
  * three names for one binary. `--check` builds everything twice and compares the results.
  *
- * The host's platform gets machine code if that is the default of `npm run compile`, and so does linux-arm64, under QEMU. With `--native DIR`,
- * the platforms that have a native builder get the binaries in DIR instead, which `--check` does not rebuild. Every platform gets the JIT build.
+ * The host's platform gets machine code if that is the default of `npm run compile`, and so does linux-arm64,
+ * under QEMU. With `--native DIR`, the platforms that have a native builder get the binaries in DIR instead,
+ * which `--check` does not rebuild. Every platform gets the JIT build.
  *
- * The result is a candidate: its notes say so, and it is not signed. After `npm run prove` has passed on it, `--finish` builds nothing, but
- * replaces the notes and SHA256SUMS, which covers all files, and signs that if ETCLITE_SIGNING_KEY is set.
+ * The result is a candidate: its notes say so, and it is not signed. After `npm run prove` has passed on it,
+ * `--finish` builds nothing, but replaces the notes and SHA256SUMS, which covers all files, and signs that if
+ * ETCLITE_SIGNING_KEY is set.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -80,7 +82,10 @@ interface Artifact {
   readonly binaryBytes?: number;
 }
 
-/** Turns the candidate in the output directory into a release. Exits unless the report of the proof allows that. */
+/**
+ * Turns the candidate in the output directory into a release. Exits unless the report of the proof allows
+ * that.
+ */
 function finishCandidate(): void {
   const key = signingKey(process.env);
   const check = ["test/tiers/prove/run.ts", "--check"];
@@ -190,7 +195,8 @@ function measured(dir: string, file: string): Artifact {
 
 async function buildAll(into: string): Promise<Artifact[]> {
   mkdirSync(into, { recursive: true });
-  // Builds are reproducible, so building again must not erase a failure. The results are ignored for other binaries.
+  // Builds are reproducible, so building again must not erase a failure. The results are ignored for other
+  // binaries.
   const outdated = readdirSync(into).filter((name) => name !== "PROOF.json");
   for (const name of outdated) rmSync(join(into, name), { recursive: true });
 

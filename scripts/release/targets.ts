@@ -48,7 +48,10 @@ export interface Archive {
   readonly isAot: boolean;
 }
 
-/** Returns a platform's archives. The first is its default, from which the Debian package and the image are made. */
+/**
+ * Returns a platform's archives. The first is its default, from which the Debian package and the image are
+ * made.
+ */
 export const archivesOf = (target: Target, hasAot: boolean): Archive[] => [
   { target, name: target.name, isAot: hasAot },
   ...(hasAot ? [{ target, name: `${target.name}-jit`, isAot: false }] : []),

@@ -75,7 +75,8 @@ async function checkTarget(
   try {
     const unpacked = await unpack(file, dir);
     const start = join(dir, "start");
-    // Named etcd, it would lack etclite's own commands. Under Wine, it also finds itself by the path of `start`.
+    // Named etcd, it would lack etclite's own commands. Under Wine, it also finds itself by the path of
+    // `start`.
     const binary = `${start}.exe`;
     renameSync(join(unpacked, target.isWindows ? "etcd.exe" : "etcd"), binary);
     const env = { ...process.env, WINEPREFIX: join(dir, "wine"), WINEDEBUG: "-all" };

@@ -1,6 +1,7 @@
 /**
- * An encrypted backup holds an auth-off marker while its cluster has authentication disabled. An automatic restore starts no server without
- * authentication unless it finds one, so deleting the files after `auth enable` does not open the data. See DESIGN.md.
+ * An encrypted backup holds an auth-off marker while its cluster has authentication disabled. An automatic
+ * restore starts no server without authentication unless it finds one, so deleting the files after
+ * `auth enable` does not open the data. See DESIGN.md.
  */
 import { tryRead } from "./read-files.ts";
 import { type BackupTarget, createText, namesWith } from "./target.ts";

@@ -37,7 +37,8 @@ export interface CatalogOptions extends ScanOptions {
 }
 
 /**
- * Lists the whole target. A bad file or an unreadable directory is recorded in its timeline (`infoError`, `listError`).
+ * Lists the whole target. A bad file or an unreadable directory is recorded in its timeline (`infoError`,
+ * `listError`).
  * @throws BackupTargetError if the target is unreachable.
  */
 export async function readCatalog(
@@ -93,7 +94,10 @@ async function groupIntoHistories(
   return { histories, duplicates };
 }
 
-/** Returns the first of `candidates` that contains `history`. If there is none, `keyError` is set if a missing key prevented a comparison. */
+/**
+ * Returns the first of `candidates` that contains `history`. If there is none, `keyError` is set if a missing
+ * key prevented a comparison.
+ */
 async function findContainer(
   target: BackupTarget,
   history: History,
@@ -127,8 +131,9 @@ async function scanEnds(
 }
 
 /**
- * The last timeline of a history has no child with a copy of its link. If it has neither metadata nor a snapshot, it continues another
- * timeline, and is attached to the one whose entries end immediately before its own, provided that no other one holds that index.
+ * The last timeline of a history has no child with a copy of its link. If it has neither metadata nor a
+ * snapshot, it continues another timeline, and is attached to the one whose entries end immediately before
+ * its own, provided that no other one holds that index.
  */
 function relink(timelines: Map<string, Timeline>, id: string): void {
   const orphan = timelines.get(id)!;
@@ -153,14 +158,20 @@ function relink(timelines: Map<string, Timeline>, id: string): void {
 export const historyEndingAt = (tip: Timeline, timelines: ReadonlyMap<string, Timeline>): History =>
   historyOf([...ancestry(tip, timelines)].reverse());
 
-/** The last index that two histories take from the same timeline; undefined if they have no timeline in common. */
+/**
+ * The last index that two histories take from the same timeline; undefined if they have no timeline in
+ * common.
+ */
 export function forkIndexOf(a: History, b: History): number | undefined {
   const ofB = new Map(b.lineage.map(({ timeline, through }) => [timeline, through]));
   const shared = a.lineage.findLast(({ timeline }) => ofB.has(timeline));
   return shared && Math.min(shared.through, ofB.get(shared.timeline)!);
 }
 
-/** Whether `longer` holds the same entries as `shorter` after their fork. Returns the error if a file prevents the comparison. */
+/**
+ * Whether `longer` holds the same entries as `shorter` after their fork. Returns the error if a file prevents
+ * the comparison.
+ */
 async function isPrefixOf(
   target: BackupTarget,
   shorter: History,

@@ -18,7 +18,9 @@ function verdictOf(staleness: Staleness | undefined): string {
     : `needs ${staleness.requiredIndex}`;
 }
 
-/** Compares data that ends at `index`. A listing of only the ends must give the same result as a complete one. */
+/**
+ * Compares data that ends at `index`. A listing of only the ends must give the same result as a complete one.
+ */
 async function verdict(
   { target }: TestBackup,
   index: number,

@@ -1,4 +1,6 @@
-/** Compares a member's data with the histories in its backup. Pure, and needs only the end of each history. */
+/**
+ * Compares a member's data with the histories in its backup. Pure, and needs only the end of each history.
+ */
 
 import type { RaftIndex } from "../lib/ids.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
@@ -23,7 +25,10 @@ export interface LocalHistory {
   /** The last entry, and an upper bound of the revision after it. */
   readonly index: number;
   readonly revision: number;
-  /** Set for a forced start, which would replace every related history: the revision that the member is certain to have. */
+  /**
+   * Set for a forced start, which would replace every related history: the revision that the member is
+   * certain to have.
+   */
   readonly forcedRevision?: number | undefined;
 }
 
@@ -61,7 +66,8 @@ export function compareWithBackup(all: readonly History[], local: LocalHistory):
   const related = relatedHistories(histories, [...own, ...sources], local.site, isChosen);
   if (isChosen && !isBumpUploaded) return { staleness: undefined, own, related };
 
-  // A bump raises the index and the revision, which would hide that the backup is ahead of the data before it.
+  // A bump raises the index and the revision, which would hide that the backup is ahead of the data before
+  // it.
   const comparesEarlierEnd = isChosen || !isBumpUploaded;
   const end = (comparesEarlierEnd ? state.since : undefined) ?? local;
 
@@ -127,7 +133,10 @@ function findProof(
 const inGeneration = (histories: readonly History[], id: string | undefined): History[] =>
   id ? histories.filter((history) => generationOf(history)?.id === id) : [];
 
-/** Takes the closest match. The generation still identifies a history after retention has removed the position's timeline. */
+/**
+ * Takes the closest match. The generation still identifies a history after retention has removed the
+ * position's timeline.
+ */
 export function ownHistories(
   histories: readonly History[],
   // Stryker disable next-line StringLiteral: no cluster has either ID
@@ -146,8 +155,9 @@ export function ownHistories(
 }
 
 /**
- * Returns `own`, the histories that members of `site` have written, and all that replace one of these or are replaced by one.
- * With `mayHaveNewToken`, as after a snapshot restore, the names are sufficient if they lead to only one current history.
+ * Returns `own`, the histories that members of `site` have written, and all that replace one of these or are
+ * replaced by one. With `mayHaveNewToken`, as after a snapshot restore, the names are sufficient if they lead
+ * to only one current history.
  */
 export function relatedHistories(
   histories: readonly History[],

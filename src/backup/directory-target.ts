@@ -1,4 +1,7 @@
-/** A backup target in a directory, local or on a network file system. Follows no symbolic link below that directory. */
+/**
+ * A backup target in a directory, local or on a network file system. Follows no symbolic link below that
+ * directory.
+ */
 import { lstatSync } from "node:fs";
 import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -32,8 +35,8 @@ const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 let lastCall: Promise<unknown> = Promise.resolve();
 
 /**
- * Runs one call at a time in the whole process. On a hung network file system each call occupies a thread of the pool, which has
- * two on a small host, and the WAL needs the other.
+ * Runs one call at a time in the whole process. On a hung network file system each call occupies a thread of
+ * the pool, which has two on a small host, and the WAL needs the other.
  */
 export function enqueue<T>(call: () => Promise<T>): Promise<T> {
   const result = lastCall.then(call);
@@ -101,7 +104,8 @@ export class DirectoryTarget implements BackupTarget {
   async directories(): Promise<readonly string[]> {
     const read = () => unlessMissing(readdir(this.#dir, { withFileTypes: true }));
     const entries = (await this.#call(`list ${this.#dir}`, read)) ?? [];
-    // Symbolic links count, so that a restore reports them, and so do entries whose type the file system does not report.
+    // Symbolic links count, so that a restore reports them, and so do entries whose type the file system does
+    // not report.
     const isListed = (name: string) => !name.startsWith(unfinishedPrefix) && name !== "lost+found";
     const directories = entries.filter((entry) => !entry.isFile() && isListed(entry.name));
     return directories.map(({ name }) => name).sort();
@@ -158,7 +162,10 @@ export class DirectoryTarget implements BackupTarget {
     }
   }
 
-  /** Opens the directory for incomplete files: the common one, or a per-user one if that is not writable or is a link. */
+  /**
+   * Opens the directory for incomplete files: the common one, or a per-user one if that is not writable or is
+   * a link.
+   */
   async #openUnfinishedDir(): Promise<OpenDir> {
     await requireDisks([this.#dir]);
     await makeSharedDir(this.#dir);
@@ -212,7 +219,9 @@ export class DirectoryTarget implements BackupTarget {
     }
   }
 
-  /** Calls `use` with a path to `name` that leads through no link. `use` must not follow the last component. */
+  /**
+   * Calls `use` with a path to `name` that leads through no link. `use` must not follow the last component.
+   */
   async #at<T>(name: string, use: (path: string) => Promise<T>, createsDir = false): Promise<T> {
     const start = name.lastIndexOf("/") + 1;
     const dir = await this.#openDir(name.slice(0, start), createsDir);
@@ -248,7 +257,10 @@ function targetError(message: string, cause: unknown): BackupTargetError {
   });
 }
 
-/** Writes nothing. @throws BackupTargetError if this process may not create files in `dir`, or may not create `dir`. */
+/**
+ * Writes nothing. @throws BackupTargetError if this process may not create files in `dir`, or may not create
+ * `dir`.
+ */
 export function requireWritable(dir: string): Promise<void> {
   const check = async () => {
     const existing = await existingDir(dir);
@@ -300,8 +312,9 @@ interface Owned {
 }
 
 /**
- * Backups are private to their user unless the operator made `parent` group-writable. Then `file` gets that group and `mode`, whatever
- * the umask is, so that members with other user IDs can continue and expire the backup. A directory like /tmp does not count.
+ * Backups are private to their user unless the operator made `parent` group-writable. Then `file` gets that
+ * group and `mode`, whatever the umask is, so that members with other user IDs can continue and expire the
+ * backup. A directory like /tmp does not count.
  */
 async function shareWithGroup(file: Owned, parent: string, mode: number): Promise<void> {
   try {
@@ -320,8 +333,9 @@ async function shareWithGroup(file: Owned, parent: string, mode: number): Promis
 }
 
 /**
- * Returns false if `to` exists. Unlike a rename, a link never replaces a file. File systems without hard links agree on no error code:
- * FAT returns EPERM, and `rclone mount` ENOSYS or EIO. So every failure leads to the rename, which fails too if the fault is real.
+ * Returns false if `to` exists. Unlike a rename, a link never replaces a file. File systems without hard
+ * links agree on no error code: FAT returns EPERM, and `rclone mount` ENOSYS or EIO. So every failure leads
+ * to the rename, which fails too if the fault is real.
  */
 export async function linkOrRename(from: string, to: string, createLink = link): Promise<boolean> {
   try {

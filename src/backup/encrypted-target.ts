@@ -1,4 +1,6 @@
-/** Encrypts and decrypts the files of another target in the age format (https://c2sp.org/age). See DESIGN.md. */
+/**
+ * Encrypts and decrypts the files of another target in the age format (https://c2sp.org/age). See DESIGN.md.
+ */
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { concatBytes } from "../lib/bytes.ts";
 import { messageOf } from "../lib/caught.ts";
@@ -17,14 +19,18 @@ import {
 } from "./target.ts";
 import { readTimelineFile } from "./timeline-file.ts";
 
-/** The cipher is JavaScript on the main thread. It takes about 1 ms for this many bytes, and several on a small device. */
+/**
+ * The cipher is JavaScript on the main thread. It takes about 1 ms for this many bytes, and several on a
+ * small device.
+ */
 const bytesPerIteration = 64 * 1024;
 
 type Chunks = AsyncGenerator<Uint8Array, void, undefined>;
 
 /**
- * Names and metadata stay readable, and listed sizes are those of the stored files. Without `keys`, files are stored as they are.
- * With `keys`, reading an unencrypted timeline fails unless `allowPlaintext` is set, because its files are not authenticated.
+ * Names and metadata stay readable, and listed sizes are those of the stored files. Without `keys`, files are
+ * stored as they are. With `keys`, reading an unencrypted timeline fails unless `allowPlaintext` is set,
+ * because its files are not authenticated.
  */
 export class EncryptedTarget implements BackupTarget {
   readonly location: string;
@@ -67,7 +73,9 @@ export class EncryptedTarget implements BackupTarget {
     }
   }
 
-  /** @throws also BackupKeyError, and CorruptSnapshotError or EntriesFileError if the file is not authentic. */
+  /**
+   * @throws also BackupKeyError, and CorruptSnapshotError or EntriesFileError if the file is not authentic.
+   */
   async *read(name: string, options?: ReadOptions): Chunks {
     if (parseName(name)?.kind === "metadata") return yield* this.inner.read(name);
     const source = withFirstChunkOf(ageMagic.length, this.inner.read(name));

@@ -141,7 +141,10 @@ export class EntriesWriter {
     };
   }
 
-  /** Fills each chunk completely, so that full pages can be written without copying (lib/runtime/disk/new-file.ts). */
+  /**
+   * Fills each chunk completely, so that full pages can be written without copying
+   * (lib/runtime/disk/new-file.ts).
+   */
   #add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length; ) {
       if (this.#at === this.#chunk.length) this.#startChunk();

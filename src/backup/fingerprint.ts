@@ -1,6 +1,7 @@
 /**
- * Decides whether two logs are the same. Cluster IDs cannot: they are derived from names and URLs, and a copied data directory keeps
- * its ID. Every request carries a random ID, so two logs that hold the same request at the same index are equal up to that index.
+ * Decides whether two logs are the same. Cluster IDs cannot: they are derived from names and URLs, and a
+ * copied data directory keeps its ID. Every request carries a random ID, so two logs that hold the same
+ * request at the same index are equal up to that index.
  */
 
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
@@ -11,7 +12,10 @@ import type { BackupTarget } from "./target.ts";
 import { recentFilesMax } from "./timelines.ts";
 
 export interface Fingerprint {
-  /** The last readable request and the consecutive entries after it. Empty if the recent files hold no request. */
+  /**
+   * The last readable request and the consecutive entries after it. Empty if the recent files hold no
+   * request.
+   */
   readonly entries: readonly Entry[];
   /** The first bad file that was skipped. */
   readonly badFile: BadFileError | undefined;
@@ -30,7 +34,8 @@ export async function fingerprintOf(target: BackupTarget, { segments }: History)
     .sort((a, b) => b.index - a.index)
     .slice(0, recentFilesMax);
 
-  // The last files may hold only empty entries and configuration changes, so read backwards until one has a request.
+  // The last files may hold only empty entries and configuration changes, so read backwards until one has a
+  // request.
   let entries: Entry[] = [];
   let badFile: BadFileError | undefined;
   for (const { name } of latestFirst) {

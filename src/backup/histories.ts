@@ -1,4 +1,7 @@
-/** A history is a timeline with its ancestors. This file derives its restorable chains and its holes from log positions. */
+/**
+ * A history is a timeline with its ancestors. This file derives its restorable chains and its holes from log
+ * positions.
+ */
 
 import type { RecoveryPoint } from "./names.ts";
 import type { LogSource, SnapshotFile } from "./read-files.ts";

@@ -18,12 +18,18 @@ export interface BackupKeys {
 /** Anyone who knows the public key can create valid files, so a backup records only this hash of it. */
 const idOf = (recipient: string): string => createHash("sha256").update(recipient).digest("hex").slice(0, 16);
 
-/** @throws Error if the file is unreadable, has no identity, or has a line that is neither an identity nor a comment. */
+/**
+ * @throws Error if the file is unreadable, has no identity, or has a line that is neither an identity nor a
+ * comment.
+ */
 export async function readKeys(path: string): Promise<BackupKeys> {
   return parseKeys(await readKeyFile(path), path);
 }
 
-/** Returns a function that reads the IDs in a key file, and fails as `readKeys` does. It derives them only when the file has changed. */
+/**
+ * Returns a function that reads the IDs in a key file, and fails as `readKeys` does. It derives them only
+ * when the file has changed.
+ */
 export function keyIdReader(path: string): () => Promise<readonly string[]> {
   let last: { readonly text: string; readonly ids: readonly string[] } | undefined;
   return async () => {

@@ -1,6 +1,6 @@
 /**
- * Names of a backup's files. A name carries the log positions of its file, so a listing shows what can be restored (catalog.ts).
- * Numbers have 16 decimal digits, so that the files of a timeline sort in log order.
+ * Names of a backup's files. A name carries the log positions of its file, so a listing shows what can be
+ * restored (catalog.ts). Numbers have 16 decimal digits, so that the files of a timeline sort in log order.
  */
 import type { RaftIndex, Revision } from "../lib/ids.ts";
 
@@ -8,7 +8,10 @@ import type { RaftIndex, Revision } from "../lib/ids.ts";
 export interface RecoveryPoint {
   readonly index: RaftIndex;
   readonly revision: Revision;
-  /** The writer's wall clock when it had applied `index`, in Unix milliseconds. A label only: it may be wrong or go backwards. */
+  /**
+   * The writer's wall clock when it had applied `index`, in Unix milliseconds. A label only: it may be wrong
+   * or go backwards.
+   */
   readonly atMs: number;
 }
 

@@ -1,8 +1,14 @@
-/** Opens the entries of a directory that others can write to. All functions reject with the errors of `node:fs`, ELOOP for a link. */
+/**
+ * Opens the entries of a directory that others can write to. All functions reject with the errors of
+ * `node:fs`, ELOOP for a link.
+ */
 import { constants, existsSync } from "node:fs";
 import { type FileHandle, lstat, open } from "node:fs/promises";
 
-/** `node:fs` has no `openat`, but a path through /proc has the same effect. Elsewhere a link can appear between a check and a use. */
+/**
+ * `node:fs` has no `openat`, but a path through /proc has the same effect. Elsewhere a link can appear
+ * between a check and a use.
+ */
 const canPin = process.platform === "linux" && !("deno" in process.versions) && existsSync("/proc/self/fd");
 
 export interface OpenDir {

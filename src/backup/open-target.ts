@@ -6,7 +6,8 @@ import type { BackupTarget, OutageWait } from "./target.ts";
 
 /**
  * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
- * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`. With `wait`, S3 requests outlast outages.
+ * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`. With `wait`, S3
+ * requests outlast outages.
  * @throws Error if `location`, the key file, or the S3 settings in the environment or ~/.aws are invalid.
  */
 export async function openTarget(

@@ -31,7 +31,10 @@ export class NoRecoveryPointError extends Error {
   }
 }
 
-/** @throws NoRecoveryPointError, also if the goal is after the last restorable point and the backup once held later ones. */
+/**
+ * @throws NoRecoveryPointError, also if the goal is after the last restorable point and the backup once held
+ * later ones.
+ */
 export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
   const histories = all.filter(({ chains }) => chains.length > 0);
   if (histories.length === 0) throw new NoRecoveryPointError("the backup has no snapshot");
@@ -49,7 +52,10 @@ export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
   );
 }
 
-/** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
+/**
+ * Returns the histories that may be restored. Throws if there are none, or if the backup listing is
+ * incomplete.
+ */
 export function candidateHistories(
   { histories, timelines }: Catalog,
   location: string,
@@ -72,7 +78,10 @@ export function candidateHistories(
   return candidates;
 }
 
-/** The plan of a restore without an operator. The writer checks its backup with it. @throws Error with the reason to wait. */
+/**
+ * The plan of a restore without an operator. The writer checks its backup with it. @throws Error with the
+ * reason to wait.
+ */
 export function planAutomaticRestore(
   catalog: Catalog,
   location: string,
@@ -93,7 +102,10 @@ function planLatest(histories: readonly History[]): RestorePlan {
   return planIn(history, chain, chain.to.index);
 }
 
-/** Names a history with later revisions than the plan's chain and no snapshot. It may be the one that the operator wants. */
+/**
+ * Names a history with later revisions than the plan's chain and no snapshot. It may be the one that the
+ * operator wants.
+ */
 export function strandedAfter(histories: readonly History[], { chain }: RestorePlan): string | undefined {
   const isStranded = ({ chains, segments }: History) =>
     chains.length === 0 && segments.some(({ last }) => last.revision > chain.to.revision);
@@ -140,7 +152,8 @@ function planRevision(histories: readonly History[], revision: Revision): Restor
     );
   }
 
-  // Histories that fork only after the revision restore the same state. Among any others, the operator must choose.
+  // Histories that fork only after the revision restore the same state. Among any others, the operator must
+  // choose.
   const reachedIndex = knownPoints(plan.chain).find((point) => point.revision >= revision)!.index;
   const forksEarlier = (history: History) => reachedIndex > (forkIndexOf(plan.history, history) ?? -1);
   const rivals = alternatives.map(({ history }) => history).filter(forksEarlier);
@@ -149,8 +162,9 @@ function planRevision(histories: readonly History[], revision: Revision): Restor
 }
 
 /**
- * Labels need not ascend, so the first label after `atMs` may come from a clock that was ahead. The restore therefore anchors at the
- * point with the closest label that is not after `atMs`, and compares labels only from there on.
+ * Labels need not ascend, so the first label after `atMs` may come from a clock that was ahead. The restore
+ * therefore anchors at the point with the closest label that is not after `atMs`, and compares labels only
+ * from there on.
  */
 function planTime(histories: readonly History[], atMs: number): RestorePlan {
   const pointsOf = ({ chains }: History) => chains.flatMap(knownPoints);
@@ -162,7 +176,8 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
     );
   }
 
-  // A history that continued after `atMs` was not replaced by then. Its successor's labels come from a clock that was not set yet.
+  // A history that continued after `atMs` was not replaced by then. Its successor's labels come from a clock
+  // that was not set yet.
   const current = withoutReplaced(started);
   const history = onlyOne(
     started.filter((one) => current.includes(one) || one.chains.at(-1)!.to.atMs > atMs),

@@ -23,7 +23,9 @@ export interface VerifiedFiles {
   readonly bytes: number;
 }
 
-/** The marker that a member expects in its target (target-identity.ts). Both fields are empty for a bucket. */
+/**
+ * The marker that a member expects in its target (target-identity.ts). Both fields are empty for a bucket.
+ */
 export interface TargetIdentity {
   /** This member's absolute path. */
   readonly directory: string;

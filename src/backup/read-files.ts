@@ -24,7 +24,10 @@ export class BadFileError extends Error {
   }
 }
 
-/** A timeline cannot be read with the given keys. Its files may be intact, so nothing may replace them or fall back to older ones. */
+/**
+ * A timeline cannot be read with the given keys. Its files may be intact, so nothing may replace them or fall
+ * back to older ones.
+ */
 export class BackupKeyError extends BadFileError {
   override readonly name = "BackupKeyError";
 
@@ -38,7 +41,9 @@ export class BackupKeyError extends BadFileError {
   }
 }
 
-/** Runs `read`, and repeats it to confirm wrong content or EIO. Other errors of the target are thrown at once. */
+/**
+ * Runs `read`, and repeats it to confirm wrong content or EIO. Other errors of the target are thrown at once.
+ */
 export function confirmFile<T>(read: () => Promise<T>, signal?: AbortSignal): Promise<T> {
   const isFinal = (error: unknown) => {
     if (signal?.aborted || error instanceof BadFileError) return true;
@@ -114,7 +119,8 @@ export async function* filesOf(
 }
 
 /**
- * Yields the files that hold the entries after `afterIndex` up to `toIndex`, in log order. `sources` are ordered oldest first.
+ * Yields the files that hold the entries after `afterIndex` up to `toIndex`, in log order. `sources` are
+ * ordered oldest first.
  * @throws BadFileError if any of these entries is missing.
  */
 export async function* logFiles(
@@ -144,7 +150,10 @@ const recordsPerIteration = 4096;
 /** Copying this many bytes and computing their checksum takes 1 to 2 ms. */
 const bytesPerIteration = 1024 * 1024;
 
-/** Returns an entries file and the CRC-32 that it should end with. Joining a file of 16 MiB at once would take 20 ms. */
+/**
+ * Returns an entries file and the CRC-32 that it should end with. Joining a file of 16 MiB at once would take
+ * 20 ms.
+ */
 async function readWithChecksum(
   target: BackupTarget,
   name: string,
@@ -171,7 +180,10 @@ async function readWithChecksum(
   return [bytes, checksum];
 }
 
-/** Returns the records of an entries file, with a confirmed checksum. @throws EntriesFileError, BackupTargetError */
+/**
+ * Returns the records of an entries file, with a confirmed checksum. @throws EntriesFileError,
+ * BackupTargetError
+ */
 export function readEntries(target: BackupTarget, name: string): Promise<Iterable<EntriesRecord>> {
   return confirmFile(async () => {
     const file = await readWithChecksum(target, name);
@@ -181,7 +193,10 @@ export function readEntries(target: BackupTarget, name: string): Promise<Iterabl
   });
 }
 
-/** Reads an entries file and verifies its checksum, without blocking the event loop. @throws EntriesFileError, BackupTargetError */
+/**
+ * Reads an entries file and verifies its checksum, without blocking the event loop. @throws EntriesFileError,
+ * BackupTargetError
+ */
 export async function forEachEntry(
   target: BackupTarget,
   name: string,
@@ -224,7 +239,10 @@ export async function verifyFile(
 const concurrencyMax = 16;
 const inFlightBytesMax = 4 * 1024 * 1024;
 
-/** Yields each item in order with the promise of `run(item)`, running ahead by at most 16 items and about 4 MiB. */
+/**
+ * Yields each item in order with the promise of `run(item)`, running ahead by at most 16 items and about
+ * 4 MiB.
+ */
 export async function* runAhead<Item, Result>(
   items: AsyncIterable<Item> | Iterable<Item>,
   run: (item: Item) => Promise<Result>,

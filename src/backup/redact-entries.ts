@@ -13,9 +13,10 @@ import { kindOf } from "../state/requests/all-kinds.ts";
 export type IsRejected = (index: RaftIndex) => boolean;
 
 /**
- * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. An entry that had no effect on this
- * member because of local corruption becomes empty: a restore would otherwise apply a write that the member has rejected.
- * The input is never modified, and is returned itself if no entry changes.
+ * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. An entry
+ * that had no effect on this member because of local corruption becomes empty: a restore would otherwise
+ * apply a write that the member has rejected. The input is never modified, and is returned itself if no entry
+ * changes.
  */
 export function redactEntries(run: EntryRun, isRejected?: IsRejected): EntryRun {
   const chunks: Uint8Array[] = [];
@@ -40,7 +41,10 @@ export function redactEntries(run: EntryRun, isRejected?: IsRejected): EntryRun 
   return { ...run, records: Buffer.concat([...chunks, run.records.subarray(copiedTo)]) };
 }
 
-/** Recognizes a KV or lease request by the protobuf tag that it starts with. These have no credentials, so most entries need no decoding. */
+/**
+ * Recognizes a KV or lease request by the protobuf tag that it starts with. These have no credentials, so
+ * most entries need no decoding.
+ */
 function isDataRequest(firstByte: number): boolean {
   const isCompleteTag = firstByte < 0x80;
   const isLengthDelimited = (firstByte & 7) === 2;

@@ -1,4 +1,7 @@
-/** Finds the histories that a restore or a forced start has replaced, and their files. Only an operator deletes them. See DESIGN.md. */
+/**
+ * Finds the histories that a restore or a forced start has replaced, and their files. Only an operator
+ * deletes them. See DESIGN.md.
+ */
 import { type Catalog, historyEndingAt } from "./catalog.ts";
 import { generationOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
 import { formatName } from "./names.ts";
@@ -24,7 +27,10 @@ interface ExclusivePart {
 
 const replaces = (later: History, earlier: History): boolean => isReplacedBy(earlier, generationOf(later));
 
-/** Lists the replaced histories in an order in which they can be deleted, without any of them becoming current again. */
+/**
+ * Lists the replaced histories in an order in which they can be deleted, without any of them becoming current
+ * again.
+ */
 export function replacedHistories(catalog: Catalog): ReplacedHistory[] {
   const { histories } = catalog;
   const current = withoutReplaced(histories).filter(({ chains }) => chains.length > 0);
@@ -83,9 +89,10 @@ function bytesOfPart({ timeline, neededThrough }: ExclusivePart): number {
 }
 
 /**
- * Deletes the files of a replaced history. The snapshots are first, so that nothing can be restored from the rest. The tip is last,
- * because it identifies the rest as replaced.
- * @throws BackupTargetError at the first file that cannot be deleted. No later history of the list may be removed then.
+ * Deletes the files of a replaced history. The snapshots are first, so that nothing can be restored from the
+ * rest. The tip is last, because it identifies the rest as replaced.
+ * @throws BackupTargetError at the first file that cannot be deleted. No later history of the list may be
+ * removed then.
  */
 export async function removeHistory(target: BackupTarget, { parts }: ReplacedHistory): Promise<void> {
   for (const { timeline, neededThrough = -1 } of parts) {

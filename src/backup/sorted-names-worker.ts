@@ -1,4 +1,7 @@
-/** The worker of sorted-names.ts. Each pass over the directory selects the next `passNames` names; each page is sent on request. */
+/**
+ * The worker of sorted-names.ts. Each pass over the directory selects the next `passNames` names; each page
+ * is sent on request.
+ */
 import { closeSync, opendirSync, openSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
 import { openLibc } from "../lib/runtime/libc.ts";
@@ -13,7 +16,10 @@ const libc =
     ? await openLibc({ getdents64: { parameters: ["i32", "buffer", "u64"], result: "i64" } })
     : undefined;
 
-/** `struct linux_dirent64`: inode and offset (8 bytes each), record length (2), type (1), null-terminated name. */
+/**
+ * `struct linux_dirent64`: inode and offset (8 bytes each), record length (2), type (1), null-terminated
+ * name.
+ */
 const recordLengthOffset = 16;
 const nameOffset = 19;
 

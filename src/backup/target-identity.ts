@@ -1,10 +1,16 @@
-/** Distinguishes a member's backup directory from whatever else appears at its path, such as an empty mount point. See DESIGN.md. */
+/**
+ * Distinguishes a member's backup directory from whatever else appears at its path, such as an empty mount
+ * point. See DESIGN.md.
+ */
 import { join, resolve } from "node:path";
 import { formatName } from "./names.ts";
 import type { BackupPosition, TargetIdentity } from "./position.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
-/** Only the marker's name counts, so that `touch` can create it. It is hidden, so that it survives `rm -r target/*`. */
+/**
+ * Only the marker's name counts, so that `touch` can create it. It is hidden, so that it survives
+ * `rm -r target/*`.
+ */
 export const markerPrefix = ".etclite-target-";
 
 /** The absolute path of a directory target. Empty for a bucket, which cannot be unmounted. */
@@ -21,7 +27,9 @@ async function readId(target: BackupTarget): Promise<string | undefined> {
   return ids.find((id) => /^[\w-]+$/.test(id));
 }
 
-/** The identity of a target that is being restored. One without a marker gets `newId` with its next upload. */
+/**
+ * The identity of a target that is being restored. One without a marker gets `newId` with its next upload.
+ */
 export async function readIdentity(target: BackupTarget, newId: string): Promise<TargetIdentity> {
   const directory = directoryOf(target.location);
   if (directory === "") return { directory, id: "" };
@@ -31,8 +39,10 @@ export async function readIdentity(target: BackupTarget, newId: string): Promise
 }
 
 /**
- * Returns the identity to keep in the position, and creates the marker in a directory that is new to this member.
- * @throws BackupTargetError if the member has used this path, and the directory has neither its marker nor its last timeline.
+ * Returns the identity to keep in the position, and creates the marker in a directory that is new to this
+ * member.
+ * @throws BackupTargetError if the member has used this path, and the directory has neither its marker nor
+ * its last timeline.
  */
 export async function confirmIdentity(
   target: BackupTarget,
@@ -53,7 +63,8 @@ export async function confirmIdentity(
     if (!hasTimeline) throw otherDirectoryError(directory, expectedId);
   }
 
-  // The directory is new to this member, or only its marker has changed. An existing marker is kept, because a peer may expect it.
+  // The directory is new to this member, or only its marker has changed. An existing marker is kept, because
+  // a peer may expect it.
   const foundId = await readId(target);
   if (foundId !== undefined) return { directory, id: foundId };
 
@@ -85,7 +96,10 @@ const otherDirectoryError = (directory: string, id: string): BackupTargetError =
     { isMisconfigured: true },
   );
 
-/** Whether the target has the timeline that this member last wrote or, before its first upload, one that its restore has replaced. */
+/**
+ * Whether the target has the timeline that this member last wrote or, before its first upload, one that its
+ * restore has replaced.
+ */
 async function hasKnownTimeline(
   target: BackupTarget,
   { written, generation }: BackupPosition,

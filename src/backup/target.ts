@@ -1,22 +1,30 @@
-/** Stores the immutable, named files of a backup. Implemented by a directory (directory-target.ts) and by S3. */
+/**
+ * Stores the immutable, named files of a backup. Implemented by a directory (directory-target.ts) and by S3.
+ */
 import { concatBytes } from "../lib/bytes.ts";
 
-/** Every method rejects with `BackupTargetError` if the target fails. A directory that does not exist yet is empty. */
+/**
+ * Every method rejects with `BackupTargetError` if the target fails. A directory that does not exist yet is
+ * empty.
+ */
 export interface BackupTarget {
   /** The path or URL, for messages. */
   readonly location: string;
   /**
-   * The files of one directory whose names start with `prefix`, in ascending order, in pages of at most 1,000. Memory use does not
-   * depend on the number of files. Throws if the listing may be incomplete.
+   * The files of one directory whose names start with `prefix`, in ascending order, in pages of at most
+   * 1,000. Memory use does not depend on the number of files. Throws if the listing may be incomplete.
    */
   scan(prefix: string, options?: ListOptions): AsyncIterable<readonly ListedFile[]>;
-  /** The distinct first path components of all names, sorted and without the slash. May include empty directories. */
+  /**
+   * The distinct first path components of all names, sorted and without the slash. May include empty
+   * directories.
+   */
   directories(): Promise<readonly string[]>;
   /** A file's content in chunks. Leaving the loop early releases its resources. */
   read(name: string, options?: ReadOptions): AsyncIterable<Uint8Array>;
   /**
-   * Resolves when the complete file is durable. An incomplete file is never visible. `content` must have `totalBytes`.
-   * Rejects with `NameTakenError` if the name exists, and leaves that file unchanged.
+   * Resolves when the complete file is durable. An incomplete file is never visible. `content` must have
+   * `totalBytes`. Rejects with `NameTakenError` if the name exists, and leaves that file unchanged.
    */
   create(name: string, content: BackupContent, totalBytes: number, signal?: AbortSignal): Promise<void>;
   /** Succeeds if the file does not exist. */
@@ -29,7 +37,10 @@ export interface BackupTarget {
 /** Chunks that are not modified after they are passed. */
 export type BackupContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
-/** Resolves when a request with a body of `bytes`, which has failed `failures` times in a row, is to be repeated. A rejection fails it. */
+/**
+ * Resolves when a request with a body of `bytes`, which has failed `failures` times in a row, is to be
+ * repeated. A rejection fails it.
+ */
 export type OutageWait = (reason: string, bytes: number, failures: number) => Promise<void>;
 
 export interface ReadOptions {
@@ -57,9 +68,15 @@ export interface ListedFile {
 export class BackupTargetError extends Error {
   /** The file does not exist. */
   readonly isMissing: boolean;
-  /** The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not help. */
+  /**
+   * The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not
+   * help.
+   */
   readonly isArchived: boolean;
-  /** The target has responded, and denies access or is not the expected one. Unlike an outage, this lasts until an operator acts. */
+  /**
+   * The target has responded, and denies access or is not the expected one. Unlike an outage, this lasts
+   * until an operator acts.
+   */
   readonly isMisconfigured: boolean;
 
   constructor(

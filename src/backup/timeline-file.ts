@@ -1,4 +1,7 @@
-/** A timeline's metadata, stored as `timeline.json`: its writer, its parent and its retention settings. Written before its other files. */
+/**
+ * A timeline's metadata, stored as `timeline.json`: its writer, its parent and its retention settings.
+ * Written before its other files.
+ */
 import type { RaftIndex } from "../lib/ids.ts";
 import { formatName, isTimelineId } from "./names.ts";
 import { type BackupTarget, readAll } from "./target.ts";
@@ -9,11 +12,17 @@ export interface TimelineLink {
   readonly index: RaftIndex;
 }
 
-/** The timelines that a cluster writes until its data is restored or its revision is bumped. As in Litestream, that starts the next one. */
+/**
+ * The timelines that a cluster writes until its data is restored or its revision is bumped. As in Litestream,
+ * that starts the next one.
+ */
 export interface Generation {
   /** Random. */
   readonly id: string;
-  /** The ends of the histories that this generation has replaced. One that grows afterwards belongs to a cluster that still runs. */
+  /**
+   * The ends of the histories that this generation has replaced. One that grows afterwards belongs to a
+   * cluster that still runs.
+   */
   readonly replaces: readonly TimelineLink[];
 }
 
@@ -27,7 +36,10 @@ export interface TimelineInfo {
   readonly tokenDigest?: string | undefined;
   /** Unix milliseconds. */
   readonly beginMs: number;
-  /** The timeline whose history this one continues after `index`. Undefined for the first timeline of a history. */
+  /**
+   * The timeline whose history this one continues after `index`. Undefined for the first timeline of a
+   * history.
+   */
   readonly parent: TimelineLink | undefined;
   /** A copy of the parent's own link, so that one corrupt metadata file does not split a history. */
   readonly grandparent?: TimelineLink | undefined;
@@ -54,7 +66,10 @@ export function describeTimeline({ id, info }: { id: string; info: TimelineInfo 
 /** It stands for the format of all files of the timeline. */
 const version = 2;
 
-/** The timeline may be intact, so unlike a corrupt one, it must not be skipped, restored without its metadata, or expired. */
+/**
+ * The timeline may be intact, so unlike a corrupt one, it must not be skipped, restored without its metadata,
+ * or expired.
+ */
 export class UnknownFormatError extends Error {
   override readonly name = "UnknownFormatError";
 }
@@ -91,7 +106,10 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
   return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
 }
 
-/** @throws BackupTargetError if the file cannot be read, UnknownFormatError, or an Error if its content is invalid. */
+/**
+ * @throws BackupTargetError if the file cannot be read, UnknownFormatError, or an Error if its content is
+ * invalid.
+ */
 export async function readTimelineFile(target: BackupTarget, timeline: string): Promise<TimelineInfo> {
   const name = formatName({ kind: "metadata", timeline });
   const info = decode(new TextDecoder().decode(await readAll(target, name)), `${target.location}: ${name}`);

@@ -1,4 +1,7 @@
-/** Summarizes the timelines of a target. Memory grows with the number of timelines and snapshots, not of entries files. */
+/**
+ * Summarizes the timelines of a target. Memory grows with the number of timelines and snapshots, not of
+ * entries files.
+ */
 import { isTimelineId, parseName, type RecoveryPoint } from "./names.ts";
 import { BadFileError, type LogFile, runAhead, type SnapshotFile, tryRead } from "./read-files.ts";
 import type { BackupTarget, ListOptions } from "./target.ts";
@@ -17,7 +20,10 @@ export interface TimelineHead {
   readonly childIndexes: ReadonlySet<number>;
 }
 
-/** Consecutive entries files of one timeline. A segment ends at a hole, where a child starts, and where the clock went backwards. */
+/**
+ * Consecutive entries files of one timeline. A segment ends at a hole, where a child starts, and where the
+ * clock went backwards.
+ */
 export interface Segment {
   readonly first: LogFile;
   last: LogFile;
@@ -71,7 +77,10 @@ export async function readHeads(target: BackupTarget): Promise<ReadonlyMap<strin
   return heads;
 }
 
-/** A timeline's metadata has a copy of its parent's link, which keeps the history connected if the parent is deleted or corrupt. */
+/**
+ * A timeline's metadata has a copy of its parent's link, which keeps the history connected if the parent is
+ * deleted or corrupt.
+ */
 function repairLink(head: MutableHead, heads: ReadonlyMap<string, MutableHead>): void {
   const { parent: link, grandparent } = head.info ?? {};
   if (link === undefined || grandparent === undefined) return;
@@ -166,7 +175,10 @@ export function lastPointOf({
 export const endIndexOf = (timeline: Timeline): number =>
   lastPointOf(timeline)?.index ?? timeline.parent?.index ?? 0;
 
-/** Yields `tip` and its ancestors, each with the last index that it contributes. Stops at a timeline that no longer exists. */
+/**
+ * Yields `tip` and its ancestors, each with the last index that it contributes. Stops at a timeline that no
+ * longer exists.
+ */
 export function* ancestry<Head extends TimelineHead>(
   tip: Head,
   timelines: ReadonlyMap<string, Head>,

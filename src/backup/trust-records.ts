@@ -7,7 +7,9 @@ import { currentIdOf } from "../transport/tls/secret-rotation.ts";
 import { type BackupTarget, BackupTargetError, createText, namesWith } from "./target.ts";
 
 export const trustRecordPrefix = "trust-";
-/** Anyone with the target's credentials can add files, so the work is bounded. A full record has about 1.7 MB. */
+/**
+ * Anyone with the target's credentials can add files, so the work is bounded. A full record has about 1.7 MB.
+ */
 const recordsMax = 16;
 const recordBytesMax = 4 * 1024 * 1024;
 const loadAttemptsMax = 5;

@@ -43,7 +43,8 @@ export interface CallChannel {
   latest: { readonly addresses: { remote: string; local: string }; readonly isSecure: boolean } | undefined;
   /**
    * Starts a call on the next ready endpoint, waiting for one if necessary.
-   * @throws EtcdError if the deadline passes, the signal aborts or the channel closes first. Nothing was sent.
+   * @throws EtcdError if the deadline passes, the signal aborts or the channel closes first. Nothing was
+   * sent.
    */
   open(path: string, listener: StreamListener, options?: CallOptions): Promise<OpenCall>;
   /** Synchronous version of `open`. Returns undefined if no endpoint is ready. */

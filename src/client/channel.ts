@@ -20,7 +20,10 @@ import { HeaderBlockCache } from "./http2/header-block-cache.ts";
 export interface ChannelOptions {
   /** TLS options. If undefined, only endpoints with a TLS scheme such as `https` use TLS. */
   readonly tls?: ConnectionOptions | undefined;
-  /** Replaces `tls` for each connection attempt, so that a renewed certificate is used. A failure fails the attempt. */
+  /**
+   * Replaces `tls` for each connection attempt, so that a renewed certificate is used. A failure fails the
+   * attempt.
+   */
   readonly loadTls?: ((signal: AbortSignal) => Promise<ConnectionOptions | undefined>) | undefined;
   /** Selects the HTTP proxy for a TCP endpoint. Default: all connections are direct. */
   readonly proxyFor?: ((endpoint: Endpoint) => HttpProxy | undefined) | undefined;
@@ -57,12 +60,15 @@ const backoff = { firstMs: 1_000, factor: 1.6, maxMs: 120_000, jitter: 0.2 } as 
 /** Delay between the first connection attempts to successive endpoints. */
 const staggerMs = 250;
 /**
- * A connection is replaced when its member has been unavailable for `firstMs`. The time doubles with each replacement,
- * because a cluster without a quorum has no better member. An outage is over after a successful call and `gapMs` without
- * a failure.
+ * A connection is replaced when its member has been unavailable for `firstMs`. The time doubles with each
+ * replacement, because a cluster without a quorum has no better member. An outage is over after a successful
+ * call and `gapMs` without a failure.
  */
 const redial = { firstMs: 2_000, maxMs: 30_000, gapMs: 30_000 } as const;
-/** A connection that is lost sooner than this after the handshake is followed by a delay, like a failed attempt. */
+/**
+ * A connection that is lost sooner than this after the handshake is followed by a delay, like a failed
+ * attempt.
+ */
 const shortLivedMs = 1_000;
 const noKeepAlive: KeepAlive = { timeMs: 0, timeoutMs: 20_000 };
 
@@ -106,8 +112,9 @@ class Subchannel {
   }
 
   /**
-   * Records that the member cannot serve calls although it is connected. If that lasts, dials again, because a load
-   * balancer or a DNS name may lead to another member. The old connection stays in use until the new one is ready.
+   * Records that the member cannot serve calls although it is connected. If that lasts, dials again, because
+   * a load balancer or a DNS name may lead to another member. The old connection stays in use until the new
+   * one is ready.
    */
   onUnavailable(): void {
     const now = performance.now();
@@ -164,7 +171,9 @@ class Subchannel {
     }
   }
 
-  /** Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining. */
+  /**
+   * Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining.
+   */
   async #connect(): Promise<ClientConnection> {
     const { loadTls, keepAlive = noKeepAlive } = this.#options;
     const { signal } = this.#closed;
@@ -346,7 +355,9 @@ export class Channel implements CallChannel {
     };
   }
 
-  /** Returns the next ready connection. One that has stopped responding is chosen only if there is no other. */
+  /**
+   * Returns the next ready connection. One that has stopped responding is chosen only if there is no other.
+   */
   #pick(): Subchannel | undefined {
     let suspect: Subchannel | undefined;
     for (let tried = 0; tried < this.#subchannels.length; tried++) {

@@ -6,15 +6,18 @@ import { errors, goStatusText } from "../codec/errors/table.ts";
 import { toError } from "../lib/caught.ts";
 
 /**
- * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied. Errors of `client.raw` have the
- * message that Go's clientv3 prints.
+ * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied. Errors of `client.raw`
+ * have the message that Go's clientv3 prints.
  */
 export class ClientError extends Error {
   /** The gRPC status code. */
   readonly code: GrpcCode;
   /** The gRPC status message. */
   readonly text: string;
-  /** Identifies the errors that etcd defines, such as "compacted" or "leaseNotFound"; undefined for all others. */
+  /**
+   * Identifies the errors that etcd defines, such as "compacted" or "leaseNotFound"; undefined for all
+   * others.
+   */
   readonly reason: ErrorReason | undefined;
 
   constructor(error: EtcdError, message?: string) {
@@ -28,16 +31,16 @@ export class ClientError extends Error {
 }
 
 /**
- * A write was sent, but its result is unknown: it may have been applied, may still be applied, or may never be.
- * The client does not retry it. Read the key to find out, or repeat the write if that is harmless.
+ * A write was sent, but its result is unknown: it may have been applied, may still be applied, or may never
+ * be. The client does not retry it. Read the key to find out, or repeat the write if that is harmless.
  */
 export class OutcomeUnknownError extends ClientError {
   override name = "OutcomeUnknownError";
 }
 
 /**
- * A read or watch needs a revision that has been compacted, or that a restore has discarded. Read the current keys
- * and continue from there.
+ * A read or watch needs a revision that has been compacted, or that a restore has discarded. Read the current
+ * keys and continue from there.
  */
 export class CompactedError extends ClientError {
   override name = "CompactedError";
@@ -95,7 +98,8 @@ export class ConnectionClosingError extends EtcdError {
 
 /**
  * Converts `error` to the form that callers see. `isContextDone` means that the caller's deadline has passed
- * or its signal has aborted. `isSentWrite` means that the server may have received a request that changes state.
+ * or its signal has aborted. `isSentWrite` means that the server may have received a request that changes
+ * state.
  */
 export function clientError(error: unknown, isContextDone: boolean, isSentWrite = false): Error {
   if (!(error instanceof EtcdError)) return toError(error);

@@ -64,8 +64,8 @@ export interface GivenEndpoints {
 }
 
 /**
- * Whether using `learned`, a URL from the member list, would send credentials and data in plaintext although the user chose
- * TLS for an endpoint. A URL that the user also gave is never a downgrade.
+ * Whether using `learned`, a URL from the member list, would send credentials and data in plaintext although
+ * the user chose TLS for an endpoint. A URL that the user also gave is never a downgrade.
  */
 export function isDowngrade(learned: string, { endpoints, tls }: GivenEndpoints): boolean {
   const isSecure = (text: string) => usesTls(parseEndpoint(text), tls !== undefined);

@@ -17,7 +17,9 @@ const timerSlackMs = 2;
 const failoverDelayMs = 50;
 /** Timeout for the first response if the TTL is not known yet. clientv3 uses the same value. */
 const firstResponseSeconds = 5;
-/** The share of the TTL after which a lease counts as lost. The rest allows for late timers and clock drift. */
+/**
+ * The share of the TTL after which a lease counts as lost. The rest allows for late timers and clock drift.
+ */
 const trustedShare = 0.95;
 
 /**
@@ -135,7 +137,9 @@ export class LeaseRenewer {
     this.#ended.abort(reason);
   }
 
-  /** Renews after `firstDelayMs` and then periodically, and yields each response. Ends when `signal` aborts. */
+  /**
+   * Renews after `firstDelayMs` and then periodically, and yields each response. Ends when `signal` aborts.
+   */
   async *renewals(firstDelayMs: number): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
     try {
       if (firstDelayMs > 0) await pause(firstDelayMs, this.signal);
@@ -148,7 +152,9 @@ export class LeaseRenewer {
     }
   }
 
-  /** Sends attempts until one succeeds. Earlier attempts stay open, because a slow member may still respond. */
+  /**
+   * Sends attempts until one succeeds. Earlier attempts stay open, because a slow member may still respond.
+   */
   async #renew(): Promise<LeaseKeepAliveResponse | undefined> {
     const round = childController(this.signal);
     const options = { signal: round.signal, timeoutMs: attemptTimeoutMs, requireLeader: true };
@@ -183,7 +189,10 @@ export class LeaseRenewer {
     return renewed;
   }
 
-  /** Without these limits, a member that is slow or has just restarted would receive ten renewals for each lease. */
+  /**
+   * Without these limits, a member that is slow or has just restarted would receive ten renewals for each
+   * lease.
+   */
   #needsAttempt(openCount: number, sentLastMs: number): boolean {
     if (openCount === 0) return true;
     // The open attempt is sent as soon as there is a connection.

@@ -114,7 +114,8 @@ export class RpcClient {
 
   /**
    * Makes a unary call, retrying when that is safe.
-   * @throws OutcomeUnknownError if the method is not repeatable and may have been applied, otherwise ClientError.
+   * @throws OutcomeUnknownError if the method is not repeatable and may have been applied, otherwise
+   * ClientError.
    */
   async unary<Request, Response>(
     method: Method<"unary", Request, Response>,
@@ -166,8 +167,9 @@ export class RpcClient {
   }
 
   /**
-   * Returns the call's deadline, or an earlier one for the first attempt of a repeatable call. A member that has just been
-   * partitioned accepts a read and holds it for up to 14 s, so two thirds of the time are kept for another member.
+   * Returns the call's deadline, or an earlier one for the first attempt of a repeatable call. A member that
+   * has just been partitioned accepts a read and holds it for up to 14 s, so two thirds of the time are kept
+   * for another member.
    */
   #attemptDeadline(
     method: Method<MethodKind, unknown, unknown>,
@@ -183,7 +185,10 @@ export class RpcClient {
     return Math.min(deadlineMs, now + Math.max(firstAttemptMsMin, (deadlineMs - now) / 3));
   }
 
-  /** Waits only after each quorum of attempts, as clientv3 does, because every attempt goes to the next endpoint. */
+  /**
+   * Waits only after each quorum of attempts, as clientv3 does, because every attempt goes to the next
+   * endpoint.
+   */
   async #backOff(attempt: number, options: RequestOptions, previous: EtcdError): Promise<void> {
     if (attempt % quorumOf(this.endpoints.length) !== 0) return;
 
@@ -324,7 +329,10 @@ export class RpcClient {
     }
   }
 
-  /** Calls the function until it returns a token or the client closes, whatever the deadlines of the waiting calls. */
+  /**
+   * Calls the function until it returns a token or the client closes, whatever the deadlines of the waiting
+   * calls.
+   */
   #callTokenFunction(token: () => unknown): Promise<void> {
     const done = childController(this.closed);
     const call = async () => checkToken("its result", await token());
@@ -426,7 +434,9 @@ function isContextDone({ deadlineMs, signal }: RequestOptions): boolean {
   return signal?.aborted === true || remainingMs(deadlineMs) <= 2;
 }
 
-/** @throws ClientError if the signal has aborted or the deadline has passed. `previous` explains a timeout. */
+/**
+ * @throws ClientError if the signal has aborted or the deadline has passed. `previous` explains a timeout.
+ */
 export function throwIfContextDone(options: RequestOptions, previous?: EtcdError): void {
   if (!isContextDone(options)) return;
   const error = options.signal?.aborted ? errors.contextCanceled() : errors.contextDeadlineExceeded();

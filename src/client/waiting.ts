@@ -7,8 +7,8 @@ export const timerMsMax = 2 ** 31 - 1;
 const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
- * Calls `listener` when `signal` aborts, or now if it has. Returns a function that removes the listener. Unlike
- * `addEventListener`, both take constant time, which matters when thousands of calls share a signal.
+ * Calls `listener` when `signal` aborts, or now if it has. Returns a function that removes the listener.
+ * Unlike `addEventListener`, both take constant time, which matters when thousands of calls share a signal.
  */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener();
@@ -30,8 +30,8 @@ function notifyListeners(this: AbortSignal): void {
 }
 
 /**
- * Resolves after `delayMs`, when `signal` aborts or when `early` settles, whichever is first. Never rejects, and
- * always handles a rejection of `early`.
+ * Resolves after `delayMs`, when `signal` aborts or when `early` settles, whichever is first. Never rejects,
+ * and always handles a rejection of `early`.
  */
 export function pause(delayMs: number, signal?: AbortSignal, early?: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
@@ -70,7 +70,9 @@ export function childController(...parents: readonly (AbortSignal | undefined)[]
 /** How long a function of the application may take before it counts as failed, and is called again. */
 const applicationTimeoutMs = 15_000;
 
-/** Calls a function that the application supplied. Its error, or its silence, becomes an Error that names it. */
+/**
+ * Calls a function that the application supplied. Its error, or its silence, becomes an Error that names it.
+ */
 export async function callApplication<T>(
   name: string,
   run: () => Promise<T>,
@@ -90,7 +92,10 @@ export async function callApplication<T>(
 
 const repeatMs = { first: 100, max: 5_000 } as const;
 
-/** Runs `step` until `signal` aborts, and reports its errors. The delay between runs grows while they are short. */
+/**
+ * Runs `step` until `signal` aborts, and reports its errors. The delay between runs grows while they are
+ * short.
+ */
 export async function repeat(
   step: () => Promise<unknown>,
   signal: AbortSignal,

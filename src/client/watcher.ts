@@ -50,8 +50,9 @@ export interface WatchRange {
   /** 0 starts after the current revision. */
   readonly startRevision?: bigint;
   /**
-   * A revision that the cluster is known to have reached; may be 0. If set, the watch fails with a `CompactedError`
-   * when the cluster is rolled back. By default it waits for its revision to be reached again, as in clientv3.
+   * A revision that the cluster is known to have reached; may be 0. If set, the watch fails with a
+   * `CompactedError` when the cluster is rolled back. By default it waits for its revision to be reached
+   * again, as in clientv3.
    */
   readonly knownRevision?: bigint;
   readonly prevKv?: boolean;
@@ -64,8 +65,8 @@ export interface WatchMultiplexerOptions {
   /** Whether to leave a member that has no leader, and so may not receive new events. Default: true. */
   readonly requireLeader?: boolean | undefined;
   /**
-   * For watches that must outlast every outage: requests progress, which keeps the resume revision of an idle watch
-   * ahead of compaction, and retries on a learner, and with new tokens, without a limit.
+   * For watches that must outlast every outage: requests progress, which keeps the resume revision of an idle
+   * watch ahead of compaction, and retries on a learner, and with new tokens, without a limit.
    */
   readonly failsOver?: boolean;
 }
@@ -364,7 +365,10 @@ export class WatchMultiplexer {
     this.#stream.send({ create_request: { ...watch.request, start_revision: watch.nextRevision } });
   }
 
-  /** Also needed after a compaction: the server keeps such a watch, and it would block progress for all others. */
+  /**
+   * Also needed after a compaction: the server keeps such a watch, and it would block progress for all
+   * others.
+   */
   #cancel(watch: Watch): void {
     if (watch.id === undefined) return;
     this.#stream?.send({ cancel_request: { watch_id: watch.id } });
@@ -406,8 +410,8 @@ export class WatchMultiplexer {
   }
 
   /**
-   * Handles a create response, and fails the watch if the cluster has been restored or replaced: the server accepts a
-   * future revision, and would skip all changes before it. Returns the new value of `confirmed`.
+   * Handles a create response, and fails the watch if the cluster has been restored or replaced: the server
+   * accepts a future revision, and would skip all changes before it. Returns the new value of `confirmed`.
    */
   async #onCreated(response: WatchResponse, confirmed: bigint, signal: AbortSignal): Promise<bigint> {
     const watch = this.#pendingCreates.shift();
@@ -448,7 +452,8 @@ export class WatchMultiplexer {
 
   /** The watches that a permanent error of the stream ends. The others get a new stream. */
   #causesOf(error: unknown): Iterable<Watch> {
-    // etclite ends a stream when all the watches that it has are denied. Otherwise, a new request is the likely cause.
+    // etclite ends a stream when all the watches that it has are denied. Otherwise, a new request is the
+    // likely cause.
     const suspects = [...this.#watches].filter(({ id, createdRevision }) =>
       hasReason(error, "permissionDenied") ? id !== undefined : createdRevision === undefined,
     );

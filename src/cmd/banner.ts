@@ -1,4 +1,7 @@
-/** The URLs that a user needs after starting a server: printed as a banner in a terminal, and logged otherwise. */
+/**
+ * The URLs that a user needs after starting a server: printed as a banner in a terminal, and logged
+ * otherwise.
+ */
 import { resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { redactValue } from "../config/redact.ts";

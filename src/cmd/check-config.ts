@@ -1,4 +1,7 @@
-/** `etclite check-config`: validates the server's flags, variables and configuration file without starting a server. */
+/**
+ * `etclite check-config`: validates the server's flags, variables and configuration file without starting a
+ * server.
+ */
 
 import { readFileSync } from "node:fs";
 import type { Notice } from "../config/config.ts";

@@ -32,8 +32,8 @@ export function runCompletion(args: readonly string[], output: CommandOutput): P
 }
 
 /**
- * Returns the candidates for the last of `args`, in the format of `complete`. `descriptions` lists the binary's
- * commands, and `tools` holds the command trees of ctl and utl.
+ * Returns the candidates for the last of `args`, in the format of `complete`. `descriptions` lists the
+ * binary's commands, and `tools` holds the command trees of ctl and utl.
  */
 export function completeEtclite(
   args: readonly string[],

@@ -9,7 +9,10 @@ import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
-/** Standard output carries the tokens that commands print, so it is filtered only if it may quote a misplaced secret. */
+/**
+ * Standard output carries the tokens that commands print, so it is filtered only if it may quote a misplaced
+ * secret.
+ */
 const hasSecretArgument = process.argv.some((arg) => withoutSecrets(arg) !== arg);
 
 const output = {

@@ -47,8 +47,8 @@ Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as tha
 `;
 
 /**
- * Handles help, version, completion and unknown commands, and resolves to the exit status. `start` runs the binary with
- * other arguments.
+ * Handles help, version, completion and unknown commands, and resolves to the exit status. `start` runs the
+ * binary with other arguments.
  */
 export async function handleHelpOrUnknownCommand(
   [first = "", ...others]: readonly string[],

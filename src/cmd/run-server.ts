@@ -97,7 +97,8 @@ async function start(
   announce(logger, args, notices);
   warnOfReservationLimit(logger, output);
 
-  // If the event loop ran empty, status 0 would look like a removal, and systemd would not restart the member.
+  // If the event loop ran empty, status 0 would look like a removal, and systemd would not restart the
+  // member.
   process.exitCode = 1;
   const service = openSystemdService(logger);
   const stop = untilStopped(logger);
@@ -134,7 +135,8 @@ async function serve(
     await runMember({ config, logger, signal: stop.signal, onReady, onFatal: stop.fatal });
     return stop.signal.aborted ? await stop.requested : 0;
   } catch (cause) {
-    // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first one.
+    // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first
+    // one.
     if (stop.signal.aborted) {
       const isFirstError = (await stop.requested) === 0;
       if (isFirstError) stop.fatal(toError(cause));
@@ -147,7 +149,10 @@ async function serve(
   }
 }
 
-/** Any file operation of the start can be denied, so the remedy is added here to the errors that still have the system's code. */
+/**
+ * Any file operation of the start can be denied, so the remedy is added here to the errors that still have
+ * the system's code.
+ */
 function describeStartError(error: unknown): string {
   const { code, path, file } = toError(error) as NodeJS.ErrnoException & { file?: string };
   const deniedPath = code === "EACCES" ? (path ?? file) : undefined;
@@ -185,7 +190,10 @@ function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLo
   return { logger, output };
 }
 
-/** The runtime's errors at the limit, such as "Failed to spawn worker thread", do not mention it, and most cannot be caught. */
+/**
+ * The runtime's errors at the limit, such as "Failed to spawn worker thread", do not mention it, and most
+ * cannot be caught.
+ */
 function warnOfReservationLimit(logger: Logger, output: LogOutput): void {
   const limit = reservationLimit();
   if (limit === undefined) return;

@@ -10,8 +10,9 @@ export interface Stop {
   /** Logs the error and requests shutdown with exit status 1. */
   readonly fatal: (error: Error) => void;
   /**
-   * Ends the process with the signal that requested the shutdown, as etcd does. A supervisor can then distinguish a member that was
-   * killed from one that was removed, which exits with status 0. Resolves if there was no signal, or if it has no effect, as for PID 1.
+   * Ends the process with the signal that requested the shutdown, as etcd does. A supervisor can then
+   * distinguish a member that was killed from one that was removed, which exits with status 0. Resolves if
+   * there was no signal, or if it has no effect, as for PID 1.
    */
   readonly raiseAgain: () => Promise<void>;
 }

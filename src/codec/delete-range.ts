@@ -99,7 +99,10 @@ function encodedSize({ encodedPrevKvs }: DeleteRangeResponse): number {
   return encodedPrevKvs?.reduce((bytes, chunk) => bytes + chunk.length, 0) ?? 0;
 }
 
-/** Returns a copy of the rows of a RangeResponse as the rows of a DeleteRangeResponse, which differ only in their tags. */
+/**
+ * Returns a copy of the rows of a RangeResponse as the rows of a DeleteRangeResponse, which differ only in
+ * their tags.
+ */
 export function asPrevKvs(rangeRows: Uint8Array): Uint8Array {
   const rows = new Uint8Array(rangeRows);
   const reader = new Reader(rangeRows);
@@ -111,7 +114,10 @@ export function asPrevKvs(rangeRows: Uint8Array): Uint8Array {
   return rows;
 }
 
-/** Encodes the previous values of a large deletion as they are read. As objects, they would take several times the memory. */
+/**
+ * Encodes the previous values of a large deletion as they are read. As objects, they would take several times
+ * the memory.
+ */
 export class PrevKvCollector {
   #chunks = new ChunkWriter();
   #rows: KeyValue[] = [];

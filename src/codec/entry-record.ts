@@ -1,6 +1,7 @@
 /**
- * The record of one log entry: the kind byte 2, a varint length and a raftpb.Entry. The WAL and the entries files of a
- * backup both use it, so that a backup copies records without re-encoding them. Changing it changes both formats.
+ * The record of one log entry: the kind byte 2, a varint length and a raftpb.Entry. The WAL and the entries
+ * files of a backup both use it, so that a backup copies records without re-encoding them. Changing it
+ * changes both formats.
  */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";

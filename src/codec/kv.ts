@@ -77,14 +77,19 @@ export interface DeleteRangeRequest {
   readonly prevKv: boolean;
 }
 
-/** Stands for the rows of a range at the revision before a write, which take `length` bytes in wire format. */
+/**
+ * Stands for the rows of a range at the revision before a write, which take `length` bytes in wire format.
+ */
 export interface OmittedRows extends Pick<DeleteRangeRequest, "key" | "rangeEnd"> {
   readonly length: number;
 }
 
 export interface DeleteRangeResponse {
   readonly deleted: number;
-  /** Set in place of all previous values if they were too large to keep. Such a response can only be encoded in chunks. */
+  /**
+   * Set in place of all previous values if they were too large to keep. Such a response can only be encoded
+   * in chunks.
+   */
   readonly omittedPrevKvs?: OmittedRows;
   /** The rows that precede `prevKvs` in a large response, in wire format. See `PrevKvCollector`. */
   readonly encodedPrevKvs?: readonly Uint8Array[];

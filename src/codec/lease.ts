@@ -40,8 +40,8 @@ export function encodeLeaseGrantRequest(request: LeaseGrantRequest): Uint8Array 
 }
 
 /**
- * Encodes a LeaseGrantResponse or LeaseKeepAliveResponse, which have the same fields. In the latter, `ttlSeconds` is 0 if
- * the lease does not exist.
+ * Encodes a LeaseGrantResponse or LeaseKeepAliveResponse, which have the same fields. In the latter,
+ * `ttlSeconds` is 0 if the lease does not exist.
  */
 export function encodeLeaseResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
   const size = headerSize(header) + bigFieldSize(response.id) + numberFieldSize(response.ttlSeconds);

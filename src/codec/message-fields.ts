@@ -1,4 +1,7 @@
-/** The fields of each message, from the table that scripts/api-types.ts generates. A row is parsed at its first use. */
+/**
+ * The fields of each message, from the table that scripts/api-types.ts generates. A row is parsed at its
+ * first use.
+ */
 import { noBytes } from "../lib/bytes.ts";
 import { fieldsByMessage } from "./gen/fields.ts";
 import type { Reader } from "./protowire-read.ts";
@@ -8,7 +11,9 @@ export interface Field {
   /** The name in the .proto file, and the one in the generated code. */
   readonly name: string;
   readonly localName: string;
-  /** A key of `scalars`, or the name of a message. For a map, whose keys are strings, the type of the values. */
+  /**
+   * A key of `scalars`, or the name of a message. For a map, whose keys are strings, the type of the values.
+   */
   readonly type: string;
   /** Undefined for a field whose zero value is not encoded. */
   readonly label: "list" | "map" | "oneof" | "optional" | undefined;

@@ -1,7 +1,8 @@
 /**
- * Encodes and decodes the messages that have no hand-written codec, in the shapes that `@bufbuild/protobuf` generates. Only
- * `schemaOf` loads that library, whose descriptors block the event loop for 40 ms and take 4 MiB. Its decoder also ignores a known
- * field's wire type and the end of a nested message, so it could read a crafted log entry differently from an etcd member.
+ * Encodes and decodes the messages that have no hand-written codec, in the shapes that `@bufbuild/protobuf`
+ * generates. Only `schemaOf` loads that library, whose descriptors block the event loop for 40 ms and take
+ * 4 MiB. Its decoder also ignores a known field's wire type and the end of a nested message, so it could read
+ * a crafted log entry differently from an etcd member.
  */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { finish, type Steps } from "../lib/steps.ts";
@@ -117,7 +118,10 @@ function writeValue(writer: FieldWriter, field: Field, value: unknown, memberOf:
   }
 }
 
-/** The client's callers may be untyped. A string would become zero bytes, and a `range_end` of one zero byte means all keys. */
+/**
+ * The client's callers may be untyped. A string would become zero bytes, and a `range_end` of one zero byte
+ * means all keys.
+ */
 function checkType(name: string, field: Field, value: unknown): void {
   const { expected, accepts } = scalars[field.type] ?? anyMessage;
   const isList = field.label === "list";
@@ -153,7 +157,10 @@ const chunkBytes = 64 * 1024;
 /** Encoding a value costs about as much as copying this many bytes. */
 const valueCostBytes = 64;
 
-/** Like `toBinary`, in steps, for a message with long repeated fields. The result is the concatenation of the chunks. */
+/**
+ * Like `toBinary`, in steps, for a message with long repeated fields. The result is the concatenation of the
+ * chunks.
+ */
 export function* toBinaryChunks<Name extends MessageName>(
   name: Name,
   init: MessageInit<Name>,
@@ -225,7 +232,10 @@ function emptyMessage(name: string): Fields {
   return message;
 }
 
-/** Merges the reader's fields into `message`. Like protobuf-go, it skips a known field that has the wrong wire type. */
+/**
+ * Merges the reader's fields into `message`. Like protobuf-go, it skips a known field that has the wrong wire
+ * type.
+ */
 function readFields(reader: Reader, name: string, message: Fields, count?: (field: Field) => void): Fields {
   const { byNumber } = messageType(name);
   while (reader.more()) {

@@ -1,4 +1,7 @@
-/** The descriptors that most processes never need. They would add about half to the time that `schemas.ts` takes to load. */
+/**
+ * The descriptors that most processes never need. They would add about half to the time that `schemas.ts`
+ * takes to load.
+ */
 import * as raftInternal from "./gen/etcdserverpb/raft_internal_pb.ts";
 import * as admin from "./gen/etclitepb/admin_pb.ts";
 import * as explore from "./gen/etclitepb/explore_pb.ts";

@@ -10,7 +10,8 @@ import { noBytes } from "../lib/bytes.ts";
 import { tryDecodeUtf8 } from "../lib/utf8.ts";
 
 /**
- * Malformed protobuf input. `message` is protobuf-go's error text, which `api/grpc` returns with status Internal.
+ * Malformed protobuf input. `message` is protobuf-go's error text, which `api/grpc` returns with status
+ * Internal.
  */
 export class DecodeError extends Error {
   constructor(reason = "proto: cannot parse invalid wire-format data") {
@@ -25,7 +26,9 @@ export const messageDepthLimit = 1000;
 const groupDepthLimit = 10_000;
 
 const two32 = 0x1_0000_0000;
-/** Scratch space for joining two 32-bit halves. It allocates one bigint, whereas `<<` and `|` allocate four. */
+/**
+ * Scratch space for joining two 32-bit halves. It allocates one bigint, whereas `<<` and `|` allocate four.
+ */
 const halves = new DataView(new ArrayBuffer(8));
 
 export class Reader {

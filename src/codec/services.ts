@@ -1,6 +1,7 @@
 /**
- * Types for the gRPC services (src/codec/gen/services.ts) and their messages as plain objects (src/codec/gen/plain.ts). They are independent
- * of `@bufbuild/protobuf`, which neither startup nor the npm package's declarations may need.
+ * Types for the gRPC services (src/codec/gen/services.ts) and their messages as plain objects
+ * (src/codec/gen/plain.ts). They are independent of `@bufbuild/protobuf`, which neither startup nor the npm
+ * package's declarations may need.
  */
 import type { PlainMessages } from "./gen/plain.ts";
 

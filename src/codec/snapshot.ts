@@ -10,7 +10,10 @@ import {
 /** The most that the tag and length of a field take. */
 const fieldHeadBytesMax = 6;
 
-/** Returns the message in three parts, of which the second is `blob` itself. `version` is the UTF-8 encoded storage version. */
+/**
+ * Returns the message in three parts, of which the second is `blob` itself. `version` is the UTF-8 encoded
+ * storage version.
+ */
 export function encodeSnapshotResponse(
   remainingBytes: number,
   blob: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * The encoded events of one or more revisions, and their division into WatchResponses. The server and the gRPC proxy both
- * use it, so both apply etcd's rules for message boundaries.
+ * The encoded events of one or more revisions, and their division into WatchResponses. The server and the
+ * gRPC proxy both use it, so both apply etcd's rules for message boundaries.
  */
 
 import { binarySearch } from "../lib/binary-search.ts";
@@ -86,7 +86,10 @@ export class EncodedEvents {
     for (const size of sizes) this.#record(revision, size);
   }
 
-  /** Returns the events that follow `sent`, the first responses of `split`. All events must belong to one fragmented revision. */
+  /**
+   * Returns the events that follow `sent`, the first responses of `split`. All events must belong to one
+   * fragmented revision.
+   */
   after(sent: readonly ResponseEvents[]): EncodedEvents {
     const sentBytes = sent.flatMap(({ parts }) => parts).reduce((sum, { length }) => sum + length, 0);
     const first = this.#offsets.indexOf(sentBytes);

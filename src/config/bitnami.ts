@@ -1,6 +1,7 @@
 /**
- * Recognizes an environment that was written for Bitnami's image of etcd. That image's entry point enables authentication and changes
- * some defaults; etcd itself does neither. Other wrappers of etcd use the same variables, so they never prevent a start.
+ * Recognizes an environment that was written for Bitnami's image of etcd. That image's entry point enables
+ * authentication and changes some defaults; etcd itself does neither. Other wrappers of etcd use the same
+ * variables, so they never prevent a start.
  */
 import { isLoopback } from "../lib/loopback.ts";
 import type { Config } from "./config.ts";

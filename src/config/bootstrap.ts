@@ -40,8 +40,8 @@ export function parseInitialCluster(text: string): InitialCluster {
 }
 
 /**
- * Whether a member without data can act for its whole cluster. Several members with `new` bootstrap without agreeing first, so none of
- * them could restore a backup, or wait for one, for all.
+ * Whether a member without data can act for its whole cluster. Several members with `new` bootstrap without
+ * agreeing first, so none of them could restore a backup, or wait for one, for all.
  */
 export function bootstrapsForCluster(settings: Settings): boolean {
   const { initialClusterState: state, sharedLog } = settings;

@@ -66,14 +66,20 @@ interface Derived {
   readonly locations: SettingLocations;
   /** The flags, variables and keys that are unknown, removed or unusable. */
   readonly ignoredSettings: readonly IgnoredSetting[];
-  /** The names of the variables of Bitnami's image that are set, and give no setting its value. See bitnami.ts. */
+  /**
+   * The names of the variables of Bitnami's image that are set, and give no setting its value. See
+   * bitnami.ts.
+   */
   readonly bitnamiVariables: readonly string[];
 }
 
 export interface UnusedSetting {
   /** In the form of a flag name, or a dotted key. */
   readonly name: string;
-  /** "off" if it is empty or false. The value itself is not kept, because it may be a credential under a misspelled name. */
+  /**
+   * "off" if it is empty or false. The value itself is not kept, because it may be a credential under a
+   * misspelled name.
+   */
   readonly value: "off" | "new" | "other";
 }
 

@@ -39,7 +39,8 @@ const versionVariable = variableOf("version");
 /**
  * Reads the variables. As in etcd, setting both a flag and its variable is an error, because the intent is
  * ambiguous.
- * @throws ConfigError if a value is invalid, a variable is shadowed by a flag, or its setting no longer exists.
+ * @throws ConfigError if a value is invalid, a variable is shadowed by a flag, or its setting no longer
+ * exists.
  */
 export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<string>): FromEnvironment {
   const values = new Map<FieldName, Plain>();
@@ -95,7 +96,10 @@ function specialVariableNotices(env: Environment): Notice[] {
   return [{ level: "warn", message: "cannot set special environment variable", fields }];
 }
 
-/** Returns the variables that are set and correspond to a flag, with the parsed value or the reason why there is none. */
+/**
+ * Returns the variables that are set and correspond to a flag, with the parsed value or the reason why there
+ * is none.
+ */
 function parseVariables(env: Environment) {
   return flagNames().flatMap((flag) => {
     const variable = variableOf(flag);

@@ -1,7 +1,7 @@
 /**
- * Settings that etclite itself has dropped. No configuration of etcd contains them, and an operator who set one relies on its effect, so each
- * stops the start: as a flag, a variable, a YAML key or a field of an embedded server. The flags that etcd has dropped are in
- * removed-flags.ts.
+ * Settings that etclite itself has dropped. No configuration of etcd contains them, and an operator who set
+ * one relies on its effect, so each stops the start: as a flag, a variable, a YAML key or a field of an
+ * embedded server. The flags that etcd has dropped are in removed-flags.ts.
  */
 
 /** What to do instead, by flag name. */

@@ -8,8 +8,8 @@ import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
 /**
- * Settings by field name. URLs and lists are arrays of strings or comma-separated strings. Sizes and durations
- * may also be strings with a unit, such as "128MiB" and "7d".
+ * Settings by field name. URLs and lists are arrays of strings or comma-separated strings. Sizes and
+ * durations may also be strings with a unit, such as "128MiB" and "7d".
  */
 export type SettingsInput = {
   readonly [Field in FieldName]?:

@@ -1,6 +1,6 @@
 /**
- * Checks that docs/reference/configuration.md and etcd-config.example.yml match the option tables. WRITE_TABLES=1
- * regenerates them.
+ * Checks that docs/reference/configuration.md and etcd-config.example.yml match the option tables.
+ * WRITE_TABLES=1 regenerates them.
  */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";

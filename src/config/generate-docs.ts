@@ -1,6 +1,6 @@
 /**
- * Generates the tables in docs/reference/configuration.md and etcd-config.example.yml from the option tables. A test
- * checks that both are up to date, and regenerates them when WRITE_TABLES=1.
+ * Generates the tables in docs/reference/configuration.md and etcd-config.example.yml from the option tables.
+ * A test checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
 import { optionSections } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";

@@ -1,6 +1,7 @@
 /**
- * Decides what happens to a flag, variable or key that etclite does not use. etcd ignores such variables and keys, so
- * working configurations contain them. Most cause a warning. Some must stop a member without data, and some keys any member.
+ * Decides what happens to a flag, variable or key that etclite does not use. etcd ignores such variables and
+ * keys, so working configurations contain them. Most cause a warning. Some must stop a member without data,
+ * and some keys any member.
  */
 import { editDistance, nearMiss } from "../lib/near-miss.ts";
 import {
@@ -103,7 +104,10 @@ export function intendedFlag(name: string): string | undefined {
   return byKey?.[1].flag;
 }
 
-/** Whether a member without data could form or join the wrong cluster, or miss its data, if it ignored the setting. */
+/**
+ * Whether a member without data could form or join the wrong cluster, or miss its data, if it ignored the
+ * setting.
+ */
 export function decidesBootstrap({ name, value }: UnusedSetting, isSet: IsSet): boolean {
   if (value === "off") return false;
   if (name === "proxy") return true;
@@ -131,8 +135,8 @@ export function losesProtection({ name, value }: UnusedSetting, isSet: IsSet): b
 }
 
 /**
- * Settings that some version of etcd does not read, and whose defaults are safe. A setting that concerns security or
- * membership must not be listed.
+ * Settings that some version of etcd does not read, and whose defaults are safe. A setting that concerns
+ * security or membership must not be listed.
  */
 const tuningFields: readonly FieldName[] = [
   "storageBackend",
@@ -151,8 +155,9 @@ const backupTuningFields: readonly FieldName[] = [
 ];
 
 /**
- * Whether a member may start although a variable or key has an invalid value for this setting. A configuration that works on
- * etcd can contain such a value, for example because a script uses the name for its own purposes.
+ * Whether a member may start although a variable or key has an invalid value for this setting. A
+ * configuration that works on etcd can contain such a value, for example because a script uses the name for
+ * its own purposes.
  */
 export function mayIgnoreValue(field: FieldName, text: string | undefined, hasBackup: boolean): boolean {
   if (tuningFields.includes(field)) return true;
@@ -168,7 +173,10 @@ export function mayIgnoreValue(field: FieldName, text: string | undefined, hasBa
 export const invalidValueMessage = (source: string, reason: string): string =>
   `${source} is ignored, because etclite cannot use its value: ${reason}`;
 
-/** Returns the warning for an ignored setting. `text` names the setting and its location, and contains no secret. */
+/**
+ * Returns the warning for an ignored setting. `text` names the setting and its location, and contains no
+ * secret.
+ */
 export function ignoredNotice(text: string, setting?: UnusedSetting): Notice {
   return { level: "warn", message: text, ignored: { text, setting } };
 }

@@ -144,12 +144,15 @@ async function fromSources(
   return assembleLeniently({ ...shared, values, explicit }, variablesByField(fromEnv, line));
 }
 
-/** The variable or key that gave each setting its value. Flags are absent, because no etcd ignores an invalid flag. */
+/**
+ * The variable or key that gave each setting its value. Flags are absent, because no etcd ignores an invalid
+ * flag.
+ */
 type ValueSources = Readonly<Partial<Record<FieldName, string>>>;
 
 /**
- * Assembles the configuration, without the variables and keys whose values are well-formed but out of range, if
- * `mayIgnoreValue` allows that.
+ * Assembles the configuration, without the variables and keys whose values are well-formed but out of range,
+ * if `mayIgnoreValue` allows that.
  */
 function assembleLeniently(input: AssembleOptions, sources: ValueSources): Config {
   const { notices } = input;

@@ -10,7 +10,9 @@ const runtimeBytesMin = 52 * MiB;
 const limitBytesMin = 64 * MiB;
 /** Caches and queues share this fraction of the limit, which the long-lived state of clients leaves free. */
 const sharedFraction = 1 / 4;
-/** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
+/**
+ * A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush.
+ */
 const copiesPerWrite = 8;
 /** Holds what 100 HTTP/2 connections may send before flow control reaches them. */
 const requestBytesMin = 14 * MiB;
@@ -38,10 +40,16 @@ export interface MemoryBudget {
   readonly requestBytes: number;
   /** Everything that client and metrics connections without an identity hold. */
   readonly anonymousBytes: number;
-  /** Responses that clients have not read: in total, and per connection. At the limit, reads and watchers wait. */
+  /**
+   * Responses that clients have not read: in total, and per connection. At the limit, reads and watchers
+   * wait.
+   */
   readonly responseBytes: number;
   readonly connectionResponseBytes: number;
-  /** One response that must be built in memory. A larger one fails, and would not fit into the same memory with etcd either. */
+  /**
+   * One response that must be built in memory. A larger one fails, and would not fit into the same memory
+   * with etcd either.
+   */
   readonly heldResponseBytes: number;
   /** Anonymous memory above which garbage is collected earlier than the runtime would. */
   readonly collectAboveBytes: number;
@@ -51,7 +59,10 @@ export interface MemoryBudget {
 
 type MemorySettings = Pick<Settings, "memoryLimitBytes">;
 
-/** Derives every budget from `--memory-limit` or, if that is 0, from `systemBytes`: the cgroup's or host's memory. */
+/**
+ * Derives every budget from `--memory-limit` or, if that is 0, from `systemBytes`: the cgroup's or host's
+ * memory.
+ */
 export function memoryBudget(settings: MemorySettings, systemBytes: number): MemoryBudget {
   const limitBytes = settings.memoryLimitBytes || systemBytes;
   const usableBytes = Math.max(limitBytes, limitBytesMin);

@@ -113,7 +113,8 @@ export function parseSize(text: string): number {
 }
 
 /**
- * Returns "*", or an origin in the form that browsers send: lower case, and without a default port or a trailing slash.
+ * Returns "*", or an origin in the form that browsers send: lower case, and without a default port or a
+ * trailing slash.
  * @throws Error with etcd's message if `text` is neither an origin nor one of etcd's URLs.
  */
 export function parseOrigin(text: string): string {

@@ -10,11 +10,16 @@ import { parseWitnessUrl } from "./witness-url.ts";
 
 export const redacted = "...";
 
-// Both patterns also consume a URL without "@". A failed match would be retried at every later position, in quadratic time.
+// Both patterns also consume a URL without "@". A failed match would be retried at every later position, in
+// quadratic time.
 const urlCredentials = /(:\/\/)[^/,\s:]*:(?:(?:(?!:\/\/).)*@)?/gs;
-/** A database URL is redacted up to its last "@", because a password is often pasted without percent-encoding. */
+/**
+ * A database URL is redacted up to its last "@", because a password is often pasted without percent-encoding.
+ */
 const databaseCredentials = /(postgres(?:ql)?:\/\/)[^:]*:(?:.*@|.*)/gis;
-/** libpq's other ways to give a password. They are rejected, but only after the command line has been logged. */
+/**
+ * libpq's other ways to give a password. They are rejected, but only after the command line has been logged.
+ */
 const passwordParameter = /((?:^|[?&\s])(?:ssl)?password\s*=).*/is;
 
 function isSecret(flag: string): boolean {
@@ -23,8 +28,8 @@ function isSecret(flag: string): boolean {
 }
 
 /**
- * Options that are given credentials, if only by mistake. Each function throws or returns false for a malformed value,
- * in which they could be anywhere.
+ * Options that are given credentials, if only by mistake. Each function throws or returns false for a
+ * malformed value, in which they could be anywhere.
  */
 const parsers = new Map<string, (value: string) => unknown>([
   [options.sharedLog.flag, parseSharedLogUrl],
@@ -45,8 +50,8 @@ function isMalformed(flag: string, value: string): boolean {
 }
 
 /**
- * Redacts the value of `--flag`: entirely if it is secret, or malformed and may hold a secret. Otherwise only the
- * `user:password@` part of URLs.
+ * Redacts the value of `--flag`: entirely if it is secret, or malformed and may hold a secret. Otherwise only
+ * the `user:password@` part of URLs.
  */
 export function redactValue(flag: string, value: string): string {
   if (value !== "" && (isSecret(flag) || isMalformed(flag, value))) return redacted;

@@ -99,8 +99,8 @@ export function adviceFor(flag: string): string | undefined {
 export const removedSwitches: readonly string[] = ["enable-v2", "next-cluster-version-compatible", "debug"];
 
 /**
- * Returns the replacement of a legacy variable or key. etcd has ignored `log-output` there since 3.5, so its value may name a
- * file that cannot be opened.
+ * Returns the replacement of a legacy variable or key. etcd has ignored `log-output` there since 3.5, so its
+ * value may name a file that cannot be opened.
  */
 export const settingReplacementOf = (name: string): Replacement | undefined =>
   name === "log-output" ? undefined : replacementOf(name);
@@ -167,8 +167,8 @@ export const ignoredKeys: Readonly<Record<string, string>> = {
 };
 
 /**
- * TLS keys of etcd's sample files up to 3.3, which 3.7 ignores. Each maps to the keys of the same section that
- * provide what it requests.
+ * TLS keys of etcd's sample files up to 3.3, which 3.7 ignores. Each maps to the keys of the same section
+ * that provide what it requests.
  */
 export const removedTlsKeys: ReadonlyMap<string, readonly string[]> = new Map([
   ["ca-file", ["trusted-ca-file"]],

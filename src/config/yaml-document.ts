@@ -115,7 +115,10 @@ function describeError({ code, message }: YAMLError): string {
 /** Each repair parses the file again. */
 const repairsMax = 100;
 
-/** Accepts what etcd's parser accepts beyond YAML 1.2. If repairs do not make the text valid, the result is that of the original. */
+/**
+ * Accepts what etcd's parser accepts beyond YAML 1.2. If repairs do not make the text valid, the result is
+ * that of the original.
+ */
 function parseLeniently(text: string) {
   const original = parseOnce(text);
   let parsed = original;
@@ -134,7 +137,10 @@ function parseOnce(text: string) {
   return { text, lines, documents, error: documents[0]?.errors[0] };
 }
 
-/** Returns an equivalent text without the error, and with the same line numbers. Undefined if etcd rejects the text too. */
+/**
+ * Returns an equivalent text without the error, and with the same line numbers. Undefined if etcd rejects the
+ * text too.
+ */
 function repair(text: string, { code, pos: [at] }: YAMLError): string | undefined {
   const [before, after] = [text.slice(0, at), text.slice(at)];
 

@@ -107,7 +107,10 @@ class SettingsReader {
   readonly #errors: string[] = [];
   /** Checked last, because the verdict depends on the accepted keys. */
   readonly #unknownKeys: (readonly [string, YamlPair])[] = [];
-  /** The locations of the keys that were read as settings. An alias repeats the keys of its anchor with their locations. */
+  /**
+   * The locations of the keys that were read as settings. An alias repeats the keys of its anchor with their
+   * locations.
+   */
   readonly #usedKeys = new Set<string>();
   #hasBackup = false;
 
@@ -189,7 +192,10 @@ class SettingsReader {
     }
   }
 
-  /** Ignores the key, unless TLS would then lack a check that it requests. The rest of the section has been read. */
+  /**
+   * Ignores the key, unless TLS would then lack a check that it requests. The rest of the section has been
+   * read.
+   */
   #removedTlsKey(section: string, { key, at, value }: YamlPair): void {
     const isSet = (name: string) => Boolean(this.#values.get(fields.get(`${section}.${name}`)!));
     const current = removedTlsKeys.get(key)!;

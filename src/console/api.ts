@@ -64,7 +64,9 @@ export const requiresLogin = (error: unknown): boolean =>
 
 let waiting = new AbortController();
 
-/** Aborts all pending calls that have no timeout. They would otherwise wait until the server responds again. */
+/**
+ * Aborts all pending calls that have no timeout. They would otherwise wait until the server responds again.
+ */
 export function abortPendingCalls(): void {
   waiting.abort(new Error("the server is not responding"));
   waiting = new AbortController();
@@ -86,15 +88,18 @@ export function explained(error: unknown, signal?: AbortSignal): unknown {
 
 interface CallOptions {
   readonly signal?: AbortSignal;
-  /** The member can serve the call locally. Without a leader, all other calls fail immediately instead of timing out. */
+  /**
+   * The member can serve the call locally. Without a leader, all other calls fail immediately instead of
+   * timing out.
+   */
   readonly isLocal?: boolean;
   /** Without a timeout, the call waits until `abortPendingCalls` is called. */
   readonly timeoutMs?: number;
 }
 
 /**
- * Makes a unary call, and prompts for a login if the server requires one. It is not retried: there is no other endpoint, and the
- * user is waiting.
+ * Makes a unary call, and prompts for a login if the server requires one. It is not retried: there is no
+ * other endpoint, and the user is waiting.
  * @throws ClientError, or the reason for which the call was aborted.
  */
 export async function call<Request, Response>(

@@ -48,7 +48,10 @@ export const prefixEnd = (prefix: string): string => toBinaryKey(bytePrefixEnd(f
 export const toUrl = (binary: string): string =>
   toBase64(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 
-/** Decodes the key in a link. Text that is not base64url, such as `/config/app`, is the percent-encoded key itself. */
+/**
+ * Decodes the key in a link. Text that is not base64url, such as `/config/app`, is the percent-encoded key
+ * itself.
+ */
 export function fromUrl(text: string): string {
   const isBase64Url = /^[\w-]*$/.test(text) && text.length % 4 !== 1;
   if (isBase64Url) return atob(text.replaceAll("-", "+").replaceAll("_", "/"));

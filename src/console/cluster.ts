@@ -164,7 +164,9 @@ export function sharedLogOf({ metrics }: MemberState): SharedLogState | undefine
   return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
 }
 
-/** Returns the sample `etclite_witness_NAME` of a member; undefined if it has no witness or has not responded. */
+/**
+ * Returns the sample `etclite_witness_NAME` of a member; undefined if it has no witness or has not responded.
+ */
 export const witnessSample = ({ metrics }: MemberState, name: "reachable" | "can_take_over") =>
   [...samplesIn(metrics)].find((sample) => sample.name === `etclite_witness_${name}`);
 

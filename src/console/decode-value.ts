@@ -102,7 +102,10 @@ export function hexDump(value: string, bytesMax = 64 * 1024): string {
 export const protobufFields = (value: string): WireField[] | undefined =>
   readFields(value.startsWith(kubernetesMagic) ? value.slice(kubernetesMagic.length) : value);
 
-/** Opens the `runtime.Unknown` message in which Kubernetes stores protobuf objects. Undefined for other values. */
+/**
+ * Opens the `runtime.Unknown` message in which Kubernetes stores protobuf objects. Undefined for other
+ * values.
+ */
 export function readEnvelope(value: string): { apiVersion: string; kind: string; body: string } | undefined {
   const fields = value.startsWith(kubernetesMagic) ? protobufFields(value) : undefined;
   const type = readFields(bytesField(fields, 1));

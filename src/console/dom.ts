@@ -148,8 +148,8 @@ export class DetailedError extends Error {
 }
 
 /**
- * Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. Typed text is discarded only after
- * the user confirms that.
+ * Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. Typed text is discarded
+ * only after the user confirms that.
  */
 export function showDialog(options: DialogOptions): Promise<void> {
   const view = document.querySelector("main")?.lastElementChild;

@@ -36,5 +36,8 @@ export async function comparableText(stored: string, showsManagedFields: boolean
   return format === "kubernetes" || format === "protobuf" ? text.replace(/\n$/, "") : text;
 }
 
-/** Searches a Kubernetes object without decoding it. Protobuf has no field names, but each entry of `managedFields` has the type "FieldsV1". */
+/**
+ * Searches a Kubernetes object without decoding it. Protobuf has no field names, but each entry of
+ * `managedFields` has the type "FieldsV1".
+ */
 export const hasManagedFields = (value: string): boolean => /FieldsV1|"managedFields"/.test(value);

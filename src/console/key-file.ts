@@ -1,6 +1,7 @@
 /**
  * The export and import format: editable JSON, with base64 for data that is not UTF-8. Import also accepts
- * the output of `etcdctl get -w json`. The `--seed` flag of `etclite dev` and `etclite run` reads the same format.
+ * the output of `etcdctl get -w json`. The `--seed` flag of `etclite dev` and `etclite run` reads the same
+ * format.
  */
 import { fromBase64, fromText, textOf, toBase64 } from "./bytes.ts";
 

@@ -4,9 +4,9 @@ import { loginRequired, requiresLogin } from "./api.ts";
 import { type KeyRange, watch } from "./store.ts";
 
 /**
- * Runs `step` whenever the page is visible, until `signal` aborts, and repeats it with backoff when it ends. A hidden page causes no
- * traffic, and holds none of the six connections that a browser allows over HTTP/1.1. An invalid token ends the loop, because
- * the view is recreated after the login.
+ * Runs `step` whenever the page is visible, until `signal` aborts, and repeats it with backoff when it ends.
+ * A hidden page causes no traffic, and holds none of the six connections that a browser allows over HTTP/1.1.
+ * An invalid token ends the loop, because the view is recreated after the login.
  */
 export async function whileVisible(
   signal: AbortSignal,
@@ -33,14 +33,17 @@ export async function whileVisible(
   });
 }
 
-/** A watch delivers values too. After this many bytes it pauses for the rest of the interval, to spare a slow or metered link. */
+/**
+ * A watch delivers values too. After this many bytes it pauses for the rest of the interval, to spare a slow
+ * or metered link.
+ */
 const budget = { bytes: 200_000, intervalMs: 10_000 } as const;
 /** Without WebSockets, each watch needs a connection. More ranges than this are polled. */
 const watchesMax = 3;
 
 /**
- * Calls `onChange` with each key that is created or deleted in `ranges`, or without a key when any key may have been. Runs until
- * `signal` aborts.
+ * Calls `onChange` with each key that is created or deleted in `ranges`, or without a key when any key may
+ * have been. Runs until `signal` aborts.
  */
 export function followKeys(
   ranges: readonly KeyRange[],

@@ -50,7 +50,9 @@ const memberTabs: Readonly<Record<string, Tab>> = {
   },
 };
 
-/** The control server's origin, which only `etclite dev` provides. It is "" on the control server's own page. */
+/**
+ * The control server's origin, which only `etclite dev` provides. It is "" on the control server's own page.
+ */
 const controlUrl = document.querySelector<HTMLMetaElement>('meta[name="etclite-control"]')?.content;
 const isControlPage = controlUrl === "";
 

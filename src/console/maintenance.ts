@@ -20,8 +20,8 @@ export const memberName = ({ name, ID }: Member): string => name || ID.toString(
 const blobBytes = 8 * 1024 * 1024;
 
 /**
- * Reads a snapshot of the member that serves the page: the database file and its SHA-256, as `etcdctl snapshot save`
- * writes them. Rejects if the stream is incomplete.
+ * Reads a snapshot of the member that serves the page: the database file and its SHA-256, as
+ * `etcdctl snapshot save` writes them. Rejects if the stream is incomplete.
  */
 export async function readSnapshot(running: Running): Promise<Blob> {
   const signal = pending(running.signal);
@@ -47,7 +47,10 @@ async function toBlob(responses: AsyncIterable<SnapshotResponse>, { report }: Ru
   return new Blob([...blobs, ...chunks]);
 }
 
-/** Discards the history before `revision`, and resolves when the member that serves the page has freed its pages. */
+/**
+ * Discards the history before `revision`, and resolves when the member that serves the page has freed its
+ * pages.
+ */
 export async function compact(revision: bigint): Promise<void> {
   await call(kv.compact, { revision, physical: true });
 }

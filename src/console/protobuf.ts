@@ -105,5 +105,8 @@ export function fieldTree(fields: readonly WireField[], depth = 0): string {
   return lines.join("");
 }
 
-/** Short texts are often well-formed messages by accident. A real message nearly always has a control character. */
+/**
+ * Short texts are often well-formed messages by accident. A real message nearly always has a control
+ * character.
+ */
 const isPlainText = (bytes: string): boolean => !/\p{Cc}/u.test(textOf(bytes) ?? "\0");

@@ -10,7 +10,10 @@ import { read } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { unchanged } from "./store.ts";
 
-/** The server rejects an oversized transaction with the first code, and a transport an oversized message with the second. */
+/**
+ * The server rejects an oversized transaction with the first code, and a transport an oversized message with
+ * the second.
+ */
 const tooLargeCodes: readonly GrpcCode[] = [GrpcCode.invalidArgument, GrpcCode.resourceExhausted];
 
 /** A single key, or a directory (all keys with a prefix). */

@@ -53,7 +53,8 @@ export const unchanged = (key: string, modRevision: number) => ({
 });
 
 /**
- * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not exist.
+ * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not
+ * exist.
  * @returns undefined on success, and otherwise the key's current version, if it has one.
  */
 export async function putIfUnchanged(
@@ -78,7 +79,8 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
 }
 
 /**
- * Yields the current version of a key, or undefined while it does not exist, now and after each change, until `signal` aborts.
+ * Yields the current version of a key, or undefined while it does not exist, now and after each change, until
+ * `signal` aborts.
  * @throws Error if the key cannot be followed, or no longer is.
  */
 export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
@@ -119,7 +121,8 @@ export interface WatchBatch {
 }
 
 /**
- * Yields a batch without events once the watch exists, and then the changes. The client resumes it after a disconnect.
+ * Yields a batch without events once the watch exists, and then the changes. The client resumes it after a
+ * disconnect.
  * @param startRevision 0 starts after the current revision.
  * @throws CompactedError if changes were lost. Also throws if `until` aborts or the member stops responding.
  */
@@ -154,8 +157,8 @@ export async function* watch(
 }
 
 /**
- * Yields the retained events of a key. A progress request marks their end, and the client cannot send one after its watch has
- * started where WebSockets are unavailable, so this call carries both requests.
+ * Yields the retained events of a key. A progress request marks their end, and the client cannot send one
+ * after its watch has started where WebSockets are unavailable, so this call carries both requests.
  */
 async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Version[]> {
   const done = new AbortController();

@@ -1,7 +1,8 @@
 /**
  * The key tree. A level is loaded when it is expanded, one page at a time; the next page loads when the end
  * scrolls into view. The browser lays out only the visible items (see style.css). Search results are shown as
- * a flat list. Loaded pages are read again when their keys change. In selection mode, each key and directory has a checkbox.
+ * a flat list. Loaded pages are read again when their keys change. In selection mode, each key and directory
+ * has a checkbox.
  */
 
 import { messageOf } from "../lib/caught.ts";
@@ -22,7 +23,10 @@ interface TreeRange extends Omit<LevelRange, "limit"> {
    * keys.
    */
   readonly isRoot?: boolean;
-  /** The range was skipped to reach a key. It does not load on scrolling, which would move that key out of view. */
+  /**
+   * The range was skipped to reach a key. It does not load on scrolling, which would move that key out of
+   * view.
+   */
   readonly isGap?: boolean;
 }
 
@@ -279,7 +283,10 @@ export class KeyTree {
     }
   }
 
-  /** Takes one step from the loaded `list`. Returns the list to wait for next, or null if `key` is in view or absent. */
+  /**
+   * Takes one step from the loaded `list`. Returns the list to wait for next, or null if `key` is in view or
+   * absent.
+   */
   #stepTowards(key: string, list: HTMLElement): HTMLElement | null {
     const children = [...list.children] as HTMLElement[];
     const item = children.find((child) => leadsTo(child, key));
@@ -308,7 +315,10 @@ export class KeyTree {
     if (isClosed) this.#open(item, item.dataset["key"]!, Number(item.getAttribute("aria-level")));
   }
 
-  /** Loads the page that starts with the entry for `key`. The entries before it load when the user requests them. */
+  /**
+   * Loads the page that starts with the entry for `key`. The entries before it load when the user requests
+   * them.
+   */
   #skipTo(key: string, more: HTMLElement, list: HTMLElement): void {
     const range = this.#unloaded.get(more)!;
     const entry = entryOf(key, range.prefix);
@@ -339,7 +349,9 @@ export class KeyTree {
 
   #counting: Promise<unknown> = Promise.resolve();
 
-  /** Reads a page and updates its items. Those that remain keep their focus, selection and expanded content. */
+  /**
+   * Reads a page and updates its items. Those that remain keep their focus, selection and expanded content.
+   */
   #read(page: Page, isUpdate: boolean): Promise<void> {
     const read = page.reading.then(async () => {
       const { list, range, anchor } = page;
@@ -362,7 +374,9 @@ export class KeyTree {
     return read;
   }
 
-  /** Reuses the page's items, and inserts each new one before its successor, so that no existing item moves. */
+  /**
+   * Reuses the page's items, and inserts each new one before its successor, so that no existing item moves.
+   */
   #setItems(page: Page, entries: readonly Entry[], hasCounts: boolean): void {
     const { range, anchor, items: unused } = page;
     const prefix = range.isRoot ? "" : range.prefix;

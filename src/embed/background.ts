@@ -1,4 +1,7 @@
-/** Starts the server's periodic tasks: auto-compaction, quota monitoring, the trust state and certificate expiry warnings. */
+/**
+ * Starts the server's periodic tasks: auto-compaction, quota monitoring, the trust state and certificate
+ * expiry warnings.
+ */
 
 import { AlarmType } from "../codec/gen/services.ts";
 import type { Config } from "../config/config.ts";

@@ -13,7 +13,10 @@ export function callbackLogger(onLog: ((line: string) => void) | undefined, leve
   });
 }
 
-/** The server logs while it applies entries, where an error is fatal. So an error of `onLog` only loses the line, and the first is printed. */
+/**
+ * The server logs while it applies entries, where an error is fatal. So an error of `onLog` only loses the
+ * line, and the first is printed.
+ */
 function callbackSink(onLog: (line: string) => void): LogSink {
   let hasFailed = false;
 
@@ -32,8 +35,8 @@ function callbackSink(onLog: (line: string) => void): LogSink {
 }
 
 /**
- * The default of `onFatal`. It does not depend on `onLog`, so that no server stops silently. It prints only the
- * message, because the properties of an S3 library's error can hold credentials.
+ * The default of `onFatal`. It does not depend on `onLog`, so that no server stops silently. It prints only
+ * the message, because the properties of an S3 library's error can hold credentials.
  */
 export function printFatal(error: Error): void {
   // biome-ignore lint/suspicious/noConsole: the application has given no other destination.

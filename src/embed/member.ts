@@ -1,6 +1,7 @@
 /**
- * The composition root: constructs and connects the components of one member, and stops them in reverse order.
- * It does not touch signals or other process state, so one process can run several members. See DESIGN.md.
+ * The composition root: constructs and connects the components of one member, and stops them in reverse
+ * order. It does not touch signals or other process state, so one process can run several members. See
+ * DESIGN.md.
  */
 
 import { randomInt } from "node:crypto";
@@ -73,15 +74,22 @@ export interface MemberOptions {
   readonly logger: Logger;
   /** Whether the cluster has, or will have, other members. If so, the peer listener is opened. */
   readonly peers: boolean;
-  /** Aborts the wait for other members with `--initial-cluster-state auto`, and for the store of a shared log. */
+  /**
+   * Aborts the wait for other members with `--initial-cluster-state auto`, and for the store of a shared log.
+   */
   readonly signal?: AbortSignal | undefined;
-  /** With `--initial-cluster-state auto` or `--shared-log`: the error that stopped this member's previous run. */
+  /**
+   * With `--initial-cluster-state auto` or `--shared-log`: the error that stopped this member's previous run.
+   */
   readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
   /** Let the recovery loop decide whether the member's data is current. */
   readonly hooks: MemberHooks;
-  /** False if the backup target has a history or does not respond. Undefined if a new cluster starts empty, whatever it holds. */
+  /**
+   * False if the backup target has a history or does not respond. Undefined if a new cluster starts empty,
+   * whatever it holds.
+   */
   readonly isTargetEmpty?: (() => Promise<boolean>) | undefined;
   /** @see AutoFlags.isUnlisted */
   readonly isUnlisted?: boolean | undefined;
@@ -121,8 +129,9 @@ export interface RunningMember extends RecoveringMember {
 
 /**
  * Starts a member and resolves when its listeners are open. With `--initial-cluster-state auto`, a member
- * without data opens them only after joining a cluster. Resolves with "empty" instead of bootstrapping a cluster beside a backup.
- * Nothing is left open then, or on failure. Only the recovery loop calls this: see `superviseMember`.
+ * without data opens them only after joining a cluster. Resolves with "empty" instead of bootstrapping a
+ * cluster beside a backup. Nothing is left open then, or on failure. Only the recovery loop calls this: see
+ * `superviseMember`.
  * @throws ConfigError, a system error, or the signal's abort reason.
  */
 export async function startMember(options: MemberOptions): Promise<RunningMember | "empty"> {
@@ -199,7 +208,9 @@ async function startOn(options: MemberOptions, data: DataDir, mode: StartMode = 
   }
 }
 
-/** The order of the `defer` calls is the reverse of the shutdown order. DESIGN.md gives the reasons for it. */
+/**
+ * The order of the `defer` calls is the reverse of the shutdown order. DESIGN.md gives the reasons for it.
+ */
 async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" | "failure" | "removed">> {
   const { config, logger, data, metrics, shutdown } = startup;
   announceStart(config, data, logger);

@@ -1,6 +1,6 @@
 /**
- * Runs a member as this process's service. Unlike `superviseMember` alone, it also changes settings of the entire process: the JIT
- * compiler and garbage collection.
+ * Runs a member as this process's service. Unlike `superviseMember` alone, it also changes settings of the
+ * entire process: the JIT compiler and garbage collection.
  */
 
 import type { Config } from "../config/config.ts";
@@ -54,7 +54,8 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
     onServing(member, isReady) {
       serving = member;
       if (!isReady) return;
-      // Tools that launch etcd wait for one of these log lines. Most use the first; Testcontainers for Node uses the second.
+      // Tools that launch etcd wait for one of these log lines. Most use the first; Testcontainers for Node
+      // uses the second.
       logger.info("ready to serve client requests");
       logger.info("grpc service status changed", { service: "", status: "SERVING" });
       onReady(member.clientPorts);

@@ -37,7 +37,10 @@ export interface SuperviseOptions
   extends Pick<MemberOptions, "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults"> {
   /** Requests a shutdown. */
   readonly signal: AbortSignal;
-  /** Whether the member may now halt, or wait for an operator or for its backup. Otherwise it fails with the reason. */
+  /**
+   * Whether the member may now halt, or wait for an operator or for its backup. Otherwise it fails with the
+   * reason.
+   */
   readonly mayWait: () => boolean;
   /** Called whenever a member has opened its ports, and again when it is ready. A restart keeps the ports. */
   readonly onServing: (member: RunningMember, isReady: boolean) => void;
@@ -46,8 +49,8 @@ export interface SuperviseOptions
 }
 
 /**
- * Starts a member, and restarts, repairs or restores it as its settings permit. Resolves when it has stopped, on request or after its
- * removal from the cluster. Nothing is left open, also on failure.
+ * Starts a member, and restarts, repairs or restores it as its settings permit. Resolves when it has stopped,
+ * on request or after its removal from the cluster. Nothing is left open, also on failure.
  * @throws ConfigError, a system error, or the error that has stopped the member.
  */
 export async function superviseMember(options: SuperviseOptions): Promise<void> {
@@ -77,7 +80,10 @@ export async function superviseMember(options: SuperviseOptions): Promise<void> 
   }
 }
 
-/** @throws ConfigError if the member has no data, and ignores a setting that was meant to decide where it belongs. */
+/**
+ * @throws ConfigError if the member has no data, and ignores a setting that was meant to decide where it
+ * belongs.
+ */
 async function checkBootstrapSettings(config: Config): Promise<void> {
   if (!config.ignoredSettings.some(({ decidesBootstrap }) => decidesBootstrap)) return;
 

@@ -1,4 +1,6 @@
-/** The output of `--version`: etcd's lines, which other tools parse, followed by etclite's version and build. */
+/**
+ * The output of `--version`: etcd's lines, which other tools parse, followed by etclite's version and build.
+ */
 import packageJson from "../../package.json" with { type: "json" };
 import { isAotBuild } from "../lib/build.ts";
 import { etcdVersion } from "../lib/versions.ts";

@@ -4,7 +4,10 @@ export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
-/** Settles like `promise`, unless `signal` is aborted first: it then rejects with the signal's reason, and the work continues. */
+/**
+ * Settles like `promise`, unless `signal` is aborted first: it then rejects with the signal's reason, and the
+ * work continues.
+ */
 export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);

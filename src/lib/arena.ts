@@ -13,7 +13,9 @@ export function unclearedBytes(bytes: number): Uint8Array {
   return new Uint8Array(buffer, byteOffset, bytes);
 }
 
-/** Hands out parts of one buffer, which costs less than separate arrays and needs no new memory after `reset`. */
+/**
+ * Hands out parts of one buffer, which costs less than separate arrays and needs no new memory after `reset`.
+ */
 export class Arena {
   #buffer = noBytes;
   #usedBytes = 0;

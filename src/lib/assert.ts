@@ -14,7 +14,10 @@ export class AssertionError extends Error {
   }
 }
 
-/** The leader's log lacks entries that this member knows to be committed, so the disks of a majority have lost them. */
+/**
+ * The leader's log lacks entries that this member knows to be committed, so the disks of a majority have lost
+ * them.
+ */
 export class LostEntriesError extends AssertionError {}
 
 /**

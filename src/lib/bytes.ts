@@ -6,8 +6,8 @@ import { isAotBuild } from "./build.ts";
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * `Buffer.compare`, which is faster for long arrays. Looked up on use, so that this file compiles without runtime types
- * and a browser bundle that compares no bytes does not mention `Buffer`.
+ * `Buffer.compare`, which is faster for long arrays. Looked up on use, so that this file compiles without
+ * runtime types and a browser bundle that compares no bytes does not mention `Buffer`.
  */
 const nativeCompare = () =>
   (globalThis as { Buffer?: { compare(a: Uint8Array, b: Uint8Array): number } }).Buffer?.compare;

@@ -1,9 +1,10 @@
 /**
- * Shortens a long input to about 3 KiB with the same CRC-32C remainder, using only XOR on 128-bit words (WebAssembly SIMD).
+ * Shortens a long input to about 3 KiB with the same CRC-32C remainder, using only XOR on 128-bit words
+ * (WebAssembly SIMD).
  *
- * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC-32C polynomial. Squaring is linear over GF(2), so the same
- * holds with x^128 in place of x. A word can therefore be dropped from the front of the input after it has been XORed into
- * five later words, each at a distance of `degree - exponent` words.
+ * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC-32C polynomial. Squaring is linear over
+ * GF(2), so the same holds with x^128 in place of x. A word can therefore be dropped from the front of the
+ * input after it has been XORed into five later words, each at a distance of `degree - exponent` words.
  */
 import { kernelBytes } from "./crc32c-kernel.ts";
 
@@ -34,7 +35,10 @@ declare const WebAssembly: {
  */
 export type Fold = (bytes: Uint8Array, register: number) => DataView;
 
-/** Returns undefined if the runtime has no WebAssembly SIMD (`--jitless`, old CPUs) or cannot reserve its address space. */
+/**
+ * Returns undefined if the runtime has no WebAssembly SIMD (`--jitless`, old CPUs) or cannot reserve its
+ * address space.
+ */
 export function createFold(): Fold | undefined {
   let kernel: InstanceType<typeof WebAssembly.Instance>["exports"];
   try {

@@ -1,6 +1,6 @@
 /**
- * An injectable file system. The server uses the real one (`lib/runtime/disk/disk.ts`). Tests and the simulation use
- * an in-memory one that can lose, tear and fail writes (`lib/testing/fault-disk.ts`).
+ * An injectable file system. The server uses the real one (`lib/runtime/disk/disk.ts`). Tests and the
+ * simulation use an in-memory one that can lose, tear and fail writes (`lib/testing/fault-disk.ts`).
  *
  * It covers only what a durable log needs. Every operation is asynchronous, because none may block the event
  * loop. Errors are those of `node:fs`, with a `code` such as `ENOSPC`.
@@ -20,7 +20,9 @@ export interface Disk {
   remove(path: string): Promise<void>;
   /** Makes file creations, renames and removals in a directory durable. */
   syncDir(dir: string): Promise<void>;
-  /** Makes later reads of a file, from the offset `from` on, come from the disk. Absent if there is no cache. */
+  /**
+   * Makes later reads of a file, from the offset `from` on, come from the disk. Absent if there is no cache.
+   */
   dropCache?(path: string, from?: number): Promise<void>;
 }
 
@@ -42,8 +44,8 @@ export interface DiskFile {
    */
   write(bytes: Uint8Array, position: number): Promise<void>;
   /**
-   * Like `write`, but resolves only once `bytes` and the new file size would survive a power failure. Earlier writes
-   * may remain unsynced. Meant for appends to a log, where it can be faster than `write` and `sync`.
+   * Like `write`, but resolves only once `bytes` and the new file size would survive a power failure. Earlier
+   * writes may remain unsynced. Meant for appends to a log, where it can be faster than `write` and `sync`.
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
   /** Makes the written data and the file size durable (fdatasync). */

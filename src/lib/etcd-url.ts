@@ -45,7 +45,8 @@ export function parseEtcdUrl(text: string): EtcdUrl {
   if (port > 65_535) throw new Error(`URL has a port above 65535: ${trimmed}`);
   const hostname = authority.slice(0, colon).replace(/^\[(.*)\]$/, "$1");
 
-  // etcd built with an older Go accepts an IPv4 address in brackets. Current peers and clients reject that form.
+  // etcd built with an older Go accepts an IPv4 address in brackets. Current peers and clients reject that
+  // form.
   const plainHref = isIpv4(hostname) ? href.replace(`[${hostname}]`, hostname) : href;
   return { scheme, href: plainHref, hostname, port, socketPath: "" };
 }

@@ -40,7 +40,10 @@ export function parseGoDuration(text: string): number {
   return nanosToMs(isNegative ? -nanos : nanos);
 }
 
-/** One term of a duration, such as "1.5h": the digits before and after the point, and the unit. Each may be empty. */
+/**
+ * One term of a duration, such as "1.5h": the digits before and after the point, and the unit. Each may be
+ * empty.
+ */
 const termPattern = /^([0-9]*)(?:\.([0-9]*))?([^.0-9]*)/;
 
 function unitNanos(unit: string, duration: string): bigint {

@@ -25,8 +25,8 @@ const grammars: readonly (readonly [RegExp, string, number])[] = [
 ];
 
 /**
- * Parses an integer within `range`, or returns the kind of error. If the integer counts `unit`, text that Go rejects may
- * also be a quantity such as "8GiB".
+ * Parses an integer within `range`, or returns the kind of error. If the integer counts `unit`, text that Go
+ * rejects may also be a quantity such as "8GiB".
  */
 export function parseGoInteger(text: string, range: GoIntegerRange, unit?: Unit): bigint | GoNumberError {
   const signed = range.min < 0n;

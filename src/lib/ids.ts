@@ -18,9 +18,10 @@ export type RaftIndex = Branded<number, "RaftIndex">;
 export type Term = Branded<number, "Term">;
 
 /**
- * Returns the term that continues `term` after the revision has jumped by `jump`, to `revision`. Clients such as Patroni reject a
- * cluster whose term has fallen, and may have seen terms that the data lacks. The term is at least the revision, so that a jump above
- * the revisions of an earlier recovery also leads above its terms.
+ * Returns the term that continues `term` after the revision has jumped by `jump`, to `revision`. Clients such
+ * as Patroni reject a cluster whose term has fallen, and may have seen terms that the data lacks. The term is
+ * at least the revision, so that a jump above the revisions of an earlier recovery also leads above its
+ * terms.
  */
 export const termAfterJump = (term: number, jump: number, revision: number): Term =>
   Math.max(term + jump, revision) as Term;
@@ -36,7 +37,10 @@ export const noLease = 0n as LeaseId;
 /** No member; `None` in etcd's raft library. */
 export const noMember = 0n as MemberId;
 
-/** The upper half of a witness's ID ("witn"). Raft's configuration holds only IDs, so the ID itself marks a voter as a witness. */
+/**
+ * The upper half of a witness's ID ("witn"). Raft's configuration holds only IDs, so the ID itself marks a
+ * voter as a witness.
+ */
 const witnessPrefix = 0x7769_746en;
 export const isWitnessId = (id: MemberId): boolean => id >> 32n === witnessPrefix;
 export const newWitnessId = (random: bigint): MemberId =>

@@ -31,8 +31,8 @@ export class IterationBudget {
   }
 
   /**
-   * The number of calls so far that took far longer than usual, such as reads from a slow disk. A loop that checks
-   * the budget only every few items must also check it when this number has changed.
+   * The number of calls so far that took far longer than usual, such as reads from a slow disk. A loop that
+   * checks the budget only every few items must also check it when this number has changed.
    */
   get slowCalls(): number {
     return this.#slowCalls;
@@ -44,7 +44,10 @@ export class IterationBudget {
     this.leftMs(startMs);
   }
 
-  /** The total of all calls to `requestPause`. Work that can wait pauses for the amount by which it has raised this. */
+  /**
+   * The total of all calls to `requestPause`. Work that can wait pauses for the amount by which it has raised
+   * this.
+   */
   get requestedPauseMs(): number {
     return this.#requestedPauseMs;
   }

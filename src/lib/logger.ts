@@ -2,8 +2,8 @@
  * Structured logging compatible with etcd's (zap), so that existing log tooling works: the same field names
  * and order, levels and formats. Output (`LogSink`) and time are injected.
  *
- * Lines are sampled as in etcd, except at the debug level. Unlike in zap, `caller` is the name of a component (such as `raft`)
- * rather than a file and line from the stack.
+ * Lines are sampled as in etcd, except at the debug level. Unlike in zap, `caller` is the name of a component
+ * (such as `raft`) rather than a file and line from the stack.
  */
 import type { Clock } from "./clock.ts";
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
@@ -24,7 +24,10 @@ export type LogLevel = (typeof logLevels)[number];
 const logFormats = ["json", "console"] as const;
 export type LogFormat = (typeof logFormats)[number];
 
-/** The components of a server. The root logger is "server", and each component passes its own logger to its parts. */
+/**
+ * The components of a server. The root logger is "server", and each component passes its own logger to its
+ * parts.
+ */
 type Component =
   | "server"
   | "config"
@@ -44,7 +47,9 @@ type Component =
   | "tls";
 
 export interface Logger {
-  /** Set in a running member. Code that logs a lasting fault also lists it here, and removes it when it ends. */
+  /**
+   * Set in a running member. Code that logs a lasting fault also lists it here, and removes it when it ends.
+   */
   readonly problems?: Problems | undefined;
   /** Set under a service manager. Code that makes a start wait also reports the reason here. */
   readonly status?: ServiceStatus | undefined;
@@ -91,7 +96,10 @@ export function parseLogLevel(text: string): LogLevel | undefined {
   return logLevels.find((level) => level === word);
 }
 
-/** Of the lines with the same message in one second, this many are written, and then one in this many: zap's default. */
+/**
+ * Of the lines with the same message in one second, this many are written, and then one in this many: zap's
+ * default.
+ */
 const sampledAbove = 100;
 
 export interface RootLogger extends Logger {

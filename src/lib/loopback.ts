@@ -2,8 +2,8 @@
 import { BlockList, isIP } from "node:net";
 
 /**
- * Whether `host` is `localhost`, or an address in 127.0.0.0/8 or ::1, in any notation. An IPv6 address may have brackets. Other names
- * are not resolved, so `127.example.com` is not loopback.
+ * Whether `host` is `localhost`, or an address in 127.0.0.0/8 or ::1, in any notation. An IPv6 address may
+ * have brackets. Other names are not resolved, so `127.example.com` is not loopback.
  * @see Go's `net.IP.IsLoopback`, which also accepts an IPv4-mapped address.
  */
 export function isLoopback(host: string): boolean {

@@ -1,11 +1,16 @@
-/** A member's list of current problems. `ctl status`, `ctl top`, the console and the alerts show it, and have no thresholds of their own. */
+/**
+ * A member's list of current problems. `ctl status`, `ctl top`, the console and the alerts show it, and have
+ * no thresholds of their own.
+ */
 import type { Clock } from "./clock.ts";
 import { withoutSecrets } from "./without-secrets.ts";
 
 const critical = (remedy: string) => ({ isCritical: true, remedy });
 const warning = (remedy: string) => ({ isCritical: false, remedy });
 
-/** A critical problem fails requests or endangers writes now. docs/operations/monitoring.md lists the kinds. */
+/**
+ * A critical problem fails requests or endangers writes now. docs/operations/monitoring.md lists the kinds.
+ */
 export const problemKinds = {
   "no-response": critical("start the member; if it is running, check its log and the network, or restart it"),
   absent: critical("free the port, or see the member's log"),
@@ -47,7 +52,9 @@ export interface Fault {
   readonly kind: ProblemKind;
   /** Distinguishes problems of one kind: a peer's ID, or a file. */
   readonly subject?: string;
-  /** Every user can read it, so it must have no secret, key or value. Undefined if the problem does not exist. */
+  /**
+   * Every user can read it, so it must have no secret, key or value. Undefined if the problem does not exist.
+   */
   readonly text: string | undefined;
   /** Replaces the remedy of the kind. */
   readonly remedy?: string | undefined;
@@ -100,7 +107,10 @@ export class Problems {
     if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, this.#clock.monotonicMs());
   }
 
-  /** For problems that follow from a component's state. Their age counts from the first call of `list` that finds them. */
+  /**
+   * For problems that follow from a component's state. Their age counts from the first call of `list` that
+   * finds them.
+   */
   observe(source: () => readonly Fault[]): void {
     this.#sources.push(source);
   }

@@ -1,6 +1,7 @@
 /**
- * Summarizes repeated warnings, so that an overloaded host or an absent peer does not fill the disk with log lines. A summary is the
- * last warning that was held back, with its message unchanged for the alerts that match it.
+ * Summarizes repeated warnings, so that an overloaded host or an absent peer does not fill the disk with log
+ * lines. A summary is the last warning that was held back, with its message unchanged for the alerts that
+ * match it.
  */
 import type { Clock, Timer } from "./clock.ts";
 import { parseGoDuration } from "./go-duration.ts";
@@ -11,7 +12,10 @@ const periodMs = 60_000;
 const writtenMax = 5;
 /** Further different warnings in one period are all written. */
 const kindsMax = 256;
-/** Slow work is no repetition if it took this many times as long as any that was written. It may be the cause of the rest. */
+/**
+ * Slow work is no repetition if it took this many times as long as any that was written. It may be the cause
+ * of the rest.
+ */
 const outlierFactor = 2;
 
 interface Repetitions {

@@ -1,11 +1,13 @@
 /**
- * What a process reports to its service manager, for `systemctl status`. The logger carries it to the components.
- * Every local user can read the texts, so they must have no secret, key or value.
+ * What a process reports to its service manager, for `systemctl status`. The logger carries it to the
+ * components. Every local user can read the texts, so they must have no secret, key or value.
  */
 export interface ServiceStatus {
   /** Describes what the member does or waits for while it does not serve, such as "waiting for a quorum". */
   waiting(text: string): void;
-  /** Runs a step that depends only on this host, and so always ends. Its duration does not count as waiting. */
+  /**
+   * Runs a step that depends only on this host, and so always ends. Its duration does not count as waiting.
+   */
   working<T>(text: string, step: () => Promise<T>): Promise<T>;
   /** The member does not serve until an operator acts, so nothing should wait for it. */
   halted(text: string): void;

@@ -1,6 +1,9 @@
 import sortedBtree, { simpleComparator } from "sorted-btree";
 
-/** The package is CommonJS. Depending on the runtime or bundler, its default export is the class or `module.exports`. */
+/**
+ * The package is CommonJS. Depending on the runtime or bundler, its default export is the class or
+ * `module.exports`.
+ */
 const BTree = (sortedBtree as { default?: typeof sortedBtree }).default ?? sortedBtree;
 
 /**

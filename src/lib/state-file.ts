@@ -1,4 +1,7 @@
-/** The format of the small files in a data directory: one line of JSON, whose last field is a checksum of the others. */
+/**
+ * The format of the small files in a data directory: one line of JSON, whose last field is a checksum of the
+ * others.
+ */
 import { crc32cOfView } from "./crc32c.ts";
 import { encodeUtf8 } from "./utf8.ts";
 

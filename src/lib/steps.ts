@@ -28,7 +28,10 @@ export function finish<T>(steps: DiskSteps<T>): T {
   }
 }
 
-/** Runs steps to completion and waits for their promises. For offline tools, which need not yield to other work. */
+/**
+ * Runs steps to completion and waits for their promises. For offline tools, which need not yield to other
+ * work.
+ */
 export async function finishAsync<T>(steps: DiskSteps<T>): Promise<T> {
   for (;;) {
     const { done, value } = steps.next();

@@ -1,6 +1,7 @@
 /**
- * Knuth-Morris-Pratt search in binary strings. Both the pattern and the texts come from clients and can be megabytes long, where
- * `indexOf` and regular expressions take time proportional to the product of the lengths and cannot pause.
+ * Knuth-Morris-Pratt search in binary strings. Both the pattern and the texts come from clients and can be
+ * megabytes long, where `indexOf` and regular expressions take time proportional to the product of the
+ * lengths and cannot pause.
  */
 import type { Steps } from "./steps.ts";
 
@@ -12,7 +13,10 @@ const asciiLowerCase = sameByte.map((byte) => (byte >= 0x41 && byte <= 0x5a ? by
 export class SubstringSearch {
   readonly #fold: Uint8Array;
   readonly #pattern: Uint8Array;
-  /** For each matched length: the length of the longest proper prefix of the pattern that is also a suffix of the match. */
+  /**
+   * For each matched length: the length of the longest proper prefix of the pattern that is also a suffix of
+   * the match.
+   */
   readonly #fallback: Uint32Array;
   /** Bytes scanned since the last pause, over all texts. */
   #scannedBytes = 0;

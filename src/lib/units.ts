@@ -2,8 +2,8 @@
 import { parseGoDuration } from "./go-duration.ts";
 
 /**
- * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000. The
- * B is optional, as in Kubernetes quantities. Returns undefined for invalid input.
+ * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000.
+ * The B is optional, as in Kubernetes quantities. Returns undefined for invalid input.
  */
 export function parseBytes(text: string): number | undefined {
   const match = sizePattern.exec(text);
@@ -34,8 +34,9 @@ export const units = {
 export type Unit = keyof typeof units;
 
 /**
- * Converts text that ends with a unit, such as "8GiB" or "7d", to a number of `unit`. A size is rounded up. Returns
- * undefined for any other text, for a duration that is negative or not a whole number of `unit`, and without a `unit`.
+ * Converts text that ends with a unit, such as "8GiB" or "7d", to a number of `unit`. A size is rounded up.
+ * Returns undefined for any other text, for a duration that is negative or not a whole number of `unit`, and
+ * without a `unit`.
  */
 export function parseQuantity(text: string, unit: Unit | undefined): bigint | undefined {
   if (unit === undefined || /\d$/.test(text)) return undefined;

@@ -1,6 +1,9 @@
 /** Conversions between text and UTF-8. */
 
-/** Every runtime has these classes. They are read from `globalThis` so that this file compiles without runtime types. */
+/**
+ * Every runtime has these classes. They are read from `globalThis` so that this file compiles without runtime
+ * types.
+ */
 const { TextEncoder, TextDecoder } = globalThis as unknown as {
   TextEncoder: new () => { encode(text: string): Uint8Array<ArrayBuffer> };
   TextDecoder: new (label: string, options: object) => { decode(bytes: Uint8Array): string };

@@ -1,6 +1,8 @@
 import type { Clock } from "./clock.ts";
 
-/** Waits for `work`, but for at most `timeoutMs`. The work continues after that. Rejects if it fails first. */
+/**
+ * Waits for `work`, but for at most `timeoutMs`. The work continues after that. Rejects if it fails first.
+ */
 export async function waitAtMost(
   clock: Pick<Clock, "after">,
   timeoutMs: number,

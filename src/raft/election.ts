@@ -16,12 +16,15 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
 export const transferContext = Uint8Array.from([..."CampaignTransfer"], (letter) => letter.charCodeAt(0));
 
 /**
- * The context of a recovering member's vote, which counts only if all voters grant theirs. It is sent as a rejection, so
- * that a candidate that does not know the context ignores it.
+ * The context of a recovering member's vote, which counts only if all voters grant theirs. It is sent as a
+ * rejection, so that a candidate that does not know the context ignores it.
  */
 export const conditionalContext = Uint8Array.of(0x43);
 
-/** The context of a vote request from a member that has had a leader since it started. etcd ignores it. See `Raft.requiredIndex`. */
+/**
+ * The context of a vote request from a member that has had a leader since it started. etcd ignores it. See
+ * `Raft.requiredIndex`.
+ */
 const runningContext = Uint8Array.of(0x52);
 
 export type CampaignKind = "preElection" | "election" | "transfer";
@@ -47,21 +50,22 @@ export function hup(raft: Raft, kind: CampaignKind): void {
 }
 
 /**
- * Whether a pre-vote before the election timeout is harmless: it then succeeds only if a majority has lost the leader. In a pair, the
- * witness would grant it to one follower alone.
+ * Whether a pre-vote before the election timeout is harmless: it then succeeds only if a majority has lost
+ * the leader. In a pair, the witness would grant it to one follower alone.
  */
 const mayCampaignEarly = ({ config, tracker, promotable }: Raft): boolean =>
   config.preVote && config.checkQuorum && promotable && tracker.witness === undefined;
 
 /**
- * Whether this member may replace its leader sooner than etcd would. An etcd leader renews leases without a quorum for up to two
- * election timeouts, and its successor extends them by only one.
+ * Whether this member may replace its leader sooner than etcd would. An etcd leader renews leases without a
+ * quorum for up to two election timeouts, and its successor extends them by only one.
  */
 const mayReplaceEarly = (raft: Raft): boolean => mayCampaignEarly(raft) && raft.followsEtclite;
 
 /**
- * The ticks after which a member campaigns. `orderPreCandidates` separates the followers of a silent leader, so they need only half of the
- * random delay. A repeated attempt has all of it, because the order has not helped.
+ * The ticks after which a member campaigns. `orderPreCandidates` separates the followers of a silent leader,
+ * so they need only half of the random delay. A repeated attempt has all of it, because the order has not
+ * helped.
  */
 export function campaignTicks(raft: Raft): number {
   const ticks = raft.randomizedElectionTicks;
@@ -76,7 +80,10 @@ export function suspectLeader(raft: Raft): void {
   hup(raft, "preElection");
 }
 
-/** Orders members that have lost their leader together, so that they neither split the vote nor wait for another timeout. */
+/**
+ * Orders members that have lost their leader together, so that they neither split the vote nor wait for
+ * another timeout.
+ */
 export function orderPreCandidates(raft: Raft, { from, term, logTerm, index }: Message): void {
   const { role, config } = raft;
   const hasTimedOut =
@@ -99,7 +106,10 @@ export function orderPreCandidates(raft: Raft, { from, term, logTerm, index }: M
   }
 }
 
-/** Positive if this member's log is more up to date than one that ends at the given entry, and 0 if it ends there too. */
+/**
+ * Positive if this member's log is more up to date than one that ends at the given entry, and 0 if it ends
+ * there too.
+ */
 function compareLogEnd({ log }: Raft, term: number, index: number): number {
   return log.lastTerm === term ? log.last - index : log.lastTerm - term;
 }
@@ -200,7 +210,8 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   const isForLaterTerm = pre && message.term > raft.term;
   const canVote = isRepeated || isUndecided || isForLaterTerm;
 
-  // A member that has kept running was not reverted. If it lacks the required entries, they belong to a copy of the cluster.
+  // A member that has kept running was not reverted. If it lacks the required entries, they belong to a copy
+  // of the cluster.
   const isRunning = sameBytes(message.context, runningContext);
   if (isRunning && message.index < raft.requiredIndex) raft.requiredIndex = 0;
   const hasRequiredEntries = message.index >= raft.requiredIndex;
@@ -244,7 +255,9 @@ export function rejectVote(raft: Raft, { type, from }: Message): void {
   });
 }
 
-/** Remembers the committed entry that a vote rejection of any term names, if it is later than any known one. */
+/**
+ * Remembers the committed entry that a vote rejection of any term names, if it is later than any known one.
+ */
 export function recordPeerCommit(raft: Raft, { commit, logTerm }: Message): void {
   if (commit > Math.max(raft.log.committed, raft.peerCommit?.index ?? 0))
     raft.peerCommit = { index: commit, term: logTerm };

@@ -1,6 +1,6 @@
 /**
- * Detects an etcd leader, whose heartbeats lack etclite's marker. replication/DESIGN.md ("Clusters with etcd members") lists what
- * depends on this.
+ * Detects an etcd leader, whose heartbeats lack etclite's marker. replication/DESIGN.md ("Clusters with etcd
+ * members") lists what depends on this.
  */
 import type { Message } from "../codec/raftpb/message.ts";
 import type { MemberId, Term } from "../lib/ids.ts";
@@ -16,7 +16,10 @@ export class EtcdDetector {
     this.#markedTerm = vote === etcliteMarker ? term : undefined;
   }
 
-  /** Whether a peer that leads `term` is known to run etclite. Never outdated, because a restarted leader needs a new term. */
+  /**
+   * Whether a peer that leads `term` is known to run etclite. Never outdated, because a restarted leader
+   * needs a new term.
+   */
   isLedByEtclite(term: Term): boolean {
     return term === this.#markedTerm;
   }

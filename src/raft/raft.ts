@@ -45,7 +45,10 @@ function supersedes(next: Message, last: Message): boolean {
 export class Recovery {
   /** The voters that have reported their term. */
   readonly responded = new Set<MemberId>();
-  /** A term above any that this member can have known before the loss. Undefined until all voters have responded. */
+  /**
+   * A term above any that this member can have known before the loss. Undefined until all voters have
+   * responded.
+   */
   safeTerm: Term | undefined;
   ticks = 0;
 }
@@ -88,7 +91,10 @@ export class Raft {
   awaitsWitness = false;
   /** Whether the server is shutting down, so that a solo term would lock the peer out. */
   isStopping = false;
-  /** The entries up to here are known to be committed, although no disk may have them. A shorter log gets no vote, and does not campaign. */
+  /**
+   * The entries up to here are known to be committed, although no disk may have them. A shorter log gets no
+   * vote, and does not campaign.
+   */
   requiredIndex = 0;
   /** Whether this member has led or followed since it started. */
   hasHadLeader = false;
@@ -158,7 +164,10 @@ export class Raft {
     return this.tracker.progress.get(this.id)?.isLearner === true;
   }
 
-  /** Whether this member can become leader: it is a voter, is not installing a snapshot, and has the required entries. */
+  /**
+   * Whether this member can become leader: it is a voter, is not installing a snapshot, and has the required
+   * entries.
+   */
   get promotable(): boolean {
     return (
       this.tracker.isVoter(this.id) && !this.log.installingSnapshot && this.log.last >= this.requiredIndex
@@ -170,7 +179,10 @@ export class Raft {
     return this.etcdDetector.isLedByEtclite(this.term);
   }
 
-  /** Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of elections. */
+  /**
+   * Whether this member's disk is stalled while its peer has a witness to turn to. It must then stay out of
+   * elections.
+   */
   get isStalled(): boolean {
     return this.tracker.witness !== undefined && this.writeTicks >= this.config.electionTicks;
   }

@@ -114,8 +114,9 @@ export class RawNode {
     return this.raft.log.stable;
   }
   /**
-   * On a leader, the last entry that is durable on enough followers to form a quorum without it. The local stable index stands
-   * in for a follower that is not being streamed to, and for the result if there is no such quorum.
+   * On a leader, the last entry that is durable on enough followers to form a quorum without it. The local
+   * stable index stands in for a follower that is not being streamed to, and for the result if there is no
+   * such quorum.
    */
   get followersIndex(): RaftIndex {
     const { id, log, tracker } = this.raft;
@@ -261,7 +262,8 @@ export class RawNode {
    * subject to `keepEntries`, `maxLogBytes` and follower progress. `confState` must be the configuration at
    * `index`, unless the server replaces MsgSnap's metadata. Returns the metadata of the latest snapshot,
    * which may be at a higher index.
-   * @param keepBytes The size above which memory keeps only what active followers need. Pass it if the durable log holds the rest.
+   * @param keepBytes The size above which memory keeps only what active followers need. Pass it if the
+   * durable log holds the rest.
    */
   createSnapshot(
     index: RaftIndex,
@@ -318,13 +320,18 @@ export class RawNode {
     sendGoSolo(this.raft);
   }
 
-  /** Commits the durable entries of `term` and earlier. Only for a log that no other leader will overwrite. */
+  /**
+   * Commits the durable entries of `term` and earlier. Only for a log that no other leader will overwrite.
+   */
   commitThrough(term: Term): void {
     const { log } = this.raft;
     log.commitTo(log.findConflict(log.stable, term).index);
   }
 
-  /** Whether a current leader's append or snapshot contradicts a committed entry. `step` throws on such an append. */
+  /**
+   * Whether a current leader's append or snapshot contradicts a committed entry. `step` throws on such an
+   * append.
+   */
   contradicts(message: Message): boolean {
     const end = message.type === MessageType.snap ? message.snapshot?.metadata : undefined;
     const append = end ? { ...message, index: end.index, logTerm: end.term } : message;
@@ -336,12 +343,17 @@ export class RawNode {
     becomeFollower(this.raft, this.raft.term, noMember);
   }
 
-  /** The end of a solo leader's log, if a peer that has the entries up to `sharedIndex` lacks only empty ones. */
+  /**
+   * The end of a solo leader's log, if a peer that has the entries up to `sharedIndex` lacks only empty ones.
+   */
   emptyTail(sharedIndex: RaftIndex): EmptyTail | undefined {
     return emptyTail(this.raft, sharedIndex);
   }
 
-  /** Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore alive. */
+  /**
+   * Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore
+   * alive.
+   */
   reportReceiving(id: MemberId): void {
     const { raft } = this;
     const progress = raft.tracker.progress.get(id);
@@ -356,7 +368,9 @@ export class RawNode {
     reportUnreachable(this.raft, id);
   }
 
-  /** Reports that member `id` has closed its connections and refuses new ones. It may be running nevertheless. */
+  /**
+   * Reports that member `id` has closed its connections and refuses new ones. It may be running nevertheless.
+   */
   reportDown(id: MemberId): void {
     if (id === this.raft.leader) suspectLeader(this.raft);
   }

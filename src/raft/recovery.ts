@@ -1,13 +1,17 @@
 /**
- * A member whose disk has lost entries, a term or a vote may have made promises that it no longer knows. It stays in the cluster,
- * but nothing may depend on those promises. DESIGN.md ("Lost log tails") has the argument.
+ * A member whose disk has lost entries, a term or a vote may have made promises that it no longer knows. It
+ * stays in the cluster, but nothing may depend on those promises. DESIGN.md ("Lost log tails") has the
+ * argument.
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember, type Term } from "../lib/ids.ts";
 import { type Raft, Recovery } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Every member, also of etcd, responds to a pre-vote request for this term with a rejection that carries its own term. */
+/**
+ * Every member, also of etcd, responds to a pre-vote request for this term with a rejection that carries its
+ * own term.
+ */
 const probeTerm = 1 as Term;
 
 /** Whether this member may have promised to follow a later leader than its current one. */
@@ -18,14 +22,17 @@ export const mayHaveLostTerm = ({ recovery }: Raft): boolean =>
 export const awaitedVoters = ({ id: self, tracker, recovery }: Raft): MemberId[] =>
   recovery ? tracker.voterIds().filter((id) => id !== self && !recovery.responded.has(id)) : [];
 
-/** Call for every pre-vote response. A grant carries the requested term, so it bounds the voter's term only if that is the lowest. */
+/**
+ * Call for every pre-vote response. A grant carries the requested term, so it bounds the voter's term only if
+ * that is the lowest.
+ */
 export function recordTerm({ recovery }: Raft, { from, reject, term }: Message): void {
   if (reject || term === probeTerm) recovery?.responded.add(from);
 }
 
 /**
- * Call when the leader's heartbeat shows that acknowledged entries are missing. A leader never lowers a match index, and could
- * commit on the strength of the lost acknowledgment, so a higher term makes it step down.
+ * Call when the leader's heartbeat shows that acknowledged entries are missing. A leader never lowers a match
+ * index, and could commit on the strength of the lost acknowledgment, so a higher term makes it step down.
  */
 export function startRecovery(raft: Raft, { from, commit }: Message): void {
   raft.config.logger.warn(`${raft.name} has acknowledged entry ${commit}, but its disk has lost it`);

@@ -11,8 +11,8 @@ const backlogBytes = 3_000_000;
 const bytesPerTick = 3200;
 
 /**
- * Member 3 catches up. Its appends queue on the link, while heartbeats pass at once, as on their own connection. Returns the
- * bytes that the link carried, as a multiple of the backlog.
+ * Member 3 catches up. Its appends queue on the link, while heartbeats pass at once, as on their own
+ * connection. Returns the bytes that the link carried, as a multiple of the backlog.
  */
 function catchUp(onTick: (tick: number, cluster: Cluster, link: Message[]) => void = () => {}): number {
   const cluster = new Cluster({ size: 3 });

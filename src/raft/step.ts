@@ -58,7 +58,10 @@ export function step(raft: Raft, received: Message): void {
   releaseProposals(raft);
 }
 
-/** A conditional vote is sent as a rejection, so that etcd does not count it. Returns it as a grant, and any other message unchanged. */
+/**
+ * A conditional vote is sent as a rejection, so that etcd does not count it. Returns it as a grant, and any
+ * other message unchanged.
+ */
 function withConditionalGrant(message: Message): Message {
   const isConditional = isVoteResponse(message.type) && sameBytes(message.context, conditionalContext);
   return isConditional ? { ...message, reject: false, context: conditionalContext } : message;

@@ -5,9 +5,10 @@ import type { Progress } from "./tracker/progress.ts";
 
 /**
  * Evicts entries that are applied, durable and covered by the latest snapshot. Retains the last `keepEntries`
- * of them, up to `keepBytes`, if there are other members, and those that an active follower needs. Above `maxLogBytes`, these are
- * evicted too, and a lagging follower is served from the durable log or a snapshot. Entries appended while a
- * follower receives a snapshot are retained, up to `maxCatchUpBytes`, until it catches up.
+ * of them, up to `keepBytes`, if there are other members, and those that an active follower needs. Above
+ * `maxLogBytes`, these are evicted too, and a lagging follower is served from the durable log or a snapshot.
+ * Entries appended while a follower receives a snapshot are retained, up to `maxCatchUpBytes`, until it
+ * catches up.
  */
 export function trimLog(raft: Raft, keepBytes: number): void {
   const { log, config } = raft;
@@ -30,8 +31,8 @@ export function trimLog(raft: Raft, keepBytes: number): void {
 }
 
 /**
- * The index of the oldest entry that the durable log should keep for followers; undefined without other members. Followers
- * keep these entries too, because any of them may be the next leader.
+ * The index of the oldest entry that the durable log should keep for followers; undefined without other
+ * members. Followers keep these entries too, because any of them may be the next leader.
  */
 export function oldestNeededIndex(raft: Raft): number | undefined {
   if (raft.tracker.size <= 1) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Two members and a witness: a voter that has no log, and that the server runs on a register outside the cluster. DESIGN.md
- * ("Witness") has the rules, which the comments cite by number.
+ * Two members and a witness: a voter that has no log, and that the server runs on a register outside the
+ * cluster. DESIGN.md ("Witness") has the rules, which the comments cite by number.
  */
 import { ConfChangeType } from "../codec/conf-change.ts";
 import { confChangeOf } from "../codec/conf-change-wire.ts";
@@ -24,7 +24,10 @@ const relapseTimeouts = 30;
 /** Repeated relapses multiply `keepUpTimeouts` by up to this. */
 const backoffMax = 3;
 const emptyEntriesMax = 16;
-/** Election timeouts for which a candidate waits for the witness. The server rejects the request earlier if it fails. */
+/**
+ * Election timeouts for which a candidate waits for the witness. The server rejects the request earlier if it
+ * fails.
+ */
 const grantTimeouts = 10;
 
 const peerOf = ({ id, tracker }: Raft): MemberId | undefined =>
@@ -46,7 +49,10 @@ export interface EmptyTail {
   readonly terms: readonly Term[];
 }
 
-/** Rule 8. Returns undefined unless this member is solo, and has only empty entries after `sharedIndex` or its peer's log. */
+/**
+ * Rule 8. Returns undefined unless this member is solo, and has only empty entries after `sharedIndex` or its
+ * peer's log.
+ */
 export function emptyTail(raft: Raft, sharedIndex: number): EmptyTail | undefined {
   const { log, tracker } = raft;
   const peer = tracker.progress.get(peerOf(raft) ?? noMember);
@@ -69,7 +75,10 @@ export function emptyTail(raft: Raft, sharedIndex: number): EmptyTail | undefine
 const mayCampaign = (raft: Raft): boolean =>
   raft.promotable && !raft.isStalled && !hasUnappliedConfChange(raft);
 
-/** A member that has lost entries may lack some that only it had. One that is being removed would lock its peer out. */
+/**
+ * A member that has lost entries may lack some that only it had. One that is being removed would lock its
+ * peer out.
+ */
 function mayGoSolo(raft: Raft): boolean {
   const { log, id } = raft;
   if (!mayCampaign(raft) || raft.recovery !== undefined || raft.isStopping) return false;
@@ -87,21 +96,29 @@ function sendToWitness(raft: Raft, type: MessageType, term: number): void {
   raft.send({ type, to: tracker.witness!, term: term as Term, index: log.last, logTerm: log.lastTerm });
 }
 
-/** Requests a pre-vote. The role does not change, so a witness that is unreachable or rejects the request disturbs nothing. */
+/**
+ * Requests a pre-vote. The role does not change, so a witness that is unreachable or rejects the request
+ * disturbs nothing.
+ */
 function requestPreVote(raft: Raft): void {
   if (raft.tracker.isSolo || !mayGoSolo(raft)) return;
   raft.awaitsWitness = true;
   sendToWitness(raft, MessageType.preVote, nextSoloTerm(raft));
 }
 
-/** Notifies the peer that it need not wait for its timeout, because this member is about to be of no use to it. */
+/**
+ * Notifies the peer that it need not wait for its timeout, because this member is about to be of no use to
+ * it.
+ */
 export function sendGoSolo(raft: Raft): void {
   const to = peerOf(raft);
   if (to !== undefined && raft.tracker.isVoter(raft.id))
     raft.send({ type: MessageType.timeoutNow, to, context: soloContext });
 }
 
-/** Handles a message that is not from an earlier term. Returns false if it has nothing to do with the witness. */
+/**
+ * Handles a message that is not from an earlier term. Returns false if it has nothing to do with the witness.
+ */
 export function stepWitness(raft: Raft, { type, from, term, reject, context }: Message): boolean {
   if (type === MessageType.timeoutNow) {
     const isSoloRequest = sameBytes(context, soloContext) || peerOf(raft) === undefined;

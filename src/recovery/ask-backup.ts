@@ -69,7 +69,10 @@ export async function compareAtStart(
   return summaryOf(result);
 }
 
-/** Compares the data of a leader that is about to start a timeline. @throws BackupTargetError if the target cannot be read. */
+/**
+ * Compares the data of a leader that is about to start a timeline. @throws BackupTargetError if the target
+ * cannot be read.
+ */
 export async function compareBeforeUpload(query: BackupQuery, data: ComparedData): Promise<Comparison> {
   const local = await localHistoryOf(query, data);
 

@@ -16,7 +16,10 @@ export const noAttempts: Attempts = {
   hasRecheckedRemoval: false,
 };
 
-/** The delay before a member that has halted, or waits for an operator, starts again. The disk or the backup may have changed. */
+/**
+ * The delay before a member that has halted, or waits for an operator, starts again. The disk or the backup
+ * may have changed.
+ */
 export const restartDelayMs = ({ failedStarts }: Attempts): number =>
   backoffMs(failedStarts + 1, 10_000, hourMs);
 

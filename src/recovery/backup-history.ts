@@ -1,4 +1,7 @@
-/** Holds back a leader's backup writer until the loop has compared the member with its backup. Loaded only with `--backup-to`. */
+/**
+ * Holds back a leader's backup writer until the loop has compared the member with its backup. Loaded only
+ * with `--backup-to`.
+ */
 import { encodePosition } from "../backup/position.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { BackupDependencies } from "../backup/writer/dependencies.ts";

@@ -1,4 +1,7 @@
-/** The part of `decide` that keeps an ignored `--force-new-cluster` from ending in an outage that nothing reports. Pure. */
+/**
+ * The part of `decide` that keeps an ignored `--force-new-cluster` from ending in an outage that nothing
+ * reports. Pure.
+ */
 import type { Serving } from "./facts.ts";
 import type { Step } from "./steps.ts";
 
@@ -7,7 +10,10 @@ const restoredWaitMs = 5_000;
 export const forcedAgainWaitMs = 15_000;
 export const peerPollMs = 500;
 
-/** Whether the member has ignored the flag, and has yet to show that it can do without it. A sole voter needs no peer. */
+/**
+ * Whether the member has ignored the flag, and has yet to show that it can do without it. A sole voter needs
+ * no peer.
+ */
 export const mayNeedForce = ({ data, isReady }: Serving): boolean =>
   data?.ignoredForce !== undefined && !data.isSoleVoter && !isReady;
 

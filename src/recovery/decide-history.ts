@@ -3,48 +3,53 @@
  *
  * ## The problem
  *
- * A disk is rolled back to revision 100, while the backup reaches revision 200. That data is *stale*: serving it would issue revisions
- * 101 to 200 a second time. So the member waits for an operator, or it *bumps* its revision by a billion. Only a *sole voter*, the one
- * voting member of its cluster, can bump, and only while it starts. `isFarAbove(a, b)` is true if a bump separates `a` from `b`.
+ * A disk is rolled back to revision 100, while the backup reaches revision 200. That data is *stale*: serving
+ * it would issue revisions 101 to 200 a second time. So the member waits for an operator, or it *bumps* its
+ * revision by a billion. Only a *sole voter*, the one voting member of its cluster, can bump, and only while
+ * it starts. `isFarAbove(a, b)` is true if a bump separates `a` from `b`.
  *
- * After a bump, the backup holds two histories. If the first upload starts a new *generation*, it names the histories that it replaces,
- * and restores ignore those. Otherwise both stay, and the operator of a restore must choose.
+ * After a bump, the backup holds two histories. If the first upload starts a new *generation*, it names the
+ * histories that it replaces, and restores ignore those. Otherwise both stay, and the operator of a restore
+ * must choose.
  *
  * ## Inputs
  *
- * `backup.state` is "disabled" without `--backup-to`, "unasked" at first, and then "silent" (no usable response) or "compared".
- * The comparison itself is made by backup/compare.ts. It yields `staleness`, which is undefined if the data lacks nothing, and whose
- * `reason` is the text for the operator. `ofCluster` has the ends of the histories in the target that this cluster has written.
+ * `backup.state` is "disabled" without `--backup-to`, "unasked" at first, and then "silent" (no usable
+ * response) or "compared". The comparison itself is made by backup/compare.ts. It yields `staleness`, which
+ * is undefined if the data lacks nothing, and whose `reason` is the text for the operator. `ofCluster` has
+ * the ends of the histories in the target that this cluster has written.
  *
  * `history` is what the member has recorded on its disk since its last upload:
  *
- * | kind           | meaning                                                                                           |
- * | -------------- | ------------------------------------------------------------------------------------------------- |
- * | in sync        | Nothing: as far as the member knows, the backup continues its data.                               |
- * | uncompared     | It has served or bumped while the backup was silent. `since` is where its data ended then.        |
- * | behind         | A comparison has found the data stale. That holds until the next comparison. It has `since` too.  |
- * | forked         | A late comparison has found that the member and the backup each have writes of their own.         |
- * | new generation | Its next upload starts `generation`. The two kinds with `since` can have a `generation` as well.  |
+ * - "in sync": As far as the member knows, the backup continues its data.
+ * - "uncompared": It has served or bumped while the backup was silent. `since` is where its data ended then.
+ * - "behind": A comparison has found the data stale. That holds until the next comparison. It has `since`
+ *   too.
+ * - "forked": A late comparison has found that the member and the backup each have writes of their own.
+ * - "new generation": Its next upload starts `generation`. The two kinds with `since` can have a `generation`
+ *   as well.
  *
- * `since.idleRevision` is the highest revision that the member can reach without a write from a client. A generation `isChosen` if an
- * operator, a setting or a comparison has decided that this data replaces whatever the backup has.
+ * `since.idleRevision` is the highest revision that the member can reach without a write from a client. A
+ * generation `isChosen` if an operator, a setting or a comparison has decided that this data replaces
+ * whatever the backup has.
  *
  * ## Results
  *
  * loop.ts performs the returned step, updates the facts, and asks again:
  *
- * | action     | effect                                                                                                |
- * | ---------- | ----------------------------------------------------------------------------------------------------- |
- * | ask backup | Compares, which changes `backup`.                                                                     |
- * | record     | Writes `history` to the disk.                                                                         |
- * | keep       | Records a chosen generation, after which the data is no longer stale.                                 |
- * | serve      | Starts Raft. With `mustBump`, it first bumps above `backupRevision`, and records `historyAfterBump`.  |
- * | require    | Changes `requiredIndex`, the shortest log that may win an election. 0 allows all.                     |
- * | watch      | Keeps running. With `stale`, it reports that the cluster waits for an operator.                       |
- * | upload     | Lets the backup writer start. The member is then in sync.                                             |
- * | close      | Records `history` and stops Raft. If `next` is "stale", it waits for an operator. Else it restarts.   |
+ * - "ask backup": Compares, which changes `backup`.
+ * - "record": Writes `history` to the disk.
+ * - "keep": Records a chosen generation, after which the data is no longer stale.
+ * - "serve": Starts Raft. With `mustBump`, it first bumps above `backupRevision`, and records
+ *   `historyAfterBump`.
+ * - "require": Changes `requiredIndex`, the shortest log that may win an election. 0 allows all.
+ * - "watch": Keeps running. With `stale`, it reports that the cluster waits for an operator.
+ * - "upload": Lets the backup writer start. The member is then in sync.
+ * - "close": Records `history` and stops Raft. If `next` is "stale", it waits for an operator. Else it
+ *   restarts.
  *
- * Record, keep, upload and close can carry a `warning`, which is logged. The three sections below are independent decisions.
+ * Record, keep, upload and close can carry a `warning`, which is logged. The three sections below are
+ * independent decisions.
  */
 import type { Generation } from "../backup/timeline-file.ts";
 import type { VoterData } from "../replication/raft/bootstrap.ts";
@@ -57,7 +62,10 @@ import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 const offlineAfterMs = 3_000;
 /** A start that is rare, and likely to lack writes, waits longer for a slow link. */
 const recoveryOfflineAfterMs = 15_000;
-/** A member that lacks writes usually gets them from a peer. It calls for an operator only if it has no leader this long after its start. */
+/**
+ * A member that lacks writes usually gets them from a peer. It calls for an operator only if it has no leader
+ * this long after its start.
+ */
 const peerWaitMs = 5_000;
 const leaderPollMs = 1_000;
 
@@ -88,8 +96,8 @@ function decideSoleVoter(facts: Facts, data: VoterData): Step {
   const { history, backup } = facts;
 
   if (history.kind === "forked") {
-    // `decideUpload` has restarted the member for this bump. The backup's writes may be the ones that the operator wants, so the
-    // state stays "forked": a new generation would make restores ignore them.
+    // `decideUpload` has restarted the member for this bump. The backup's writes may be the ones that the
+    // operator wants, so the state stays "forked": a new generation would make restores ignore them.
     const { backupRevision } = history;
     const mustBump = !isFarAbove(data.revision, backupRevision);
     return { ...serve, mustBump, backupRevision, historyAfterBump: "forked" };
@@ -97,7 +105,8 @@ function decideSoleVoter(facts: Facts, data: VoterData): Step {
 
   const hasRecordedEnd = history.since !== undefined;
   if (backup.state === "disabled") {
-    // If `--backup-to` returns, the member must know that its next writes are not part of the history in that target.
+    // If `--backup-to` returns, the member must know that its next writes are not part of the history in that
+    // target.
     return backup.wasUsed && !hasRecordedEnd ? recordUncompared(history, data) : serve;
   }
   if (backup.state === "unasked") return askBackup(history, data);
@@ -122,21 +131,24 @@ function askBackup(history: HistoryState, data: VoterData): Step {
   return { action: "ask backup", timeoutMs: mayLackWrites ? recoveryOfflineAfterMs : offlineAfterMs };
 }
 
-/** Returns why the data is stale, or undefined if it may be served. Without a response from the backup, the last verdict holds. */
+/**
+ * Returns why the data is stale, or undefined if it may be served. Without a response from the backup, the
+ * last verdict holds.
+ */
 function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | undefined {
   // Stryker disable next-line ConditionalExpression: no other history has a staleness
   if (backup.state !== "compared") return history.kind === "behind" ? history.staleness : undefined;
 
-  // Only a bump without a comparison records a generation that is not chosen. Writes after that bump repeat no revision, and clients
-  // rely on them as much as on those in the backup.
+  // Only a bump without a comparison records a generation that is not chosen. Writes after that bump repeat
+  // no revision, and clients rely on them as much as on those in the backup.
   const hasBumpedUncompared = history.generation?.isChosen === false;
   const hasWritten = history.since !== undefined && data.revision > history.since.idleRevision;
   return hasBumpedUncompared && hasWritten ? undefined : backup.staleness;
 }
 
 /**
- * The data may be an old disk image. Or it is the original, and a test copy of it has written to the same backup. No comparison can
- * tell which, so only an operator chooses, or `--recovery off`.
+ * The data may be an old disk image. Or it is the original, and a test copy of it has written to the same
+ * backup. No comparison can tell which, so only an operator chooses, or `--recovery off`.
  */
 function decideStale({ policy, history }: Facts, data: VoterData, staleness: Staleness): Step {
   const { reason, backupRevision } = staleness;
@@ -154,11 +166,13 @@ function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
     isCompared ? highestRevisionOf(backup) : 0,
   );
 
-  // Clients may have seen every revision in the backup, so a generation that replaces it must start above them.
+  // Clients may have seen every revision in the backup, so a generation that replaces it must start above
+  // them.
   const replacesBackup = generation !== undefined && backupRevision > 0;
   const mustBump = replacesBackup && !isFarAbove(data.revision, backupRevision);
 
-  // After a comparison, a bump may replace the backup, which has nothing that the data lacks. Chosen data already has its generation.
+  // After a comparison, a bump may replace the backup, which has nothing that the data lacks. Chosen data
+  // already has its generation.
   const startsGeneration = isCompared && generation?.isChosen !== true;
   return {
     ...serve,
@@ -171,9 +185,9 @@ function serveCurrent({ history, backup }: Facts, data: VoterData): Step {
 // ---- until a member with peers has joined its cluster ----
 
 /**
- * Keeps a cluster whose members are all stale from electing a leader: a member neither campaigns with, nor votes for, a log that ends
- * before its `requiredIndex`. The backup has only committed entries, and a log without them could not win an election anyway, so a
- * cluster with an intact majority loses nothing.
+ * Keeps a cluster whose members are all stale from electing a leader: a member neither campaigns with, nor
+ * votes for, a log that ends before its `requiredIndex`. The backup has only committed entries, and a log
+ * without them could not win an election anyway, so a cluster with an intact majority loses nothing.
  * Returns undefined if the member is free to vote and to lead.
  */
 export function decideElections(facts: Facts, member: Serving): Step | undefined {
@@ -209,8 +223,9 @@ function allowElections(history: HistoryState, data: VoterData): Step {
 }
 
 function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness): boolean {
-  // In a pair with a witness, one member can commit entries while its peer is down. If those hold no write, the peer may still win an
-  // election with the witness's vote, and only then receives them. So it must be allowed to campaign with the shorter log.
+  // In a pair with a witness, one member can commit entries while its peer is down. If those hold no write,
+  // the peer may still win an election with the witness's vote, and only then receives them. So it must be
+  // allowed to campaign with the shorter log.
   const mayLackOnlyEmptyEntries = data.hasWitness && data.revision >= backupRevision;
   return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
@@ -218,7 +233,8 @@ function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness):
 // ---- before a leader's first upload ----
 
 /**
- * Decides what a leader that is not in sync does before its first upload. It has been serving, so it may have accepted writes.
+ * Decides what a leader that is not in sync does before its first upload. It has been serving, so it may have
+ * accepted writes.
  * @param revision The member's revision now, which may be above its revision in the comparison.
  */
 export function decideUpload(upload: PendingUpload, revision: number): Step {
@@ -227,7 +243,8 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   const generation = generationToStart(upload);
   if (staleness === undefined) return { action: "upload", generation };
 
-  // A lease that ends deletes its keys, which takes a revision. That is not a write that could be lost: in the backup, it ends too.
+  // A lease that ends deletes its keys, which takes a revision. That is not a write that could be lost: in
+  // the backup, it ends too.
   const writtenRevision = revision - upload.leaseRevisions;
   const isIdle = history.since !== undefined && writtenRevision <= history.since.idleRevision;
   if (isSoleVoter && isIdle) {
@@ -243,7 +260,8 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
     return restartWith(verdict);
   }
 
-  // Both sides have acknowledged writes, and the clients depend on this one. It continues, but must not repeat the other's revisions.
+  // Both sides have acknowledged writes, and the clients depend on this one. It continues, but must not
+  // repeat the other's revisions.
   const { reason, backupRevision } = staleness;
   const warning: Warning = { kind: "forked", reason };
   const mustBump = isSoleVoter && !isFarAbove(revision, backupRevision);
@@ -252,11 +270,14 @@ export function decideUpload(upload: PendingUpload, revision: number): Step {
   return { action: "upload", generation, warning };
 }
 
-/** Returns the member's pending generation, if it has one, with the ends of the histories that it replaces. */
+/**
+ * Returns the member's pending generation, if it has one, with the ends of the histories that it replaces.
+ */
 function generationToStart({ history, comparison, revision }: PendingUpload): Generation | undefined {
   if (history.generation === undefined) return undefined;
 
-  // Unless the data was chosen over the backup, a history with later revisions stays current beside the member's.
+  // Unless the data was chosen over the backup, a history with later revisions stays current beside the
+  // member's.
   const { id, isChosen } = history.generation;
   const replacesAll = isChosen && comparison.staleness === undefined;
   const replaced = comparison.ofCluster.filter((other) => replacesAll || other.revision < revision);
@@ -273,7 +294,10 @@ function restartWith(history: HistoryState): CloseStep {
 const highestRevisionOf = ({ ofCluster }: Comparison): number =>
   Math.max(0, ...ofCluster.map(({ revision }) => revision));
 
-/** Where the data ended when it was last in sync. The first record stays, because later writes would hide that the backup was ahead. */
+/**
+ * Where the data ended when it was last in sync. The first record stays, because later writes would hide that
+ * the backup was ahead.
+ */
 const endOf = (history: HistoryState, { index, revision }: VoterData): UncomparedEnd =>
   history.since ?? { index, revision, idleRevision: revision };
 

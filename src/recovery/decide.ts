@@ -1,4 +1,7 @@
-/** Decides the next step of a member, from its start to its exit. Pure. DESIGN.md has the states and the rules. */
+/**
+ * Decides the next step of a member, from its start to its exit. Pure. DESIGN.md has the states and the
+ * rules.
+ */
 import { transferRetryMs } from "../lib/backoff.ts";
 import { restartDelayMs } from "./attempts.ts";
 import { decideIgnoredForce, mayNeedForce, peerPollMs } from "./decide-force.ts";
@@ -102,7 +105,8 @@ function decideFailed(facts: Facts, member: Failed): Step {
     action: "halt",
     error: cause,
     forMs: restartDelayMs(attempts),
-    // If an operator has removed the database, a start would create an empty member, unless it restores the backup.
+    // If an operator has removed the database, a start would create an empty member, unless it restores the
+    // backup.
     needsDatabase: !heals,
   });
 
@@ -122,7 +126,10 @@ function decideFailed(facts: Facts, member: Failed): Step {
   return { action: "exit", error };
 }
 
-/** Prefers the copy that loses the least. Returns undefined if there is nothing left to try, and the member cannot serve. */
+/**
+ * Prefers the copy that loses the least. Returns undefined if there is nothing left to try, and the member
+ * cannot serve.
+ */
 function decideHealing(facts: Facts, { repair, restore, servedRevision }: Failed): Step | undefined {
   if (repair === undefined) {
     return isHealDue(facts) ? { action: "repair", mayLoseLastWrites: false } : undefined;
@@ -139,8 +146,8 @@ function decideHealing(facts: Facts, { repair, restore, servedRevision }: Failed
 }
 
 /**
- * Peers that were down when the member compared its data with theirs respond now, so another start lets it rejoin. There is only one,
- * because peers without `auto` never report a removal.
+ * Peers that were down when the member compared its data with theirs respond now, so another start lets it
+ * rejoin. There is only one, because peers without `auto` never report a removal.
  */
 function decideRemoved({ policy, attempts }: Facts, member: Removed): Step {
   const mayRejoin = policy.asksPeers && member.wasRemovedWhileDown && !attempts.hasRecheckedRemoval;

@@ -22,7 +22,10 @@ export interface Policy {
   readonly onEmpty: "restore" | "wait" | "ignore";
   /** What a member does if the backup has writes that it lacks. */
   readonly onStale: "wait" | "keep";
-  /** What a member does with data that it cannot use: get a copy from its peers or the shared log, or repair or restore it. */
+  /**
+   * What a member does with data that it cannot use: get a copy from its peers or the shared log, or repair
+   * or restore it.
+   */
   readonly onUnusable: "rejoin" | "heal" | "none";
   /** Whether a start compares the data with the peers, and so can learn of a removal. */
   readonly asksPeers: boolean;
@@ -100,7 +103,10 @@ export interface PendingUpload {
 export interface Failed {
   readonly state: "failed";
   readonly error: Error;
-  /** Both "corruption" and "lost data" make the data unusable, but only corruption may come from a disk that recovers. */
+  /**
+   * Both "corruption" and "lost data" make the data unusable, but only corruption may come from a disk that
+   * recovers.
+   */
   readonly kind: "corruption" | "lost data" | "other";
   readonly wasServing: boolean;
   /** Set if the member could still serve, and has stopped only to be healed: the revision that it had. */
@@ -145,7 +151,10 @@ export interface Attempts {
   readonly failedStarts: number;
   /** Set from a halt until the member is ready again. */
   readonly haltError: Error | undefined;
-  /** Consecutive restores of an empty member that have failed at about the same point, and the bytes of the last one. */
+  /**
+   * Consecutive restores of an empty member that have failed at about the same point, and the bytes of the
+   * last one.
+   */
   readonly failedRestores: number;
   readonly restoreBytes: number;
   /** Recent attempts to heal, and when the next one may start. */

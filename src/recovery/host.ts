@@ -1,4 +1,7 @@
-/** What the loop needs from its environment. embed/supervise-member.ts implements it on real disks, and the simulation on simulated ones. */
+/**
+ * What the loop needs from its environment. embed/supervise-member.ts implements it on real disks, and the
+ * simulation on simulated ones.
+ */
 import type { Generation } from "../backup/timeline-file.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -23,15 +26,24 @@ export interface RecoveringMember {
   stop(): Promise<void>;
 }
 
-/** The points at which a member waits for the loop's decision. Both reject if the loop closes the member instead. */
+/**
+ * The points at which a member waits for the loop's decision. Both reject if the loop closes the member
+ * instead.
+ */
 export interface MemberHooks {
   /** Called when a voter has loaded existing data. */
   beforeRaft(data: VoterData): Promise<BackupCheck>;
-  /** Called by a leader that is not in sync with its backup. Resolves with the generation that its timeline starts, if any. */
+  /**
+   * Called by a leader that is not in sync with its backup. Resolves with the generation that its timeline
+   * starts, if any.
+   */
   beforeUpload(upload: PendingUpload): Promise<Generation | undefined>;
 }
 
-/** "ended" means that the data directory must be opened again: the step is complete, or data has appeared here or on a peer. */
+/**
+ * "ended" means that the data directory must be opened again: the step is complete, or data has appeared here
+ * or on a peer.
+ */
 export type Supervised<Result> = Result | "ended";
 
 export interface RecoveryHost<Member extends RecoveringMember> {
@@ -42,7 +54,8 @@ export interface RecoveryHost<Member extends RecoveringMember> {
   readonly signal: AbortSignal;
 
   /**
-   * Resolves with "empty" if neither this member nor a peer has data, and the backup target is not known to be empty.
+   * Resolves with "empty" if neither this member nor a peer has data, and the backup target is not known to
+   * be empty.
    * @param cause Why the data is unusable, if that is already known.
    * @throws why the member cannot start, or the signal's abort reason.
    */

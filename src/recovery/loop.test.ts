@@ -1,4 +1,7 @@
-/** Covers what a real member cannot be made to do at a chosen instant. test/integration/recovery has the real ones. */
+/**
+ * Covers what a real member cannot be made to do at a chosen instant. test/integration/recovery has the real
+ * ones.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";

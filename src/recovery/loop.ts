@@ -1,4 +1,7 @@
-/** The one loop that starts, stops, repairs, restores and restarts a member. It performs the steps of `decide`, and has no policy. */
+/**
+ * The one loop that starts, stops, repairs, restores and restarts a member. It performs the steps of
+ * `decide`, and has no policy.
+ */
 import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import { DirReplacedError } from "../lib/runtime/files/dir-claim.ts";
@@ -35,7 +38,10 @@ export function runRecovery<Member extends RecoveringMember>(
   return new RecoveryLoop(host, initialFacts(host.policy, first)).run();
 }
 
-/** Starts a comparison with the backup. An error or a timeout makes the backup "silent". Call `cancel` in any case. */
+/**
+ * Starts a comparison with the backup. An error or a timeout makes the backup "silent". Call `cancel` in any
+ * case.
+ */
 export function askWithin(
   clock: Clock,
   timeoutMs: number,
@@ -162,7 +168,10 @@ class RecoveryLoop<Member extends RecoveringMember> {
     return learned;
   }
 
-  /** Waits until the member is loaded, serves or has failed. Newly loaded data has not been compared with the backup. */
+  /**
+   * Waits until the member is loaded, serves or has failed. Newly loaded data has not been compared with the
+   * backup.
+   */
   async #observeLoading(): Promise<Learned> {
     const { member } = await this.#observe();
     if (member.state !== "loaded") return { member };
@@ -229,7 +238,8 @@ class RecoveryLoop<Member extends RecoveringMember> {
     const stoppedToHeal = next.state === "failed" && next.servedRevision !== undefined;
     if (!stoppedToHeal) return { member: next };
 
-    // A restore must reach `servedRevision`, and requests that were in flight may have raised it since the decision.
+    // A restore must reach `servedRevision`, and requests that were in flight may have raised it since the
+    // decision.
     return { member: { ...next, servedRevision: member!.server.store.revision } };
   }
 
@@ -276,7 +286,10 @@ class RecoveryLoop<Member extends RecoveringMember> {
   }
 }
 
-/** After a step that has "ended", the data directory is opened again. After a failure, it is known to be empty. */
+/**
+ * After a step that has "ended", the data directory is opened again. After a failure, it is known to be
+ * empty.
+ */
 function closedOrStillEmpty(result: Supervised<RestoreFailure>): Learned {
   return { member: result === "ended" ? closed : { state: "empty", failure: result } };
 }

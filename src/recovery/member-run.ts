@@ -1,4 +1,7 @@
-/** One run of a member, from the start of its loading to its stop. It turns the member's callbacks into facts, and decides nothing. */
+/**
+ * One run of a member, from the start of its loading to its stop. It turns the member's callbacks into facts,
+ * and decides nothing.
+ */
 import type { Generation } from "../backup/timeline-file.ts";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
@@ -187,14 +190,16 @@ const closingError = () => new Error("the member is stopping");
 export function failedWith(caught: unknown, wasServing: boolean): Failed {
   const error = caught instanceof Error ? caught : new Error(String(caught));
 
-  // Until its stack is formatted, an error in V8 retains the receivers of its frames, and through them the stopped server.
+  // Until its stack is formatted, an error in V8 retains the receivers of its frames, and through them the
+  // stopped server.
   for (let next: unknown = error; next instanceof Error; next = next.cause) void next.stack;
 
   return { state: "failed", error, kind: kindOf(error), wasServing };
 }
 
 function kindOf(error: Error): Failed["kind"] {
-  // An inconsistent copy of the backend is a deployment error, like a wrong flag. The disk will not recover from it.
+  // An inconsistent copy of the backend is a deployment error, like a wrong flag. The disk will not recover
+  // from it.
   if (isCorruption(error) && !(error instanceof BackendCopyError)) return "corruption";
   return error instanceof RestartError || isLostData(error) ? "lost data" : "other";
 }

@@ -3,7 +3,10 @@ import { decide } from "./decide.ts";
 import type { Facts } from "./facts.ts";
 import type { Step } from "./steps.ts";
 
-/** Takes the steps that only record a result. Returns the first other step, and the facts from which it follows. */
+/**
+ * Takes the steps that only record a result. Returns the first other step, and the facts from which it
+ * follows.
+ */
 export function preview(facts: Facts): { readonly step: Step; readonly facts: Facts } {
   const step = decide(facts);
   const { member } = facts;

@@ -17,7 +17,10 @@ import type { RepairFailure } from "./facts.ts";
 /** These do not show that the backup is the better copy. */
 const obstacles = [ClusterMemberError, DirInUseError, CopyTooLargeError];
 
-/** Resolves with undefined if the database was replaced, and the old one kept beside it. Otherwise the data is unchanged. Never rejects. */
+/**
+ * Resolves with undefined if the database was replaced, and the old one kept beside it. Otherwise the data is
+ * unchanged. Never rejects.
+ */
 export async function repairData(
   dirs: MemberDirs,
   mayLoseLastWrites: boolean,

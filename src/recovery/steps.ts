@@ -15,16 +15,25 @@ export type Step =
   | ServeStep
   /** Changes `Serving.requiredIndex`. */
   | { readonly action: "require"; readonly index: number }
-  /** Keeps serving until something happens, or for `forMs`. `stale` is the reason if the cluster waits for an operator. */
+  /**
+   * Keeps serving until something happens, or for `forMs`. `stale` is the reason if the cluster waits for an
+   * operator.
+   */
   | { readonly action: "watch"; readonly forMs?: number | undefined; readonly stale?: string | undefined }
-  /** Lets the backup writer start its timeline, as the first of `generation` if that is set. The member is then in sync. */
+  /**
+   * Lets the backup writer start its timeline, as the first of `generation` if that is set. The member is
+   * then in sync.
+   */
   | {
       readonly action: "upload";
       readonly generation: Generation | undefined;
       readonly warning?: Warning | undefined;
     }
   | CloseStep
-  /** Stops a member that has ignored `--force-new-cluster`. The flag acts at the start that follows, or the member fails. */
+  /**
+   * Stops a member that has ignored `--force-new-cluster`. The flag acts at the start that follows, or the
+   * member fails.
+   */
   | { readonly action: "force" | "reject force" }
   /** Rebuilds the database, unless that would lose a key or, without `mayLoseLastWrites`, any write. */
   | { readonly action: "repair"; readonly mayLoseLastWrites: boolean }
@@ -35,7 +44,10 @@ export type Step =
   /** Finds out whether the backup target is empty after all. */
   | { readonly action: "check target" }
   | WaitStep
-  /** Reports `error` on the client ports for `forMs`, and with `needsDatabase` also while the corrupt file is missing. */
+  /**
+   * Reports `error` on the client ports for `forMs`, and with `needsDatabase` also while the corrupt file is
+   * missing.
+   */
   | {
       readonly action: "halt";
       readonly error: Error;

@@ -17,7 +17,9 @@ export function waysOutOfEmpty(config: Config): WaysOut {
   return { action };
 }
 
-/** For a sole or forced voter. It has closed its data directory, and continues by itself after either command. */
+/**
+ * For a sole or forced voter. It has closed its data directory, and continues by itself after either command.
+ */
 export function waysOutOfStale(config: Config): WaysOut {
   const listsPeers = config.initialCluster !== "" && !listsOneMember(config);
   const rejoin = "run neither command, but move this member's data directory aside, and let it join them";
@@ -29,7 +31,10 @@ export function waysOutOfStale(config: Config): WaysOut {
   };
 }
 
-/** `--initial-cluster` differs between the members of a cluster that has grown, so the restore takes the current `members`. */
+/**
+ * `--initial-cluster` differs between the members of a cluster that has grown, so the restore takes the
+ * current `members`.
+ */
 export function waysOutOfStaleCluster(config: Config, members: readonly Member[]): WaysOut {
   const started = members.filter(({ name }) => name !== "");
   const cluster = started.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join();

@@ -1,4 +1,7 @@
-/** Sends a request that only the leader can serve to the current leader, and retries until the request timeout. */
+/**
+ * Sends a request that only the leader can serve to the current leader, and retries until the request
+ * timeout.
+ */
 
 import { type EtcdError, hasReason } from "../codec/errors/etcd-error.ts";
 import type { ErrorReason } from "../codec/errors/reasons.ts";

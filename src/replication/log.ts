@@ -1,6 +1,6 @@
 /**
- * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft protocol,
- * and shared/ on an external database. See DESIGN.md.
+ * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft
+ * protocol, and shared/ on an external database. See DESIGN.md.
  */
 
 import type { EntryRun } from "../codec/entry-record.ts";
@@ -11,7 +11,9 @@ import type { Member } from "../state/membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { WitnessControl } from "./raft/witness/store.ts";
 
-/** One member's handle on the log. It delivers every committed entry to the member's state machine, in order. */
+/**
+ * One member's handle on the log. It delivers every committed entry to the member's state machine, in order.
+ */
 export interface ReplicatedLog {
   /** How messages refer to this log, as in "published through raft". */
   readonly name: string;
@@ -22,13 +24,17 @@ export interface ReplicatedLog {
   /** Time since this member learned of the current leader, or since it lost the last one. */
   readonly leaderAgeMs: number;
   /**
-   * Without a leader: who is affected, if the log can tell. Calls that require a leader wait during an outage of the `cluster`,
-   * because no other member could serve them. During an outage of this `member`, calls to the leader fail at once.
+   * Without a leader: who is affected, if the log can tell. Calls that require a leader wait during an outage
+   * of the `cluster`, because no other member could serve them. During an outage of this `member`, calls to
+   * the leader fail at once.
    */
   readonly outage?: "member" | "cluster" | undefined;
   /** The highest index that this member knows to be committed. */
   readonly commitIndex: RaftIndex;
-  /** How long this member has had uncommitted entries without any being committed. Undefined if it stores none. */
+  /**
+   * How long this member has had uncommitted entries without any being committed. Undefined if it stores
+   * none.
+   */
   readonly uncommittedMs?: number;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
@@ -40,7 +46,10 @@ export interface ReplicatedLog {
   readonly connectedPeers?: readonly Pick<Member, "isLearner">[];
   /** Whether another member may be serving clients while this one cannot. */
   readonly isDispensable: boolean;
-  /** An upper bound of the time since the entries that are being applied were committed. Infinite while it is unknown. */
+  /**
+   * An upper bound of the time since the entries that are being applied were committed. Infinite while it is
+   * unknown.
+   */
   readonly lagMs: number;
   /** Local storage that the log occupies. */
   readonly sizeBytes: number;
@@ -52,7 +61,10 @@ export interface ReplicatedLog {
   /** Undefined if this kind of log cannot have a witness. */
   readonly witness?: WitnessControl;
 
-  /** Keeps this member from campaigning with a log that ends before `index`, and from voting for one. Undefined without elections. */
+  /**
+   * Keeps this member from campaigning with a log that ends before `index`, and from voting for one.
+   * Undefined without elections.
+   */
   requireIndex?(index: number): void;
 
   /** Starts replication and the calls to the listener. */
@@ -77,9 +89,9 @@ export interface ReplicatedLog {
   readIndex(ready: () => void, failed: (error: EtcdError) => void): void;
 
   /**
-   * Calls `ready` once this member is known to have been the leader of its current term at some time after the
-   * call. With `needsState`, also waits as `readIndex` does. Otherwise calls `failed` with `notLeader`, `timeout`
-   * or `stopped`.
+   * Calls `ready` once this member is known to have been the leader of its current term at some time after
+   * the call. With `needsState`, also waits as `readIndex` does. Otherwise calls `failed` with `notLeader`,
+   * `timeout` or `stopped`.
    */
   verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void;
 
@@ -97,15 +109,16 @@ export interface ReplicatedLog {
   leave?(): Promise<void>;
 
   /**
-   * Opens a reader of the committed entries after `after`. Rejects if this member's log no longer has them. Pass `tail`
-   * for the one reader that follows the end of the log: the log may then buffer new entries in memory for it.
+   * Opens a reader of the committed entries after `after`. Rejects if this member's log no longer has them.
+   * Pass `tail` for the one reader that follows the end of the log: the log may then buffer new entries in
+   * memory for it.
    */
   readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader>;
 
   /**
-   * Keeps the entries after `after` readable when the log is trimmed, up to a size limit that is a setting of the
-   * implementation. Replaces the previous value, which is initially 0. Entries that a snapshot replaces are not kept.
-   * Has no effect on a log that this member does not own.
+   * Keeps the entries after `after` readable when the log is trimmed, up to a size limit that is a setting of
+   * the implementation. Replaces the previous value, which is initially 0. Entries that a snapshot replaces
+   * are not kept. Has no effect on a log that this member does not own.
    */
   retain(after: RaftIndex): void;
 
@@ -142,9 +155,9 @@ export interface LogReader {
   /** Index of the last entry read. */
   readonly index: RaftIndex;
   /**
-   * Passes the next entries to `onRun`, up to `to`, which this member must have applied. May stop early once it has
-   * passed `bytesMax` bytes. A run is valid only during the callback. Calls must not overlap.
-   * Rejects if the entries were trimmed or are unreadable, after which the reader is unusable.
+   * Passes the next entries to `onRun`, up to `to`, which this member must have applied. May stop early once
+   * it has passed `bytesMax` bytes. A run is valid only during the callback. Calls must not overlap. Rejects
+   * if the entries were trimmed or are unreadable, after which the reader is unusable.
    */
   read(to: LogPosition, onRun: (run: EntryRun) => void, bytesMax?: number): Promise<void>;
   /** Frees the entries that are buffered for this reader. It remains usable. */
@@ -164,12 +177,16 @@ export function linearize(log: Pick<ReplicatedLog, "readIndex">): Promise<void> 
 /** Receives the events of a `ReplicatedLog`. */
 export interface LogListener {
   /**
-   * Called once per heartbeat interval while a proposal is pending or there is no leader. An idle member may call it less often: after
-   * up to four intervals, or 5 s if it has no peers.
-   * @param lateMs For how long this call was delayed, because the event loop was blocked or the process was paused.
+   * Called once per heartbeat interval while a proposal is pending or there is no leader. An idle member may
+   * call it less often: after up to four intervals, or 5 s if it has no peers.
+   * @param lateMs For how long this call was delayed, because the event loop was blocked or the process was
+   * paused.
    */
   tick(nowMs: number, lateMs: number): void;
-  /** Whether `tick` must be called in every heartbeat interval, even if the log is idle. Queried after each tick and input. */
+  /**
+   * Whether `tick` must be called in every heartbeat interval, even if the log is idle. Queried after each
+   * tick and input.
+   */
   needsEveryTick(): boolean;
   /** The leader, this member's role or the membership may have changed. */
   statusChanged(): void;
@@ -187,9 +204,10 @@ export interface LogListener {
   /** This member was removed from the cluster. It should keep running until `safeToExit` resolves. */
   memberRemoved(safeToExit: Promise<void>): void;
   /**
-   * On the leader, before a promotion: resolves with whether the learner is known to have this member's data, or with undefined
-   * while the comparison is still running.
-   * @param connectedSinceMs When the current connection to the learner was established, on the monotonic clock.
+   * On the leader, before a promotion: resolves with whether the learner is known to have this member's data,
+   * or with undefined while the comparison is still running.
+   * @param connectedSinceMs When the current connection to the learner was established, on the monotonic
+   * clock.
    */
   learnerMatches(learner: Member, connectedSinceMs: number): Promise<boolean | undefined>;
   /** The log has stopped because of an unrecoverable error. */
@@ -199,7 +217,10 @@ export interface LogListener {
 /** Creates a member's handle on the log. */
 export type LogFactory<Log extends ReplicatedLog> = (machine: StateMachine, listener: LogListener) => Log;
 
-/** Membership changes. Each resolves with the resulting members once it is applied, and rejects with etcd's errors. */
+/**
+ * Membership changes. Each resolves with the resulting members once it is applied, and rejects with etcd's
+ * errors.
+ */
 export interface Reconfiguration {
   add(peerUrls: readonly string[], isLearner: boolean): Promise<{ member: Member; members: Member[] }>;
   remove(id: MemberId): Promise<Member[]>;

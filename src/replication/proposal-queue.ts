@@ -1,4 +1,7 @@
-/** The local proposals that wait for a leader, for space in the proposal window, or for the state machine's admission. */
+/**
+ * The local proposals that wait for a leader, for space in the proposal window, or for the state machine's
+ * admission.
+ */
 
 import { errors } from "../codec/errors/table.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
@@ -29,7 +32,10 @@ export class ProposalQueue {
   readonly #window: ProposalWindow;
   #entries: Entry[] = [];
   #isBlocked = false;
-  /** Whether entries have waited since before the last `flush`. A client that disconnects right after its request is otherwise served. */
+  /**
+   * Whether entries have waited since before the last `flush`. A client that disconnects right after its
+   * request is otherwise served.
+   */
   #hasWaited = false;
   #paceTimer: Timer | undefined;
 
@@ -55,12 +61,16 @@ export class ProposalQueue {
   requeue(entries: readonly Entry[]): void {
     const { proposals } = this.#options.machine;
     proposals.sent(entries, Number.POSITIVE_INFINITY as Term);
-    // `flush` drops a rejected entry only from the head of the queue, and its client may have retried elsewhere.
+    // `flush` drops a rejected entry only from the head of the queue, and its client may have retried
+    // elsewhere.
     this.#entries = entries.concat(this.#entries.filter((entry) => proposals.isWanted(entry)));
     this.#hasWaited = this.#entries.length > 0;
   }
 
-  /** Submits entries in batches until the window, the state machine or the log accepts no more. The rest stay queued. */
+  /**
+   * Submits entries in batches until the window, the state machine or the log accepts no more. The rest stay
+   * queued.
+   */
   flush(): void {
     if (this.#entries.length === 0 || this.#paceTimer !== undefined) return;
 
@@ -72,7 +82,8 @@ export class ProposalQueue {
     this.#entries = [];
     this.#isBlocked = false;
 
-    // The link is saturated. The queued entries would be sent just before their own timeout, and delay later ones beyond theirs.
+    // The link is saturated. The queued entries would be sent just before their own timeout, and delay later
+    // ones beyond theirs.
     const hasTimedOut = this.#window.restartAfterTimeout();
     if (hasTimedOut && wasBlocked) {
       proposals.failEntries(queued, errors.tooManyRequests);
@@ -120,7 +131,10 @@ export class ProposalQueue {
     return start;
   }
 
-  /** Fails the abandoned entries of the batch at `start` in `queued`, moves the remaining entries to its end, and returns the number failed. */
+  /**
+   * Fails the abandoned entries of the batch at `start` in `queued`, moves the remaining entries to its end,
+   * and returns the number failed.
+   */
   #dropAbandoned(queued: Entry[], start: number, batch: readonly Entry[]): number {
     const abandoned = batch.filter(isAbandoned);
     let at = start + abandoned.length;
@@ -129,7 +143,10 @@ export class ProposalQueue {
     return abandoned.length;
   }
 
-  /** Call when submitted batches may have been lost. With `isForwarding`, the window then adapts to the link to the leader. */
+  /**
+   * Call when submitted batches may have been lost. With `isForwarding`, the window then adapts to the link
+   * to the leader.
+   */
   resetWindow(isForwarding = false): void {
     this.#window.reset(isForwarding);
   }

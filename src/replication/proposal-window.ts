@@ -3,8 +3,9 @@
  * and every queue between them drops messages on overflow. Each member therefore keeps its proposed but
  * unapplied entries below the capacity of those queues. Further proposals wait on the proposing member.
  *
- * A follower's acknowledgments share a connection with its proposals, and a proposal that was sent cannot be withdrawn. Its
- * window therefore adapts to the link: it starts small, doubles per round trip while proposals wait, and restarts after a timeout.
+ * A follower's acknowledgments share a connection with its proposals, and a proposal that was sent cannot be
+ * withdrawn. Its window therefore adapts to the link: it starts small, doubles per round trip while proposals
+ * wait, and restarts after a timeout.
  */
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { Proposal, type Proposals } from "../state/apply/proposal.ts";
@@ -21,7 +22,10 @@ const forwardedBytesMin = 64 * 1024;
 
 export class ProposalWindow {
   readonly #proposals: Pick<Proposals, "has" | "timeouts">;
-  /** Batches in the order proposed, each with the ID suffix of its last proposal. Completed ones are removed lazily. */
+  /**
+   * Batches in the order proposed, each with the ID suffix of its last proposal. Completed ones are removed
+   * lazily.
+   */
   #batches: { readonly suffix: number; readonly bytes: number }[] = [];
   #bytes = 0;
   readonly #bytesMax: number;
@@ -41,7 +45,10 @@ export class ProposalWindow {
     return this.#bytes;
   }
 
-  /** Restarts a follower's window if a proposal has timed out since the last call. Returns whether others were waiting for it. */
+  /**
+   * Restarts a follower's window if a proposal has timed out since the last call. Returns whether others were
+   * waiting for it.
+   */
   restartAfterTimeout(): boolean {
     if (this.#timeouts === this.#proposals.timeouts) return false;
     this.#timeouts = this.#proposals.timeouts;
@@ -74,7 +81,10 @@ export class ProposalWindow {
     this.#bytes += bytes;
   }
 
-  /** Empties the window because its batches may be lost. Otherwise they would block new proposals until they time out. */
+  /**
+   * Empties the window because its batches may be lost. Otherwise they would block new proposals until they
+   * time out.
+   */
   reset(isForwarding = false): void {
     this.#limitBytes = this.#initialBytes = isForwarding ? forwardedBytesMin : this.#bytesMax;
     this.#batches = [];

@@ -1,6 +1,7 @@
 /**
- * Decides whether this member serves its clients, redirects them, or closes its client ports. The request path, the listeners, gRPC health
- * and readiness all use this verdict. It never affects safety or the quorum. See api/grpc/redirect/DESIGN.md.
+ * Decides whether this member serves its clients, redirects them, or closes its client ports. The request
+ * path, the listeners, gRPC health and readiness all use this verdict. It never affects safety or the quorum.
+ * See api/grpc/redirect/DESIGN.md.
  */
 
 import type { EtcdError } from "../codec/errors/etcd-error.ts";
@@ -28,7 +29,10 @@ const impairments = {
 
 export type Impairment = keyof typeof impairments;
 
-/** The error for a call that had no effect, and that another member may serve. Only gRPC clients know `noConnection`. */
+/**
+ * The error for a call that had no effect, and that another member may serve. Only gRPC clients know
+ * `noConnection`.
+ */
 export function redirectError({ metadata }: Pick<RequestOrigin, "metadata">, hasLeader: boolean): EtcdError {
   if (metadata.isGrpc === true) return errors.noConnection();
   return hasLeader ? errors.unhealthy() : errors.noLeader();
@@ -57,8 +61,9 @@ export class Availability {
   /** Why this member is not ready. Undefined unless an impairment has outlasted an election. */
   problem: string | undefined;
   /**
-   * Whether new client connections wait, as they do until an etcd member has started. Clients with other endpoints then use those, and
-   * a TCP probe succeeds. A starting member that finds no leader serves them instead.
+   * Whether new client connections wait, as they do until an etcd member has started. Clients with other
+   * endpoints then use those, and a TCP probe succeeds. A starting member that finds no leader serves them
+   * instead.
    */
   holdsConnections = false;
   readonly #options: AvailabilityOptions;
@@ -84,7 +89,10 @@ export class Availability {
     return this.#options.log.leader !== noMember && this.#peers === undefined && !this.#isBehind;
   }
 
-  /** Calls `listener` whenever `absence`, `impairment`, `problem` or `holdsConnections` has changed. It must not call into the log. */
+  /**
+   * Calls `listener` whenever `absence`, `impairment`, `problem` or `holdsConnections` has changed. It must
+   * not call into the log.
+   */
   watch(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -137,7 +145,9 @@ export class Availability {
     for (const listener of this.#listeners) listener();
   }
 
-  /** A leader is never behind: under an overload of all members, clients must still have one that serves them. */
+  /**
+   * A leader is never behind: under an overload of all members, clients must still have one that serves them.
+   */
   get #isBehind(): boolean {
     const { log, settings, clock } = this.#options;
     const uptimeMs = clock.monotonicMs() - (this.#startedMs ?? Number.NEGATIVE_INFINITY);

@@ -101,8 +101,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly slowTraces: SlowTraces;
   readonly readTimes: ReadTimes;
   /**
-   * False if some calls may have to be rejected: on a learner, without a leader, with an impairment, or while waiting for
-   * authentication to be enabled.
+   * False if some calls may have to be rejected: on a learner, without a leader, with an impairment, or while
+   * waiting for authentication to be enabled.
    */
   servesAll = false;
   readonly #options: EtcdServerOptions;
@@ -208,7 +208,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const fault = () => {
       if (diskSpace.isFull) return "disk-full";
 
-      // After a split brain, the operator has to read both members' data. The one that has yielded redirects, as it has no leader.
+      // After a split brain, the operator has to read both members' data. The one that has yielded redirects,
+      // as it has no leader.
       const isStuck = log.isStuck === true && log.witness?.hasSplitBrain !== true;
       return isStuck || this.#writeError !== undefined ? "stuck" : undefined;
     };
@@ -341,7 +342,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     else void proposeDeletion(request, done, this.#proposer, this.machine, this.#options.diskSpace);
   }
 
-  /** The error for a write that was admitted before the disk became full, or by a member whose peers do not serve. */
+  /**
+   * The error for a write that was admitted before the disk became full, or by a member whose peers do not
+   * serve.
+   */
   #diskFullError(origin: RequestOrigin | undefined): EtcdError {
     this.availability.update();
     const isRemote = origin?.peer.account !== undefined;
@@ -372,7 +376,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     });
   }
 
-  /** The number of revisions that this member has caused, since its start, by revoking a lease or letting it expire. */
+  /**
+   * The number of revisions that this member has caused, since its start, by revoking a lease or letting it
+   * expire.
+   */
   get leaseRevisions(): number {
     return this.#leaseRevisions;
   }
@@ -385,8 +392,9 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   }
 
   /**
-   * Calls `ready` once a local read at `revision` may start: synchronously, unless this member has not reached it. A client may
-   * have learned the revision from another member, so this one first catches up with the leader, for at most `catchUpMsMax`.
+   * Calls `ready` once a local read at `revision` may start: synchronously, unless this member has not
+   * reached it. A client may have learned the revision from another member, so this one first catches up with
+   * the leader, for at most `catchUpMsMax`.
    */
   catchUpTo(revision: number, ready: () => void): void {
     if (revision <= this.store.revision || !this.hasLeader) {
@@ -428,7 +436,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     return this.log.leader !== noMember;
   }
 
-  /** Calls `listener` whenever the leader or the membership may have changed, until the returned function is called. */
+  /**
+   * Calls `listener` whenever the leader or the membership may have changed, until the returned function is
+   * called.
+   */
   watchStatus(listener: () => void): () => void {
     this.#statusListeners.add(listener);
     return () => void this.#statusListeners.delete(listener);
@@ -561,7 +572,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       this.machine.isPermitted(proposed),
     );
     const nowMs = this.iterationClock.now();
-    // As in etcd, `success` means that the request passed through the log, even if applying it returned an error.
+    // As in etcd, `success` means that the request passed through the log, even if applying it returned an
+    // error.
     this.#options.metrics.requestSeconds
       .of(request.kind, isApplied)
       .observe(Math.max(0, nowMs - startMs) / 1000);

@@ -1,6 +1,7 @@
 /**
- * The last membership that a member with a cluster secret has seen, which replaces its `--initial-cluster`. The file is outside the data
- * directory, because a member needs it most when it has lost its data. replication/raft/auto/DESIGN.md has the rules.
+ * The last membership that a member with a cluster secret has seen, which replaces its `--initial-cluster`.
+ * The file is outside the data directory, because a member needs it most when it has lost its data.
+ * replication/raft/auto/DESIGN.md has the rules.
  */
 import { basename, dirname, join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
@@ -25,7 +26,10 @@ export interface MembersRecord {
 
 type RecordOwner = Pick<Config, "name" | "clusterSecretFile" | "initialClusterToken">;
 
-/** The directory of a member's records: that of the secret, except that the systemd service cannot write to /etc. */
+/**
+ * The directory of a member's records: that of the secret, except that the systemd service cannot write to
+ * /etc.
+ */
 export function recordDirOf(secretFile: string): string {
   const dir = dirname(resolve(secretFile));
   return dir === "/etc/etclite" ? "/var/lib/etclite" : dir;
@@ -74,7 +78,9 @@ export function mergeMembers(...lists: readonly (readonly KnownMember[])[]): Kno
   return all.filter((member, at) => !all.slice(at + 1).some((later) => conflicts(member, later)));
 }
 
-/** Returns the recorded members, with the edits that `initialCluster` has had since the record was written. */
+/**
+ * Returns the recorded members, with the edits that `initialCluster` has had since the record was written.
+ */
 export function applyEdits(record: MembersRecord | undefined, initialCluster: string): KnownMember[] {
   const listed = parseMembers(initialCluster);
   if (record === undefined) return listed;
@@ -100,7 +106,10 @@ export const recordsMembers = (config: Config): boolean =>
   config.initialCluster !== "" &&
   config.sharedLog === "";
 
-/** Returns the value of `--initial-cluster` for the member of `config`, which `record` and the setting itself may both omit. */
+/**
+ * Returns the value of `--initial-cluster` for the member of `config`, which `record` and the setting itself
+ * may both omit.
+ */
 export function initialClusterWith(record: MembersRecord | undefined, config: Config): string {
   const { name, initialCluster } = config;
   // A listed URL may be another spelling of the advertised one, and the peers expect that spelling.

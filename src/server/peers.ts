@@ -52,18 +52,22 @@ export interface PeerQueries {
   report(member: Member, query?: ReportQuery): Promise<MemberReport>;
   /** Fetches a member's audit records for `revisions`. Rejects if it is unreachable. */
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
-  /** Resolves when `member` has completed `task`. Rejects with its EtcdError, or with another error if it is unreachable. */
+  /**
+   * Resolves when `member` has completed `task`. Rejects with its EtcdError, or with another error if it is
+   * unreachable.
+   */
   maintain(member: Member, task: MaintenanceTask): Promise<void>;
   /**
    * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
    * with `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it, and with another error if
-   * it is unreachable or takes longer than `timeoutMs` (default: one minute). The request outlasts a minute only
-   * while the member stays connected.
+   * it is unreachable or takes longer than `timeoutMs` (default: one minute). The request outlasts a minute
+   * only while the member stays connected.
    */
   hashKv(member: Member, url: string, revision: number, timeoutMs?: number): Promise<PeerHash>;
   /**
-   * Forwards up to `renewalBatchMax` renewals and returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not
-   * exist. Rejects if the member is unreachable or not the leader. No further request is sent once `signal` is aborted.
+   * Forwards up to `renewalBatchMax` renewals and returns the TTLs in seconds, in the order of `ids`; 0 for a
+   * lease that does not exist. Rejects if the member is unreachable or not the leader. No further request is
+   * sent once `signal` is aborted.
    */
   renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]>;
   /**

@@ -37,7 +37,10 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
    * for overload.
    */
   readonly prioritizesRevokes?: boolean | undefined;
-  /** The interval between checkpoints of a lease's remaining TTL. Undefined without the LeaseCheckpoint feature gate. */
+  /**
+   * The interval between checkpoints of a lease's remaining TTL. Undefined without the LeaseCheckpoint
+   * feature gate.
+   */
   readonly leaseCheckpointMs?: number | undefined;
   /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
   readonly isStoreCache?: boolean | undefined;

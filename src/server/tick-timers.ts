@@ -1,6 +1,7 @@
 /**
- * Timers that cost no wake-up, for periodic checks that need not be punctual. A callback runs at the first tick of the log
- * after its delay: within a heartbeat interval on a busy member, and up to 5 s late on an idle one. None runs once the log has stopped.
+ * Timers that cost no wake-up, for periodic checks that need not be punctual. A callback runs at the first
+ * tick of the log after its delay: within a heartbeat interval on a busy member, and up to 5 s late on an
+ * idle one. None runs once the log has stopped.
  */
 
 import type { Clock, Timer } from "../lib/clock.ts";

@@ -112,7 +112,9 @@ export class CooperativeScheduler {
     if (!mayStart || !this.#runSlice(job, nowMs + sliceMs)) this.#requeue(job);
   }
 
-  /** Limits the next event-loop iteration of queued jobs to one slice, because more urgent work is waiting. */
+  /**
+   * Limits the next event-loop iteration of queued jobs to one slice, because more urgent work is waiting.
+   */
   throttle(): void {
     this.#isThrottled = this.#scheduled;
   }

@@ -88,7 +88,10 @@ export function* loadState(
   return confState;
 }
 
-/** Runs `openState` or `loadState` in time slices, and repeats it to confirm an error. Rejects with an EtcdError. */
+/**
+ * Runs `openState` or `loadState` in time slices, and repeats it to confirm an error. Rejects with an
+ * EtcdError.
+ */
 export function loadConfirmed<T>(backend: Backend, clock: Clock, load: () => Steps<T>): Promise<T> {
   const options = { clock, dropCaches: () => backend.dropCaches?.() };
   return confirmRead(() => new CooperativeScheduler(clock).toPromise(load()), options);

@@ -249,8 +249,9 @@ export class StateMachine {
   }
 
   /**
-   * Backpressure: returns how many leading entries may be proposed now, in addition to `pendingBytes` of entries that are not
-   * applied yet. The rest must wait for the log, the disk, the backend or watch delivery, and be offered again shortly.
+   * Backpressure: returns how many leading entries may be proposed now, in addition to `pendingBytes` of
+   * entries that are not applied yet. The rest must wait for the log, the disk, the backend or watch
+   * delivery, and be offered again shortly.
    */
   admit(entries: readonly Entry[], pendingBytes = 0): number {
     if (this.#source?.isLogFull?.()) return 0;
@@ -292,8 +293,9 @@ export class StateMachine {
   }
 
   /**
-   * First step of installing a snapshot: builds a durable store from `file` beside the current one. Everything
-   * that can fail happens here. Whether or not it succeeds, follow it with `commitRestore` or `abortRestore`.
+   * First step of installing a snapshot: builds a durable store from `file` beside the current one.
+   * Everything that can fail happens here. Whether or not it succeeds, follow it with `commitRestore` or
+   * `abortRestore`.
    * @throws EtcdError `stopped`; any error from reading the file or writing the store.
    */
   async prepareRestore(file: SnapshotFile): Promise<void> {
@@ -308,7 +310,10 @@ export class StateMachine {
     return this.#options.stores.dropNext();
   }
 
-  /** Stops applying entries until `commitRestore`. Call as soon as the prepared snapshot is certain to be used. */
+  /**
+   * Stops applying entries until `commitRestore`. Call as soon as the prepared snapshot is certain to be
+   * used.
+   */
   pause(): void {
     this.#applyLoop.pause();
   }
@@ -361,8 +366,9 @@ export class StateMachine {
   }
 
   /**
-   * Defragments the backend. If it `isRequested` by an operator, it also erases compacted data, and first completes the compactions
-   * that have been applied, which preempts slow reads as a physical compaction does.
+   * Defragments the backend. If it `isRequested` by an operator, it also erases compacted data, and first
+   * completes the compactions that have been applied, which preempts slow reads as a physical compaction
+   * does.
    */
   async defragment(isRequested = true): Promise<void> {
     const { clock, logger, metrics } = this.#options;
@@ -386,8 +392,9 @@ export class StateMachine {
   }
 
   /**
-   * Waits for the pending compaction, so that a defragmentation releases its space. If slow readers delay it, neither they nor the
-   * operator should fail, so this returns early, and the store is defragmented again after the compaction.
+   * Waits for the pending compaction, so that a defragmentation releases its space. If slow readers delay it,
+   * neither they nor the operator should fail, so this returns early, and the store is defragmented again
+   * after the compaction.
    */
   async #awaitCompaction(): Promise<void> {
     const { compaction, store } = this.#storage;
@@ -408,8 +415,9 @@ export class StateMachine {
   }
 
   /**
-   * Call once the member has caught up. One that started empty has received the log faster than it compacts, and its database may be
-   * several times as large as its peers'. This releases that space, which the next copy may need.
+   * Call once the member has caught up. One that started empty has received the log faster than it compacts,
+   * and its database may be several times as large as its peers'. This releases that space, which the next
+   * copy may need.
    */
   async shrinkAfterJoining(): Promise<void> {
     const { backend, compaction, store } = this.#storage;

@@ -32,8 +32,8 @@ export interface StorageSettings {
   /** Set with CompactHashCheck, whose purpose is that each compaction verifies all rows. */
   readonly compactionReadsAll?: boolean;
   /**
-   * Set when old entries are replayed without clients or peers. Revision times and compaction hashes are then not
-   * recorded, no periodic work runs, and a full disk or a failed compaction is fatal.
+   * Set when old entries are replayed without clients or peers. Revision times and compaction hashes are then
+   * not recorded, no periodic work runs, and a full disk or a failed compaction is fatal.
    */
   readonly isOffline?: boolean;
 }

@@ -1,9 +1,9 @@
 /**
  * Schedules the delivery of watch events, and applies backpressure to writers when delivery cannot keep up.
  *
- * In each event-loop iteration synced watchers are served first, then watchers that are catching up; neither queues behind
- * bulk reads. Backpressure depends only on the server's own backlog. A watcher whose client does not read leaves the synced
- * set, so it never slows a writer.
+ * In each event-loop iteration synced watchers are served first, then watchers that are catching up; neither
+ * queues behind bulk reads. Backpressure depends only on the server's own backlog. A watcher whose client
+ * does not read leaves the synced set, so it never slows a writer.
  */
 
 import { toError } from "../lib/caught.ts";
@@ -20,11 +20,16 @@ const lagMaxMs = 10;
 /** Proposals are admitted in groups whose events are expected to take this long to deliver. */
 const groupDeliveryMs = 20;
 const groupSizeMin = 16;
-/** One group is admitted after this long in any case: the backlog may stem from writes through other members. */
+/**
+ * One group is admitted after this long in any case: the backlog may stem from writes through other members.
+ */
 const holdMaxMs = 100;
 /** Proposals admitted per revision that recovering watchers advance. Below 1, so that they catch up. */
 const recoveryPace = 0.5;
-/** How long a compaction waits for watchers that a pause has delayed. They may share a cursor with a long replay. */
+/**
+ * How long a compaction waits for watchers that a pause has delayed. They may share a cursor with a long
+ * replay.
+ */
 const compactionDelayMaxMs = 500;
 
 export interface WatchDriverOptions {
@@ -87,7 +92,10 @@ export class WatchDriver {
     return count;
   }
 
-  /** Delivers the events that pauses have held back. Run it directly before a compaction, which would cancel their watchers. */
+  /**
+   * Delivers the events that pauses have held back. Run it directly before a compaction, which would cancel
+   * their watchers.
+   */
   *deliverDelayed(): Steps<void> {
     const { hub, clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + compactionDelayMaxMs;

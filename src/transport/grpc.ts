@@ -27,13 +27,16 @@ export interface Peer extends RemoteEnd {
   /** Tracks the memory and the request rate of the connection. Absent for an in-process caller. */
   readonly account?: Account | undefined;
   /**
-   * Ends the connection gracefully, once it is `ageMsMin` old: its open calls continue, and the client reconnects for new ones. The age
-   * limits how often a client reconnects. Absent for an in-process caller.
+   * Ends the connection gracefully, once it is `ageMsMin` old: its open calls continue, and the client
+   * reconnects for new ones. The age limits how often a client reconnects. Absent for an in-process caller.
    */
   readonly drain?: ((ageMsMin: number) => void) | undefined;
 }
 
-/** Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's authority. */
+/**
+ * Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's
+ * authority.
+ */
 export type OriginCheck = (origin: string, host: string | undefined, peer: Peer) => string | undefined;
 
 /** Keeps the data of a response message available until `release` is called. */
@@ -45,8 +48,8 @@ export interface ResponseSource {
 }
 
 /**
- * Opens the source of a response. If `respondParts` or `respondInBatches` needs the source, it calls this function before it
- * returns, so the handler has to keep the data available only until then.
+ * Opens the source of a response. If `respondParts` or `respondInBatches` needs the source, it calls this
+ * function before it returns, so the handler has to keep the data available only until then.
  */
 export type Reread = () => ResponseSource;
 
@@ -55,7 +58,10 @@ export interface PartialMessage {
   readonly missingBytes: number;
   /** Queues the next bytes. The result is that of `GrpcCall.write`. */
   write(parts: readonly Uint8Array[]): boolean;
-  /** Ends the call, because the message cannot be completed. Clients see the status Internal, after which they resume watches. */
+  /**
+   * Ends the call, because the message cannot be completed. Clients see the status Internal, after which they
+   * resume watches.
+   */
   abort(): void;
 }
 
@@ -93,11 +99,14 @@ export interface GrpcCall {
    */
   respond(message: Uint8Array): void;
   /**
-   * Like `respond`, for a response too large for one array. The message is the concatenation of `parts`. With `reread`,
-   * the transport may free the parts that a slow client has not read, and produce them again later.
+   * Like `respond`, for a response too large for one array. The message is the concatenation of `parts`. With
+   * `reread`, the transport may free the parts that a slow client has not read, and produce them again later.
    */
   respondParts(parts: readonly Uint8Array[], reread?: Reread): void;
-  /** Like `respond`, for a message of `bytes` that is never in memory as a whole. Not all implementations provide it. */
+  /**
+   * Like `respond`, for a message of `bytes` that is never in memory as a whole. Not all implementations
+   * provide it.
+   */
   readonly respondInBatches?: ((bytes: number, reread: Reread) => void) | undefined;
 
   /**
@@ -116,11 +125,14 @@ export interface GrpcCall {
    * learns of a change later than the client that made it.
    */
   writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean;
-  /** Starts a message of `bytes`. No other may be written until it is complete. Not all implementations provide it. */
+  /**
+   * Starts a message of `bytes`. No other may be written until it is complete. Not all implementations
+   * provide it.
+   */
   readonly startMessage?: ((bytes: number) => PartialMessage) | undefined;
   /**
-   * Replaces `startMessage` for a transport that must read a message more than once. No other message may be written until `source` is
-   * released. `onDrain` callbacks run then.
+   * Replaces `startMessage` for a transport that must read a message more than once. No other message may be
+   * written until `source` is released. `onDrain` callbacks run then.
    */
   readonly writeInBatches?: ((bytes: number, source: ResponseSource) => void) | undefined;
   /** Bytes of this call that are queued for sending. */
@@ -131,8 +143,9 @@ export interface GrpcCall {
    */
   onDrain(callback: () => void): void;
   /**
-   * Returns true if the producer should wait for `onDrain` even below the high-water mark: the client has not read this call's
-   * earlier messages, and its connection holds too many unread bytes in total. `write` returns false in that case too.
+   * Returns true if the producer should wait for `onDrain` even below the high-water mark: the client has not
+   * read this call's earlier messages, and its connection holds too many unread bytes in total. `write`
+   * returns false in that case too.
    */
   waitIfUnread?(): boolean;
   /** Ends a streaming response with status OK. */

@@ -11,5 +11,8 @@ export function hostName(host: string): string {
 export const allowsAllHosts = (whitelist: readonly string[]): boolean =>
   whitelist.length === 0 || whitelist.includes("*");
 
-/** Whether a host name is resolved without DNS, so that no website can rebind it. Probes, scrapers and peers use such names. */
+/**
+ * Whether a host name is resolved without DNS, so that no website can rebind it. Probes, scrapers and peers
+ * use such names.
+ */
 export const isAddress = (name: string): boolean => name === "localhost" || isIP(name) !== 0;

@@ -52,7 +52,9 @@ export interface HttpRequestHead {
   readonly headers: HttpHeaders;
 }
 
-/** A request. It has the members of the standard `Request` that Hono needs to route it and to read its head. */
+/**
+ * A request. It has the members of the standard `Request` that Hono needs to route it and to read its head.
+ */
 export interface HttpRequest extends HttpRequestHead {
   readonly body: RequestBody;
   /** Created on first use. `onAbort` is cheaper. */
@@ -71,8 +73,8 @@ export interface RequestBody {
   /** Returns the entire body without consuming it, if all of it has arrived and none has been read. */
   peek(): Uint8Array | undefined;
   /**
-   * Resolves to the next chunk, or to undefined at the end and after `cancel`. Calls must not overlap. Rejects
-   * if the client has disconnected or the response is complete.
+   * Resolves to the next chunk, or to undefined at the end and after `cancel`. Calls must not overlap.
+   * Rejects if the client has disconnected or the response is complete.
    */
   read(): Promise<Uint8Array | undefined>;
   /** Discards the rest of the body. */
@@ -103,7 +105,9 @@ export class PreparedHead {
     ]);
   }
 
-  /** Returns this head with additional fields. The result is cached, so `fields` must be a long-lived object. */
+  /**
+   * Returns this head with additional fields. The result is cached, so `fields` must be a long-lived object.
+   */
   with(fields: HeaderFields): PreparedHead {
     this.#extended ??= new Map();
     let head = this.#extended.get(fields);
@@ -116,8 +120,8 @@ export class PreparedHead {
 }
 
 /**
- * A response whose body is in memory. It is sent with a Content-Length, in one socket write. It is also a valid
- * `ResponseInit`, which is how Hono derives the response to a HEAD request.
+ * A response whose body is in memory. It is sent with a Content-Length, in one socket write. It is also a
+ * valid `ResponseInit`, which is how Hono derives the response to a HEAD request.
  */
 export class CompleteResponse {
   readonly head: PreparedHead;
@@ -151,8 +155,8 @@ export class CompleteResponse {
 export const messageLengths = new WeakMap<Uint8Array, number>();
 
 /**
- * Marks consecutive parts of a streamed body, of `length` bytes in total, as one message. HTTP/1.1 sends them as one
- * chunk without joining them in memory, because some clients parse each chunk by itself.
+ * Marks consecutive parts of a streamed body, of `length` bytes in total, as one message. HTTP/1.1 sends them
+ * as one chunk without joining them in memory, because some clients parse each chunk by itself.
  */
 export function* inOneChunk(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array, undefined> {
   let isFirst = true;

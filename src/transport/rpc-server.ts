@@ -28,7 +28,10 @@ import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
-/** A connection may have one short call for this many bytes of the request budget, so that small calls wait instead of exceeding its share. */
+/**
+ * A connection may have one short call for this many bytes of the request budget, so that small calls wait
+ * instead of exceeding its share.
+ */
 const budgetBytesPerStream = 4096;
 /** How long shutdown waits for the error responses of aborted requests to be sent. */
 const abortFlushMs = 250;
@@ -181,7 +184,9 @@ export class RpcServer implements AdmittingServer {
     return this.#grpc.routes;
   }
 
-  /** Bytes that connections with an identity hold or have reserved, other than responses and long-lived state. */
+  /**
+   * Bytes that connections with an identity hold or have reserved, other than responses and long-lived state.
+   */
   get heldRequestBytes(): number {
     return this.admission.requests.usedBytes;
   }
@@ -255,7 +260,10 @@ export class RpcServer implements AdmittingServer {
     this.#http1.destroyAll();
   }
 
-  /** Sends GOAWAY to the HTTP/2 connections from these addresses. Their open calls continue, and their clients reconnect. */
+  /**
+   * Sends GOAWAY to the HTTP/2 connections from these addresses. Their open calls continue, and their clients
+   * reconnect.
+   */
   drain(addresses: ReadonlySet<string>): void {
     const matching = [...this.#connections].filter(({ peer }) => addresses.has((peer as Peer).address));
     forEachYielding(matching, this.#environment.clock, (connection) => connection.drain());

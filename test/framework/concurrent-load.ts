@@ -5,7 +5,10 @@ import { TestClient } from "./test-client.ts";
 
 const [connections, callsPerBurst, bursts] = [8, 200, 4];
 
-/** Sends bursts of puts on several connections, and asserts that each put completes with a revision of its own. */
+/**
+ * Sends bursts of puts on several connections, and asserts that each put completes with a revision of its
+ * own.
+ */
 export async function runConcurrentLoad(port: number): Promise<void> {
   const revisions = new Set<number>();
   const load = async () => {

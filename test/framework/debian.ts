@@ -11,7 +11,10 @@ const environment = {
   DEBIAN_FRONTEND: "noninteractive",
 };
 
-/** Resolves with the root directory of a minimal Debian that also has `packages`. It is cached, and must not be changed. */
+/**
+ * Resolves with the root directory of a minimal Debian that also has `packages`. It is cached, and must not
+ * be changed.
+ */
 export async function debianImage(packages: readonly string[] = []): Promise<string> {
   const cached = join(toolsDir, ["debian", release, ...packages].join("-"));
   if (existsSync(cached)) return cached;

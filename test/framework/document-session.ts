@@ -5,8 +5,8 @@ import { repository } from "./paths.ts";
 
 /**
  * Returns the script for a document, or for its section `## SECTION`. `sh` blocks are included verbatim. Any
- * other block must name a file in a first-line comment (`# hello.py`) and is written to that file. `ts` blocks are
- * left to the package suite.
+ * other block must name a file in a first-line comment (`# hello.py`) and is written to that file. `ts`
+ * blocks are left to the package suite.
  * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
@@ -39,7 +39,9 @@ function commandsFor(path: string, language: string, lines: string): string {
   return `cat > ${file} <<'END OF ${file}'\n${lines}END OF ${file}\n`;
 }
 
-/** The fenced code blocks of a document, including those indented in lists. Records which ones a test uses. */
+/**
+ * The fenced code blocks of a document, including those indented in lists. Records which ones a test uses.
+ */
 export class CodeBlocks {
   readonly #path: string;
   readonly #blocks: { readonly language: string; readonly text: string; isUsed: boolean }[];

@@ -186,7 +186,8 @@ export class GrpcCall {
     this.#chunks.push(chunk);
     this.#waiting += chunk.length;
     while (this.#waiting >= prefixBytes + (this.#length ?? 0)) {
-      const all = Buffer.concat(this.#chunks); // runs once per prefix and once per message, regardless of the number of chunks
+      // Runs once per prefix and once per message, regardless of the number of chunks.
+      const all = Buffer.concat(this.#chunks);
       this.#length ??= all.readUInt32BE(1);
       const end = prefixBytes + this.#length;
       this.#chunks = [all];

@@ -16,7 +16,10 @@ type Connect = () => LogStore | Promise<LogStore>;
 
 export interface ContractCheck {
   readonly name: string;
-  /** Rejects if the contract is violated. `connect` must refer to a location without a log. Closes the stores that it opens. */
+  /**
+   * Rejects if the contract is violated. `connect` must refer to a location without a log. Closes the stores
+   * that it opens.
+   */
   run(connect: Connect): Promise<void>;
 }
 

@@ -1,7 +1,9 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Returns `PAGE: LINK` for each relative link in the Markdown files below `dir` whose file does not exist. */
+/**
+ * Returns `PAGE: LINK` for each relative link in the Markdown files below `dir` whose file does not exist.
+ */
 export function linksWithoutFile(dir: string): string[] {
   const names = readdirSync(dir, { recursive: true, encoding: "utf8" });
   return names

@@ -1,6 +1,6 @@
 /**
- * A `LogStore` in memory. Like the PostgreSQL store, it runs each call as a series of statements, so that the simulation can
- * inject a fault between any two of them.
+ * A `LogStore` in memory. Like the PostgreSQL store, it runs each call as a series of statements, so that the
+ * simulation can inject a fault between any two of them.
  */
 import type { LogPosition } from "../../src/codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../src/lib/ids.ts";
@@ -30,7 +30,10 @@ interface SnapshotRow {
   readonly isSuspect?: boolean;
 }
 
-/** The contents of a database. A change replaces the whole value, so an earlier one can serve as a lagging replica. */
+/**
+ * The contents of a database. A change replaces the whole value, so an earlier one can serve as a lagging
+ * replica.
+ */
 export interface Tables {
   readonly clusterId: ClusterId | undefined;
   readonly move?: Move | undefined;
@@ -69,7 +72,10 @@ export class MemoryDatabase {
   }
 }
 
-/** The points at which an append can stall. It is "blocked" while another one has inserted its index without committing. */
+/**
+ * The points at which an append can stall. It is "blocked" while another one has inserted its index without
+ * committing.
+ */
 export type AppendStep = "locked" | "blocked" | "inserted";
 
 export interface Statement<T> {

@@ -5,7 +5,8 @@ import { freePort } from "./ports.ts";
 
 /**
  * - `hold`: requests stop arriving, and the server does not see the client close its connection.
- * - `holdCommit`: the same, but only from the Sync message that would commit the next statement. Needs `sslmode=disable`.
+ * - `holdCommit`: the same, but only from the Sync message that would commit the next statement. Needs
+ *   `sslmode=disable`.
  * - `loseResponse`: the next request arrives, but the connection closes instead of delivering the response.
  */
 export type LinkFault = "hold" | "holdCommit" | "loseResponse";
@@ -25,7 +26,9 @@ class LinkShape {
 
 const packetBytes = 16 * 1024;
 
-/** Calls `deliver` with each packet from `socket`, and `onClose` after the last, as late as `shape` requires. */
+/**
+ * Calls `deliver` with each packet from `socket`, and `onClose` after the last, as late as `shape` requires.
+ */
 function carry(
   socket: Socket,
   shape: LinkShape,

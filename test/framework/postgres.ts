@@ -31,13 +31,17 @@ export interface PostgresOptions {
   readonly tls?: boolean;
   /** Lines that precede the default ones in pg_hba.conf. */
   readonly hba?: readonly string[];
-  /** For postgresql.conf. `fsync` is off unless it is set here, since killing a process loses no written data. */
+  /**
+   * For postgresql.conf. `fsync` is off unless it is set here, since killing a process loses no written data.
+   */
   readonly settings?: Parameters;
   /** Parent of the temporary directory. Every user must be able to enter it. */
   readonly dir?: string;
 }
 
-/** The directory of `initdb`: from PATH, or else Debian's latest. Undefined if PostgreSQL is not installed. */
+/**
+ * The directory of `initdb`: from PATH, or else Debian's latest. Undefined if PostgreSQL is not installed.
+ */
 export function postgresBinDir(): string | undefined {
   const debian = "/usr/lib/postgresql";
   const versions = existsSync(debian) ? readdirSync(debian).sort((a, b) => Number(b) - Number(a)) : [];
@@ -59,7 +63,10 @@ function postgresBinary(name: string): string {
   throw new Error("initdb was not found: install the package postgresql, or add its bin directory to PATH");
 }
 
-/** A value for `--shared-log` that lists these local ports. It disables TLS unless a parameter starts with "ssl". */
+/**
+ * A value for `--shared-log` that lists these local ports. It disables TLS unless a parameter starts with
+ * "ssl".
+ */
 export function postgresUrl(
   servers: readonly { readonly port: number }[],
   parameters: Parameters = {},
@@ -229,7 +236,10 @@ export class PostgresServer {
   readonly port: number;
   /** Holds the server's `log`, its `data` and its Unix socket. */
   readonly dir: string;
-  /** Issues the server's certificate, which is valid for 127.0.0.1 only, and is trusted for clients. Undefined without TLS. */
+  /**
+   * Issues the server's certificate, which is valid for 127.0.0.1 only, and is trusted for clients. Undefined
+   * without TLS.
+   */
   readonly ca: TestCa | undefined;
   #daemon: Daemon | undefined;
 
@@ -303,7 +313,10 @@ export class PostgresServer {
     return queryOnce(this.connect(), text, values);
   }
 
-  /** Changes settings that need no restart, and waits until new sessions have them. Write values as SHOW displays them. */
+  /**
+   * Changes settings that need no restart, and waits until new sessions have them. Write values as SHOW
+   * displays them.
+   */
   async configure(settings: Parameters): Promise<void> {
     this.#appendSettings(settings);
     await this.sql("SELECT pg_reload_conf()");
@@ -338,8 +351,9 @@ export class PostgresServer {
   }
 
   /**
-   * Takes a base backup, and resolves to a function that returns this server to the present state by point-in-time recovery.
-   * "hidden target" removes the target afterwards, as some tools do. "no recovery" starts the copy like a disk snapshot.
+   * Takes a base backup, and resolves to a function that returns this server to the present state by
+   * point-in-time recovery. "hidden target" removes the target afterwards, as some tools do. "no recovery"
+   * starts the copy like a disk snapshot.
    */
   async backUp(): Promise<(variant?: "hidden target" | "no recovery") => Promise<void>> {
     const backup = join(newDir(dirname(this.dir)), "data");
@@ -387,7 +401,9 @@ export class PostgresServer {
     await this.#waitUntil("the standby is promoted", "SELECT WHERE NOT pg_is_in_recovery()", []);
   }
 
-  /** Freezes all processes. Their sockets still receive data, so to make a standby miss writes, use `kill`. */
+  /**
+   * Freezes all processes. Their sockets still receive data, so to make a standby miss writes, use `kill`.
+   */
   pause(): void {
     this.#daemon?.signalAll("SIGSTOP");
   }
@@ -434,8 +450,8 @@ export interface PgBouncer {
 }
 
 /**
- * Starts PgBouncer in transaction mode. It requires the server's `passwordFile`, and gives consecutive transactions different
- * server connections if it has several.
+ * Starts PgBouncer in transaction mode. It requires the server's `passwordFile`, and gives consecutive
+ * transactions different server connections if it has several.
  * @throws Error that names the package to install if PgBouncer is missing.
  */
 export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer> {

@@ -54,8 +54,9 @@ export function randomFor(seed: number, part: string): Random {
 }
 
 /**
- * Returns `count` of `items`, or all if there are fewer, in their order. The rank of an item depends only on the seed and
- * its name. With a choice by position, one file that exists in only some runs would change the whole sample.
+ * Returns `count` of `items`, or all if there are fewer, in their order. The rank of an item depends only on
+ * the seed and its name. With a choice by position, one file that exists in only some runs would change the
+ * whole sample.
  */
 export function sampleByName<T extends { readonly name: string }>(
   seed: number,

@@ -35,7 +35,10 @@ export async function taggedCommit(version: Released): Promise<string | undefine
   return status === 0 ? stdout.trim() : undefined;
 }
 
-/** Until a version has a tag, the commit that last regenerated its fixtures stands for it. Unlike a hash, that survives a rebase. */
+/**
+ * Until a version has a tag, the commit that last regenerated its fixtures stands for it. Unlike a hash, that
+ * survives a rebase.
+ */
 async function commitOf(version: Released): Promise<string> {
   const tagged = await taggedCommit(version);
   if (tagged !== undefined) return tagged;

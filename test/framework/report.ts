@@ -9,7 +9,10 @@ class Skipped extends Error {}
 /** `npm run prove` sets this variable, because a proof must not pass without a tool. */
 export const requiresTools = process.env["ETCLITE_REQUIRE_TOOLS"] === "1";
 
-/** Skips the current check because a prerequisite is missing, or fails it if `requiresTools`. A skip is printed and counted by CI. */
+/**
+ * Skips the current check because a prerequisite is missing, or fails it if `requiresTools`. A skip is
+ * printed and counted by CI.
+ */
 export function skip(why: string): never {
   throw new Skipped(why);
 }

@@ -7,7 +7,10 @@ import { keepScratchDirs } from "./scratch.ts";
 import { printNoMatch } from "./select.ts";
 import { setUpSuite } from "./suite.ts";
 
-/** Parses the command line, runs `file` with `bun test`, and sets the exit status. A run in which no test passes fails. */
+/**
+ * Parses the command line, runs `file` with `bun test`, and sets the exit status. A run in which no test
+ * passes fails.
+ */
 export async function runTestSuite(name: string, file: string): Promise<void> {
   const { options, binary, dir } = setUpSuite(
     name,

@@ -19,7 +19,9 @@ export interface ServerOptions {
   readonly clientPort?: number;
   readonly peerPort?: number;
   readonly flags?: readonly string[];
-  /** Replace the default flags, which describe a cluster of one. They must specify the same ports and `data`. */
+  /**
+   * Replace the default flags, which describe a cluster of one. They must specify the same ports and `data`.
+   */
   readonly baseFlags?: readonly string[];
   /** Replaces the default flags. The file must specify the same ports and the `data` subdirectory. */
   readonly configFile?: string;
@@ -215,7 +217,10 @@ export class ServerProcess {
   }
 }
 
-/** Returns this process's environment without the variables that configure etcd, etcdctl or Bun's engine and allocator. */
+/**
+ * Returns this process's environment without the variables that configure etcd, etcdctl or Bun's engine and
+ * allocator.
+ */
 export function cleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(ETCD|ETCDCTL|BUN_JSC|BUN_GC|MIMALLOC)_/.test(name)),

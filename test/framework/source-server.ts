@@ -1,6 +1,6 @@
 /**
- * Runs the server from source on the current runtime. If ETCLITE_PROGRAM is set, runs that binary instead: the integration tier
- * builds one, because it starts faster.
+ * Runs the server from source on the current runtime. If ETCLITE_PROGRAM is set, runs that binary instead:
+ * the integration tier builds one, because it starts faster.
  */
 import { join } from "node:path";
 import { repository } from "./paths.ts";
@@ -10,7 +10,10 @@ const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--
 const binary = process.env["ETCLITE_PROGRAM"];
 
 export const sourceMain = join(repository, "src/cmd/main.ts");
-/** For Deno and Node, `.ci/run` sets ETCLITE_MAIN to the npm package's entry point, which loads faster than the sources. */
+/**
+ * For Deno and Node, `.ci/run` sets ETCLITE_MAIN to the npm package's entry point, which loads faster than
+ * the sources.
+ */
 const defaultMain = process.env["ETCLITE_MAIN"] ?? sourceMain;
 
 /** A start from source takes about a second. Faster polling takes CPU time away from it. */

@@ -1,6 +1,6 @@
 /**
- * The tests' typed gRPC client. It shares no code with the product's client, and never retries, because the checks need the
- * outcome of each call.
+ * The tests' typed gRPC client. It shares no code with the product's client, and never retries, because the
+ * checks need the outcome of each call.
  */
 import {
   create,
@@ -81,7 +81,10 @@ export class TestClient {
   readonly #target: string | GrpcClient;
   #login: Metadata = {};
 
-  /** With a URL, each call has its own connection, so the client outlives restarts of the server and need not be closed. */
+  /**
+   * With a URL, each call has its own connection, so the client outlives restarts of the server and need not
+   * be closed.
+   */
   constructor(target: string | GrpcClient) {
     this.#target = target;
   }
@@ -193,7 +196,10 @@ export class TestClient {
     return { memberId, leader, raftTerm: Number(raftTerm), revision: Number(revision), isLearner };
   }
 
-  /** Resolves to the hash of the member's history up to `revision`, formatted together with the compaction revision. */
+  /**
+   * Resolves to the hash of the member's history up to `revision`, formatted together with the compaction
+   * revision.
+   */
   async hashKv(revision: number): Promise<string> {
     const request = { revision: BigInt(revision) };
     const { hash, compactRevision } = await this.call(Maintenance.method.hashKV, request, {

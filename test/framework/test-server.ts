@@ -146,8 +146,9 @@ export function testServerOptions(clock: Clock, fatal: Error[], backend?: Backen
 }
 
 /**
- * Creates a member of the shared log in `database`, and the log if there is none. The options that concern only Raft are
- * ignored. The member keeps about 5 kB of the log in memory, and reads older entries from the database.
+ * Creates a member of the shared log in `database`, and the log if there is none. The options that concern
+ * only Raft are ignored. The member keeps about 5 kB of the log in memory, and reads older entries from the
+ * database.
  */
 export async function createServerOnSharedLog(
   options: RaftServerOptions,
@@ -175,7 +176,10 @@ export async function createServerOnSharedLog(
   });
 }
 
-/** With TEST_LOG=shared, tests that do not supply their own WAL or Raft node run on a shared log instead of Raft. */
+/**
+ * With TEST_LOG=shared, tests that do not supply their own WAL or Raft node run on a shared log instead of
+ * Raft.
+ */
 function createServer(defaults: RaftServerOptions, changes: Partial<RaftServerOptions>): Promise<EtcdServer> {
   const options = { ...defaults, ...changes };
   return process.env.TEST_LOG !== "shared" || changes.createNode || changes.openWal

@@ -194,7 +194,10 @@ export async function buildGoBinary(dir: string): Promise<string> {
   return target;
 }
 
-/** Builds the tests of a Go package into `binary`, unless that exists. `source` is the directory of the go.mod. */
+/**
+ * Builds the tests of a Go package into `binary`, unless that exists. `source` is the directory of the
+ * go.mod.
+ */
 export async function buildGoTests(
   source: string,
   pkg: string,

@@ -1,6 +1,7 @@
 /**
- * Preloaded by test/tiers/integration.ts, on Bun. Makes each SQLite backend start its thread from the bytecode in
- * ETCLITE_SQLITE_WORKER, as it does in the binary. A start from source takes about 20 ms more CPU time.
+ * Preloaded by test/tiers/integration.ts, on Bun. Makes each SQLite backend start its thread from the
+ * bytecode in ETCLITE_SQLITE_WORKER, as it does in the binary. A start from source takes about 20 ms more CPU
+ * time.
  */
 const scope = globalThis as unknown as { Worker: new (url: URL | string, options?: object) => object };
 const builtWorker = process.env["ETCLITE_SQLITE_WORKER"]!;

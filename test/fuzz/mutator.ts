@@ -40,7 +40,9 @@ export class Mutator {
     return bytes.subarray(0, this.#bytesMax);
   }
 
-  /** Sometimes repeats a short range up to the size limit, to expose code that is slow only on large inputs. */
+  /**
+   * Sometimes repeats a short range up to the size limit, to expose code that is slow only on large inputs.
+   */
   #repeat(bytes: Uint8Array, at: number): Uint8Array {
     const random = this.#random;
     const part = bytes.slice(at, at + random.between(1, 3));

@@ -28,7 +28,10 @@ import { repository } from "../framework/paths.ts";
 
 const version = "Git SHA: 123456789\nGo OS/Arch: linux/arm64\netclite Build: aot\n";
 
-/** Passes a builder's files to the release of commit 123456789abc. The file `replaced` changes after it was recorded. */
+/**
+ * Passes a builder's files to the release of commit 123456789abc. The file `replaced` changes after it was
+ * recorded.
+ */
 function accept(versionOutput: string, replaced?: string): void {
   const dir = mkdtempSync(join(tmpdir(), "etclite-native-"));
   const path = (name: string) => join(dir, "linux-arm64", name);

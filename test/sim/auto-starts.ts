@@ -1,6 +1,6 @@
 /**
- * Seeded simulations of `--initial-cluster-state auto` with more than one cluster in play, which `Simulation` cannot model because it
- * checks a single history.
+ * Seeded simulations of `--initial-cluster-state auto` with more than one cluster in play, which `Simulation`
+ * cannot model because it checks a single history.
  */
 import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../src/lib/prng.ts";
@@ -124,8 +124,9 @@ export const unmountedDisks: StartSimulation = (options) =>
   });
 
 /**
- * One to three members lose all their disks at random times, also during a restore, while the backup target comes and goes. Sometimes one
- * member keeps its disk and stays down for a while. No cluster may start empty beside a backup, repeat a revision, or replace that member.
+ * One to three members lose all their disks at random times, also during a restore, while the backup target
+ * comes and goes. Sometimes one member keeps its disk and stays down for a while. No cluster may start empty
+ * beside a backup, repeat a revision, or replace that member.
  */
 export const lostSite: StartSimulation = (options) =>
   simulate(options, 1 + (options.seed % 3), async (cluster, random) => {
@@ -228,7 +229,10 @@ export async function runAlone(cluster: SimCluster, members: readonly SimMember[
   }
 }
 
-/** Starts `members` at nearly the same time, then partitions and restarts them at random. Calls `check` every 10 ms. */
+/**
+ * Starts `members` at nearly the same time, then partitions and restarts them at random. Calls `check` every
+ * 10 ms.
+ */
 async function disturb(
   cluster: SimCluster,
   members: readonly SimMember[],

@@ -27,7 +27,9 @@ class VotesTwice extends RawNode {
   }
 }
 
-/** Forwards proposals without their fence, so that one may be appended in a later term after it was repeated. */
+/**
+ * Forwards proposals without their fence, so that one may be appended in a later term after it was repeated.
+ */
 class OmitsFence extends RawNode {
   override propose(entries: readonly Entry[]) {
     return super.propose(entries);

@@ -1,6 +1,7 @@
 /**
- * One random run of a pair whose witness lies. Writes may then diverge, so the usual checkers do not apply. Instead, once the members
- * are in contact, either both have every acknowledged write, or both report a split brain, one serves, and each write is on one of them.
+ * One random run of a pair whose witness lies. Writes may then diverge, so the usual checkers do not apply.
+ * Instead, once the members are in contact, either both have every acknowledged write, or both report a split
+ * brain, one serves, and each write is on one of them.
  */
 import assert from "node:assert/strict";
 import { Prng } from "../../src/lib/prng.ts";

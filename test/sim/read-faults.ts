@@ -1,6 +1,7 @@
 /**
- * Transient read errors on one, several or all members: reads of the store and the WAL fail for up to six seconds, or one read of
- * the WAL returns zeros. No member may stop, lose data or keep an alarm because of them.
+ * Transient read errors on one, several or all members: reads of the store and the WAL fail for up to six
+ * seconds, or one read of the WAL returns zeros. No member may stop, lose data or keep an alarm because of
+ * them.
  */
 import type { Prng } from "../../src/lib/prng.ts";
 import type { Faults } from "./faults.ts";

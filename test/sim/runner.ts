@@ -13,7 +13,9 @@ export class Runner {
     this.#calmMsMax = calmMsMax;
   }
 
-  /** Records an error of `check` before it passes it on, because the server that receives it may swallow it. */
+  /**
+   * Records an error of `check` before it passes it on, because the server that receives it may swallow it.
+   */
   check(check: () => void): void {
     try {
       check();
@@ -39,7 +41,9 @@ export class Runner {
     }
   }
 
-  /** Advances the recovery phase, which started at `sinceMs`, by one step. Throws if it has run out of time. */
+  /**
+   * Advances the recovery phase, which started at `sinceMs`, by one step. Throws if it has run out of time.
+   */
   async wait(sinceMs: number, forWhat: string): Promise<void> {
     const { nowMs } = this.#events;
     if (nowMs - sinceMs > this.#calmMsMax)

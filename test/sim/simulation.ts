@@ -44,14 +44,18 @@ export interface SimulationOptions {
   readonly isAuto?: boolean;
   /** Adds the faults in lost-tails.ts, in place of those in auto-faults.ts. */
   readonly losesTails?: boolean;
-  /** Runs two members and a witness, with the faults in witness-faults.ts in place of those in auto-faults.ts. */
+  /**
+   * Runs two members and a witness, with the faults in witness-faults.ts in place of those in auto-faults.ts.
+   */
   readonly hasWitness?: boolean;
   /** Simulated time with faults. Default 20 s. */
   readonly faultyMs?: number;
   /** Time limit of the recovery phase. Default 90 s, or 400 s with a witness, whose retries back off. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
-  /** Adds the faults in read-faults.ts. By default a third of the seeds have them, unless a bug is injected. */
+  /**
+   * Adds the faults in read-faults.ts. By default a third of the seeds have them, unless a bug is injected.
+   */
   readonly hasReadFaults?: boolean;
   readonly settings?: Partial<RaftServerSettings>;
   readonly bug?: InjectedBug;

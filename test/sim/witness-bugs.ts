@@ -1,4 +1,7 @@
-/** Plausible designs of a witness that lose writes or redundancy. test/robustness/tla/witness/Pair.tla has them too. */
+/**
+ * Plausible designs of a witness that lose writes or redundancy. test/robustness/tla/witness/Pair.tla has
+ * them too.
+ */
 import { createMessage, type Message, MessageType } from "../../src/codec/raftpb/message.ts";
 import { isWitnessId, type Term } from "../../src/lib/ids.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";

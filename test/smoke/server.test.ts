@@ -34,7 +34,9 @@ function watch(member: ClusterMember) {
   };
 }
 
-/** Asserts that the member has exactly these writes, each to a different key, as its data and as its history. */
+/**
+ * Asserts that the member has exactly these writes, each to a different key, as its data and as its history.
+ */
 async function assertServes(member: ClusterMember, writes: readonly Event[]): Promise<void> {
   const { rows } = await member.client.readAll(0);
   const stored = rows.map(({ key, value, lease, modRevision }) => ({

@@ -1,4 +1,7 @@
-/** Makes every change of etclite's surface visible in a review. WRITE_TABLES=1 regenerates docs/reference/additions.md. */
+/**
+ * Makes every change of etclite's surface visible in a review. WRITE_TABLES=1 regenerates
+ * docs/reference/additions.md.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -40,7 +40,9 @@ const packageHosts = new RegExp(
   ),
 );
 
-/** An error's `message` in a comparison, a text search or a table lookup, or a comparison with etcd's text. */
+/**
+ * An error's `message` in a comparison, a text search or a table lookup, or a comparison with etcd's text.
+ */
 const message = String.raw`(?:\b(?:\w*[eE]rror|err|cause|failure|this)[)!?]*\.message\b|\bString\((?:\w*[eE]rror|cause)\))`;
 const tableText = String.raw`\berrors\.\w+(?:\.text|\(\)\.message)`;
 const messageComparison = new RegExp(
@@ -225,7 +227,10 @@ export function genericDirNames(sources: readonly Source[]): string[] {
   return bad.map((s) => `${s.path}: directory name does not describe its contents`);
 }
 
-/** Reports classes in product code that have the name of another one, since a stack trace or a search shows only the name. */
+/**
+ * Reports classes in product code that have the name of another one, since a stack trace or a search shows
+ * only the name.
+ */
 export function repeatedClassNames(sources: readonly Source[]): string[] {
   const paths = new Map<string, string>();
   return sources.filter(product).flatMap((source) =>

@@ -1,4 +1,7 @@
-/** The TypeScript sample in docs/clients/http-api.md, kept here so that it is type-checked. tidy.test.ts compares the two. */
+/**
+ * The TypeScript sample in docs/clients/http-api.md, kept here so that it is type-checked. tidy.test.ts
+ * compares the two.
+ */
 import { create } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcWebTransport } from "@connectrpc/connect-web";

@@ -1,8 +1,8 @@
 /** The import rules of src/. docs/internals/architecture.md explains them. */
 
 /**
- * The directories in src/. Each may import only from those after it, and that includes its tests. A test compares this
- * list with the file system and with docs/internals/architecture.md.
+ * The directories in src/. Each may import only from those after it, and that includes its tests. A test
+ * compares this list with the file system and with docs/internals/architecture.md.
  */
 export const directories: readonly string[] = [
   "cmd",
@@ -24,8 +24,8 @@ export const directories: readonly string[] = [
 ];
 
 /**
- * The finer rule, highest layer first: a component may import only from lower layers, not from its own. A file belongs
- * to the component with the longest matching path.
+ * The finer rule, highest layer first: a component may import only from lower layers, not from its own. A
+ * file belongs to the component with the longest matching path.
  */
 export const layers: readonly (readonly string[])[] = [
   ["cmd", "embed/npm"],

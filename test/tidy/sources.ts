@@ -40,7 +40,10 @@ export const isTest = (source: Source): boolean =>
 
 const components = layers.flat().toSorted((a, b) => b.length - a.length);
 
-/** Returns the component of the layer table that contains `path`, or else its directory. Undefined outside src/. */
+/**
+ * Returns the component of the layer table that contains `path`, or else its directory. Undefined outside
+ * src/.
+ */
 export function componentOf(path: string): string | undefined {
   if (!path.startsWith("src/")) return undefined;
   return components.find((name) => path.startsWith(`src/${name}/`)) ?? dirname(path).slice("src/".length);

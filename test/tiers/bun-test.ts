@@ -11,7 +11,10 @@ import { bunCountsOf, type Counts, withExitStatus } from "./counts.ts";
 const testMsMax = 600_000;
 const runMsMax = 4 * 3_600_000;
 
-/** These settings save CPU time in tests that do not compute much. Servers do not inherit them; see `cleanEnvironment`. */
+/**
+ * These settings save CPU time in tests that do not compute much. Servers do not inherit them; see
+ * `cleanEnvironment`.
+ */
 export const engineSettings = {
   // Few tests run long enough to repay the work of JavaScriptCore's last compiler tier.
   BUN_JSC_useFTLJIT: "0",

@@ -7,7 +7,10 @@ export interface Counts {
   readonly skipped: number;
 }
 
-/** Each pattern captures one count, in its last match, because tests can print similar lines. Returns undefined if any but `skips` is missing from `output`. */
+/**
+ * Each pattern captures one count, in its last match, because tests can print similar lines. Returns
+ * undefined if any but `skips` is missing from `output`.
+ */
 export function countsOf(
   output: string,
   passes: RegExp,
@@ -24,7 +27,10 @@ export function countsOf(
 export const bunCountsOf = (output: string): Counts | undefined =>
   countsOf(stripVTControlCharacters(output), /^ *(\d+) pass$/m, /^ *(\d+) skip$/m, /^ *(\d+) fail$/m);
 
-/** A runner that has crashed, or has exited with a non-zero status, counts as a failure even if it has reported none. */
+/**
+ * A runner that has crashed, or has exited with a non-zero status, counts as a failure even if it has
+ * reported none.
+ */
 export function withExitStatus(counts: Counts | undefined, status: number): Counts {
   if (counts === undefined) return { passed: 0, failed: 1, skipped: 0 };
   return status !== 0 && counts.failed === 0 ? { ...counts, failed: 1 } : counts;

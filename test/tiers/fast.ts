@@ -1,4 +1,7 @@
-/** `npm test`: runs the fast tier from source, on Bun. Arguments are paths that select files, or flags of `bun test`. */
+/**
+ * `npm test`: runs the fast tier from source, on Bun. Arguments are paths that select files, or flags of
+ * `bun test`.
+ */
 import { bunTest, engineSettings } from "./bun-test.ts";
 import { finishWith } from "./counts.ts";
 import { testFiles } from "./files.ts";

@@ -13,7 +13,9 @@ export function tierOfFile(file: string): FileTier {
   return "integration";
 }
 
-/** Returns the test files of `tier`, or of all tiers. Those in `test` come first, because they take longest. */
+/**
+ * Returns the test files of `tier`, or of all tiers. Those in `test` come first, because they take longest.
+ */
 export function testFiles(tier?: FileTier): string[] {
   const filesIn = (dir: string) =>
     readdirSync(join(repository, dir), { recursive: true, encoding: "utf8" })

@@ -1,8 +1,10 @@
 /**
- * `npm run test:integration`: runs the integration tier on Bun. Arguments are paths that select files, or flags of `bun test`.
+ * `npm run test:integration`: runs the integration tier on Bun. Arguments are paths that select files, or
+ * flags of `bun test`.
  *
- * The tests start hundreds of processes and threads, each of which would load its modules from source. This script
- * compiles them first, into a temporary directory so that they are never out of date. Plain `bun test` uses the sources.
+ * The tests start hundreds of processes and threads, each of which would load its modules from source. This
+ * script compiles them first, into a temporary directory so that they are never out of date. Plain `bun test`
+ * uses the sources.
  */
 import { join } from "node:path";
 import { mustExec } from "../framework/exec.ts";
@@ -23,10 +25,14 @@ const isApiTest = (file: string) =>
 
 const dir = scratchDir("integration");
 
-/** Compiles the SQLite backend's worker to bytecode, for framework/use-built-worker.ts. Resolves with its path. */
+/**
+ * Compiles the SQLite backend's worker to bytecode, for framework/use-built-worker.ts. Resolves with its
+ * path.
+ */
 async function buildWorker(): Promise<string> {
   const source = join(repository, "src/storage/backend/sqlite/worker.ts");
-  // Bytecode is CommonJS, which has no `import.meta`. This worker starts no other, and so never needs its URL.
+  // Bytecode is CommonJS, which has no `import.meta`. This worker starts no other, and so never needs its
+  // URL.
   const flags = ["--target=bun", "--bytecode", '--define=import.meta.url=""', `--outdir=${dir}`];
   await mustExec(process.execPath, ["build", ...flags, source]);
   return join(dir, "worker.js");

@@ -1,4 +1,7 @@
-/** Prints the jobs of .github/workflows/nightly.yml as JSON: one per variant of a suite, except for the JIT build. */
+/**
+ * Prints the jobs of .github/workflows/nightly.yml as JSON: one per variant of a suite, except for the JIT
+ * build.
+ */
 import { allVariants, wordsOf } from "./variants.ts";
 
 const jobs = allVariants()

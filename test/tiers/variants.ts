@@ -1,6 +1,6 @@
 /**
- * The runs of a suite that belong to its tier. A suite lists them in `variants.json`, beside its entry file. Without that
- * file, it runs once on the binary, with its defaults.
+ * The runs of a suite that belong to its tier. A suite lists them in `variants.json`, beside its entry file.
+ * Without that file, it runs once on the binary, with its defaults.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
@@ -22,16 +22,19 @@ const tierByDirectory: Readonly<Record<string, SuiteTier>> = {
 const variantSchema = z.strictObject({
   /** The suite's options, separated by spaces. No shell reads them. */
   args: z.string().default(""),
-  /** Options that the nightly workflow adds, usually for a longer search. The last value of an option applies. */
+  /**
+   * Options that the nightly workflow adds, usually for a longer search. The last value of an option applies.
+   */
   nightlyArgs: z.string().default(""),
   /**
-   * What the run tests. Simulations and model checkers run the "source" of the work tree, and "release files" are those in
-   * dist/release. The others receive a binary as `--server`.
+   * What the run tests. Simulations and model checkers run the "source" of the work tree, and "release files"
+   * are those in dist/release. The others receive a binary as `--server`.
    */
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
-   * By default, one variant runs per core, and the `long` ones start first. A `background` variant has a low priority and
-   * uses the CPU time that those leave. Variants that assert on latency, or rebuild dist/npm, run `alone`, afterwards.
+   * By default, one variant runs per core, and the `long` ones start first. A `background` variant has a low
+   * priority and uses the CPU time that those leave. Variants that assert on latency, or rebuild dist/npm,
+   * run `alone`, afterwards.
    */
   schedule: z.enum(["long", "background", "alone"]).optional(),
 });
@@ -43,7 +46,10 @@ export interface Variant extends z.infer<typeof variantSchema> {
   readonly name: string;
 }
 
-/** Returns the variants of every suite. @throws Error if a suite is in no tier, or its `variants.json` is invalid. */
+/**
+ * Returns the variants of every suite. @throws Error if a suite is in no tier, or its `variants.json` is
+ * invalid.
+ */
 export function allVariants(): Variant[] {
   return [...suites].flatMap(([suite, entry]) => {
     const dir = dirname(entry);

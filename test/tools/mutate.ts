@@ -1,6 +1,7 @@
 /**
- * `npm run mutate -- PATH...`: mutation testing with Stryker. It changes the code in each PATH in many small ways, and lists the changes
- * that no test detects. Stryker is installed on first use, and works on a copy of the repository.
+ * `npm run mutate -- PATH...`: mutation testing with Stryker. It changes the code in each PATH in many small
+ * ways, and lists the changes that no test detects. Stryker is installed on first use, and works on a copy of
+ * the repository.
  */
 import { spawnSync } from "node:child_process";
 import {

@@ -1,6 +1,6 @@
 /**
- * `npm run unused`: lists the files and exports that nothing imports, with knip, which is installed on first use.
- * Arguments are passed to knip: `--fix` removes the needless `export` keywords.
+ * `npm run unused`: lists the files and exports that nothing imports, with knip, which is installed on first
+ * use. Arguments are passed to knip: `--fix` removes the needless `export` keywords.
  */
 import { spawnSync } from "node:child_process";
 import { repository } from "../framework/paths.ts";

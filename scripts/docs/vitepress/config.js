@@ -1,4 +1,5 @@
-// The configuration of VitePress. ../build.ts copies this directory into the site's sources, and adds generated.json.
+// The configuration of VitePress. ../build.ts copies this directory into the site's sources, and adds
+// generated.json.
 import generated from "./generated.json" with { type: "json" };
 
 /** A table with a longer cell holds sentences rather than figures. */
@@ -14,8 +15,9 @@ const slugify = (heading) =>
     .replaceAll(" ", "-");
 
 /**
- * Splits text into words, and also keeps names such as `backup-keep` and `etclite_disk_full` whole, so that a search for a
- * flag finds only that flag. VitePress sends the source of this function to the browser: it must not use other variables.
+ * Splits text into words, and also keeps names such as `backup-keep` and `etclite_disk_full` whole, so that a
+ * search for a flag finds only that flag. VitePress sends the source of this function to the browser: it must
+ * not use other variables.
  */
 function tokenize(text) {
   const words = text.match(/[\p{L}\p{N}]+/gu) ?? [];
@@ -23,7 +25,10 @@ function tokenize(text) {
   return [...words, ...names];
 }
 
-/** Marks the tables of sentences, and labels each cell with its column's heading, for the phone layout in theme/style.css. */
+/**
+ * Marks the tables of sentences, and labels each cell with its column's heading, for the phone layout in
+ * theme/style.css.
+ */
 function labelTables({ tokens }) {
   let table;
   let headings;

@@ -47,8 +47,9 @@ interface LaggingServer extends AuthSource {
 }
 
 /**
- * With a cluster secret, makes `handler` wait until this member has applied every revocation that precedes the call. A member that was
- * cut off would otherwise append a request for a revoked certificate or token. Apply cannot reject it, because etcd would not.
+ * With a cluster secret, makes `handler` wait until this member has applied every revocation that precedes
+ * the call. A member that was cut off would otherwise append a request for a revoked certificate or token.
+ * Apply cannot reject it, because etcd would not.
  */
 export function guardTrust(
   server: LaggingServer,
@@ -61,7 +62,8 @@ export function guardTrust(
   return {
     kind: "single",
     onRequest(call, message) {
-      // The peers would reject this member if its secret were retired. An operator's repair must not depend on a read.
+      // The peers would reject this member if its secret were retired. An operator's repair must not depend
+      // on a read.
       const hasCredential =
         call.peer.certificateCommonName !== undefined || tokenOf(call.metadata) !== undefined;
       const isRevocable = hasCredential && !trust.holdsSecret(call.peer);
@@ -82,7 +84,10 @@ export function guardTrust(
   };
 }
 
-/** A message up to this size is cheap to decode. Its handler identifies the caller later, which keeps etcd's order of errors. */
+/**
+ * A message up to this size is cheap to decode. Its handler identifies the caller later, which keeps etcd's
+ * order of errors.
+ */
 const unidentifiedBytesMax = 1024;
 
 function identifiedFirst(server: AuthSource, handler: SingleRequestHandler): SingleRequestHandler {

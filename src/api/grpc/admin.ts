@@ -1,4 +1,7 @@
-/** The Admin service, an etclite extension. Its methods for certificates and cluster secrets are in auth/trust.ts. */
+/**
+ * The Admin service, an etclite extension. Its methods for certificates and cluster secrets are in
+ * auth/trust.ts.
+ */
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -33,7 +36,10 @@ function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
   });
 }
 
-/** Admin.CheckCluster: compares a password with this member's copy of the users, which may be stale, so it grants nothing else. */
+/**
+ * Admin.CheckCluster: compares a password with this member's copy of the users, which may be stale, so it
+ * grants nothing else.
+ */
 const checkClusterMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Admin/CheckCluster",
   access: "anyone",
@@ -87,7 +93,10 @@ function quorumKindOf({ log }: MaintenanceSource) {
   return log.witness?.status.witnessId ? "witness" : "majority";
 }
 
-/** Admin.RenewConnections: makes the clients with a certificate from an earlier secret present their current one. */
+/**
+ * Admin.RenewConnections: makes the clients with a certificate from an earlier secret present their current
+ * one.
+ */
 const renewConnectionsMethod: RpcMethod = {
   path: "/etclitepb.Admin/RenewConnections",
   access: "root",
@@ -132,7 +141,9 @@ const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
     ),
 };
 
-/** Admin.DefragmentMember: defragments this member or a peer. The audit log of this member records the caller. */
+/**
+ * Admin.DefragmentMember: defragments this member or a peer. The audit log of this member records the caller.
+ */
 const defragmentMemberMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Admin/DefragmentMember",
   access: "root",

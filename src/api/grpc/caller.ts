@@ -45,7 +45,8 @@ interface CallerSource extends Pick<GrpcCall, "path" | "metadata" | "peer" | "re
 export type CallerCall = CallerSource & Pick<GrpcCall, "cancelled" | "fail">;
 
 /**
- * Wraps a stream that starts now. For the functions below, its simple or persistent token then does not expire.
+ * Wraps a stream that starts now. For the functions below, its simple or persistent token then does not
+ * expire.
  */
 export function pinStreamStart({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
   return {
@@ -85,8 +86,8 @@ const isDisconnected = ({ auth }: AuthSource, { socket }: CallerSource["peer"]):
   auth.trust !== undefined && socket?.destroyed === true;
 
 /**
- * Returns the error for a call whose certificate or token key the cluster has revoked since it arrived. A token provider reloads its
- * keys only in a later iteration.
+ * Returns the error for a call whose certificate or token key the cluster has revoked since it arrived. A
+ * token provider reloads its keys only in a later iteration.
  */
 export function revocationErrorOf(server: AuthSource, call: CallerSource): EtcdError | undefined {
   const { trust } = server.auth;
@@ -98,7 +99,10 @@ export function revocationErrorOf(server: AuthSource, call: CallerSource): EtcdE
   return token === undefined || trust.trustsKeyOf(token) ? undefined : errors.invalidAuthToken();
 }
 
-/** Lets the transport check a call's credentials before it has the request. Handlers still identify and authorize the caller. */
+/**
+ * Lets the transport check a call's credentials before it has the request. Handlers still identify and
+ * authorize the caller.
+ */
 export function createAuthenticator(server: AuthSource): Authenticator {
   const denialOf = (caller: Caller | undefined) =>
     caller === undefined && server.auth.enabled ? errors.userEmpty() : undefined;
@@ -293,8 +297,8 @@ export function passwordJobContext(call: GrpcCall): PasswordJobContext {
 type Handle<Request, Response> = (request: Request, call: GrpcCall, bytes: Uint8Array) => Promise<Response>;
 
 /**
- * Wraps `handle` to write an audit record when it succeeds, for methods that are not recorded by the proposal path.
- * The access guard must have identified the caller.
+ * Wraps `handle` to write an audit record when it succeeds, for methods that are not recorded by the proposal
+ * path. The access guard must have identified the caller.
  */
 export function audited<Request, Response>(
   { audit }: AuthSource,

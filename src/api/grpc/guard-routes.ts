@@ -1,4 +1,6 @@
-/** Checks that run before every handler: whether this member serves the method, and whether it can do so now. */
+/**
+ * Checks that run before every handler: whether this member serves the method, and whether it can do so now.
+ */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { EtcdServerSettings } from "../../server/server-options.ts";
@@ -15,8 +17,8 @@ import { Redirector } from "./redirect/redirector.ts";
 
 export interface GuardedServer extends RedirectingServer {
   /**
-   * Fast path that skips all checks: the member is a voter, has a leader and no impairment, and is not waiting for
-   * authentication to be enabled.
+   * Fast path that skips all checks: the member is a voter, has a leader and no impairment, and is not
+   * waiting for authentication to be enabled.
    */
   readonly servesAll: boolean;
   readonly isLearner: boolean;

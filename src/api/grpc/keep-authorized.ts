@@ -1,4 +1,7 @@
-/** Ends a long-running call when its user is deleted or loses the permission. etcd checks only when a stream starts. */
+/**
+ * Ends a long-running call when its user is deleted or loses the permission. etcd checks only when a stream
+ * starts.
+ */
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -11,8 +14,9 @@ import { statusOf } from "./status-of.ts";
 export type StreamCheck = (caller: Caller) => void | Promise<void>;
 
 /**
- * Runs `check` after every change of the user's roles or permissions, and fails `call` if it does not pass or the user has
- * been deleted. Expiry and password changes leave the call running, as in etcd, but the end of its token's cluster secret does not.
+ * Runs `check` after every change of the user's roles or permissions, and fails `call` if it does not pass or
+ * the user has been deleted. Expiry and password changes leave the call running, as in etcd, but the end of
+ * its token's cluster secret does not.
  *
  * @param caller The authorized caller; undefined while authentication is disabled.
  * @returns A function to call when the call completes. Cancellation and failure release it automatically.
@@ -53,7 +57,10 @@ export function keepAuthorized(
   return () => release();
 }
 
-/** @throws EtcdError with code Unavailable, on which etcd's clients authenticate again and resume, if the call depends on an untrusted secret. */
+/**
+ * @throws EtcdError with code Unavailable, on which etcd's clients authenticate again and resume, if the call
+ * depends on an untrusted secret.
+ */
 function checkSecret(
   { auth: { trust } }: AuthSource,
   call: GrpcCall,

@@ -8,8 +8,8 @@ import type { RpcServer } from "./rpc-server.ts";
 import type { WaiterQueue } from "./waiters/waiter-queue.ts";
 
 /**
- * Which requests of a method a learner serves: all, none, or those that match a predicate. With "if self-promoting", it serves all
- * under `--initial-cluster-state auto`, and otherwise none.
+ * Which requests of a method a learner serves: all, none, or those that match a predicate. With "if
+ * self-promoting", it serves all under `--initial-cluster-state auto`, and otherwise none.
  */
 export type LearnerServes = "all" | "none" | "if self-promoting" | ((message: Uint8Array) => boolean);
 
@@ -39,7 +39,10 @@ export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
   /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
-  /** Must be set if the method changes the cluster, and apply does not check the caller's auth revision. See `guardTrust`. */
+  /**
+   * Must be set if the method changes the cluster, and apply does not check the caller's auth revision. See
+   * `guardTrust`.
+   */
   readonly needsLatestTrust?: boolean | ((message: Uint8Array) => boolean);
   readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }

@@ -62,7 +62,9 @@ export interface RpcServer extends ClusterSource {
    * time of the call. `failed` receives etcd's errors (no leader, timeout).
    */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
-  /** Calls `ready` once this member has applied `revision`, or has briefly tried to catch up with its leader. */
+  /**
+   * Calls `ready` once this member has applied `revision`, or has briefly tried to catch up with its leader.
+   */
   catchUpTo(revision: number, ready: () => void): void;
   /** Runs a long read cooperatively, yielding to the event loop between time slices. */
   runSteps<T>(

@@ -1,7 +1,7 @@
 /**
- * 64-bit integers in span attributes. OTLP has them, and etcd sends lease IDs as such, but the OpenTelemetry SDK drops a
- * bigint, and a number would round most IDs. An integer therefore passes through the SDK as an array of its two halves,
- * which is replaced in the encoded request. No other attribute is an array.
+ * 64-bit integers in span attributes. OTLP has them, and etcd sends lease IDs as such, but the OpenTelemetry
+ * SDK drops a bigint, and a number would round most IDs. An integer therefore passes through the SDK as an
+ * array of its two halves, which is replaced in the encoded request. No other attribute is an array.
  */
 
 import { Reader } from "../../codec/protowire-read.ts";
@@ -16,7 +16,10 @@ import { concatBytes } from "../../lib/bytes.ts";
 
 const messageTag = (field: number): number => (field << 3) | 2;
 
-/** ExportTraceServiceRequest.resource_spans, ResourceSpans.scope_spans, ScopeSpans.spans, Span.attributes, KeyValue.value. */
+/**
+ * ExportTraceServiceRequest.resource_spans, ResourceSpans.scope_spans, ScopeSpans.spans, Span.attributes,
+ * KeyValue.value.
+ */
 const pathToValues = [1, 2, 2, 9, 2].map(messageTag);
 
 /** Two fields of AnyValue. */
@@ -33,7 +36,10 @@ export function joinInt64s(request: Uint8Array): Uint8Array {
   return replaceNested(request, pathToValues, joinHalves);
 }
 
-/** Returns a copy of `message` in which `replace` was applied to each nested message that the tags of `path` lead to. */
+/**
+ * Returns a copy of `message` in which `replace` was applied to each nested message that the tags of `path`
+ * lead to.
+ */
 function replaceNested(
   message: Uint8Array,
   path: readonly number[],

@@ -146,7 +146,9 @@ function attempt<T>(describe: () => T): T | undefined {
   }
 }
 
-/** Returns a method's request kind: the InternalRaftRequest field whose type is the method's input message. */
+/**
+ * Returns a method's request kind: the InternalRaftRequest field whose type is the method's input message.
+ */
 function kindAt(path: string): RequestKind<unknown, unknown> | undefined {
   const input = services.flatMap(methodsOf).find((method) => method.path === path)?.input;
   const field =
@@ -222,7 +224,10 @@ class TracedCall implements GrpcCall {
     if (!this.#isEnded) this.#children.push(this.#span.child(name, attributes));
   }
 
-  /** Starts a child span that ends with the response to the current request, on a stream with one response for each. */
+  /**
+   * Starts a child span that ends with the response to the current request, on a stream with one response for
+   * each.
+   */
   startSpanUntilResponse(name: string, attributes: SpanAttributes): void {
     if (this.#isEnded) return;
     if (this.#awaitingResponse.length === awaitingResponseMax) this.#awaitingResponse.shift()?.end();

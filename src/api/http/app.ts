@@ -39,7 +39,10 @@ export interface HttpOptions {
   readonly cors: readonly string[];
   /** Whether TLS connections are admitted only with a client certificate. */
   readonly requiresClientCertificate?: boolean;
-  /** `--cluster-secret-file`: a certificate is optional. It identifies the user of the JSON gateway too, and /debug needs root's. */
+  /**
+   * `--cluster-secret-file`: a certificate is optional. It identifies the user of the JSON gateway too, and
+   * /debug needs root's.
+   */
   readonly hasClusterSecret?: boolean;
   /** `--host-whitelist`. */
   readonly hostWhitelist: readonly string[];
@@ -95,7 +98,9 @@ function createClientApp(options: HttpOptions): Hono {
   return app;
 }
 
-/** The response to a request that is rejected or is a CORS preflight, or else the peer as which it is served. */
+/**
+ * The response to a request that is rejected or is a CORS preflight, or else the peer as which it is served.
+ */
 type Access = HttpResponse | Peer;
 
 const isPeer = (access: Access): access is Peer => "address" in access;
@@ -158,8 +163,8 @@ class AccessControl {
     const { gateway, hasClusterSecret } = this.#options;
     if (!gateway) return this.#disabledPaths.has(routedPath(request)) ? gatewayDisabled() : undefined;
 
-    // etcd rejects a certificate that names a user too, because its gateway would call the server with its own
-    // certificate instead of the client's.
+    // etcd rejects a certificate that names a user too, because its gateway would call the server with its
+    // own certificate instead of the client's.
     const hasIgnoredName = peer.certificateCommonName && !hasClusterSecret && this.#isAuthEnabled;
     if (hasIgnoredName && gatewayPath.test(routedPath(request))) return commonNameError();
     return undefined;
@@ -172,7 +177,8 @@ class AccessControl {
     if (canWrite && !this.#cors.allowsAll) return httpError("403 origin not allowed by --cors\n", 403);
     if (!hasCertificate(peer, this.#options)) return peer;
 
-    // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only access control.
+    // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only
+    // access control.
     const path = routedPath(request);
     const needsCredentials = this.#isAuthEnabled && (rpcPath.test(path) || gatewayPath.test(path));
     // A WebSocket keeps the identity of its connection.
@@ -215,7 +221,10 @@ function createWebSocketGuard(accessControl: AccessControl, cors: Cors): WebSock
   };
 }
 
-/** Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without credentials. */
+/**
+ * Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without
+ * credentials.
+ */
 export function createMetricsHandler(
   options: Pick<HttpOptions, "metrics" | "health" | "logger" | "hostWhitelist">,
 ): FetchHandler {

@@ -1,8 +1,9 @@
 /**
  * `--cors`: the origins that may call the server from a browser.
  *
- * A browser adds its client certificate and its cookies to the requests of any page. These ambient credentials count only for
- * a trusted origin: the server's own, or one that is listed by name. `*` allows every origin, and trusts none.
+ * A browser adds its client certificate and its cookies to the requests of any page. These ambient
+ * credentials count only for a trusted origin: the server's own, or one that is listed by name. `*` allows
+ * every origin, and trusts none.
  */
 import type { Peer } from "../../transport/grpc.ts";
 import {
@@ -79,7 +80,8 @@ export class Cors {
   /** Whether a request to `host` has no `origin`, the server's own, or one that is listed by name. */
   trusts(origin: string | undefined, host: string | undefined, { secure }: Peer): boolean {
     if (origin === undefined || (origin !== "*" && this.#origins.has(origin))) return true;
-    // A plaintext connection may come from a proxy that terminates TLS. The reverse is a page that the network can forge.
+    // A plaintext connection may come from a proxy that terminates TLS. The reverse is a page that the
+    // network can forge.
     const schemes = secure ? ["https"] : ["http", "https"];
     return schemes.some((scheme) => origin === URL.parse(`${scheme}://${host ?? ""}`)?.origin);
   }

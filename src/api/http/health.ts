@@ -18,9 +18,15 @@ export interface HealthSource {
   isLearner(): boolean;
   /** Reads a key. Rejects if the read fails or exceeds the request timeout. */
   tryRead(serializable: boolean): Promise<void>;
-  /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
+  /**
+   * Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has
+   * only etcd's checks.
+   */
   readonly splitBrain?: (() => string | undefined) | undefined;
-  /** An external service that the member needs. These endpoints need no credentials, so they do not report why it is down. */
+  /**
+   * An external service that the member needs. These endpoints need no credentials, so they do not report why
+   * it is down.
+   */
   readonly dependency?: { readonly name: string; isDown(): boolean } | undefined;
 }
 
@@ -124,7 +130,9 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
   }
 }
 
-/** Creates a check's series when it first runs, as etcd does: a gauge of 0 always means that the check failed. */
+/**
+ * Creates a check's series when it first runs, as etcd does: a gauge of 0 always means that the check failed.
+ */
 function recordCheck(metrics: Metrics, type: string, name: string, ok: boolean): void {
   const labels = { type, name };
   metrics.gauge("etcd_server_healthcheck", "The result of each kind of healthcheck.", labels).set(ok ? 1 : 0);

@@ -11,7 +11,8 @@ import type { HttpHeaders } from "../../transport/http.ts";
 import { httpError } from "./text-response.ts";
 
 /**
- * Returns a check that rejects non-TLS requests whose host is neither in `allowed` nor exempt, by returning the response.
+ * Returns a check that rejects non-TLS requests whose host is neither in `allowed` nor exempt, by returning
+ * the response.
  */
 export function createHostCheck(
   allowed: readonly string[],

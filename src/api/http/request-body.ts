@@ -16,9 +16,11 @@ export interface BodyOptions {
 }
 
 /**
- * Yields the chunks of a request body, and then undefined while they are still charged to the connection's request budget.
- * Reading pauses until a large message has a memory reservation, which applies backpressure to the client.
- * @throws EtcdError if the message is large and the caller has no identity, or if the connection has used up its share.
+ * Yields the chunks of a request body, and then undefined while they are still charged to the connection's
+ * request budget. Reading pauses until a large message has a memory reservation, which applies backpressure
+ * to the client.
+ * @throws EtcdError if the message is large and the caller has no identity, or if the connection has used up
+ * its share.
  */
 export async function* readBody(
   { body, headers }: HttpRequest,
@@ -87,8 +89,8 @@ class BodyCharge {
   }
 
   /**
-   * Call once the consumer has processed `chunk`, and holds `partialBytes` of an incomplete message. Releases the messages
-   * that are complete, and requests a reservation if the incomplete one is large.
+   * Call once the consumer has processed `chunk`, and holds `partialBytes` of an incomplete message. Releases
+   * the messages that are complete, and requests a reservation if the incomplete one is large.
    * @throws EtcdError if the connection has used up its share.
    */
   update(chunk: Uint8Array, partialBytes: number): void {
@@ -113,7 +115,10 @@ class BodyCharge {
     if (message.exceedsShare) throw this.#account.reject();
   }
 
-  /** Resolves when the reservation changes, or when the body closes or fails. The next read reports the latter. */
+  /**
+   * Resolves when the reservation changes, or when the body closes or fails. The next read reports the
+   * latter.
+   */
   waitForChange(body: HttpRequest["body"]): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
@@ -126,7 +131,10 @@ class BodyCharge {
   }
 }
 
-/** Whether a body that has arrived completely must still be read with `readBody`, which checks its sender's identity. */
+/**
+ * Whether a body that has arrived completely must still be read with `readBody`, which checks its sender's
+ * identity.
+ */
 export const needsIdentity = ({ account }: Peer, body: Uint8Array | undefined): boolean =>
   account?.isAnonymous === true && (body?.length ?? 0) > unreservedBytesMax;
 

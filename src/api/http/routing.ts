@@ -26,8 +26,8 @@ export function handlerOf(app: Hono, hasGateway = false): FetchHandler {
 }
 
 /**
- * Routes all methods on `path` to `handler`. Hono calls it synchronously, without a chain of promises, as long
- * as no middleware or other route matches the path.
+ * Routes all methods on `path` to `handler`. Hono calls it synchronously, without a chain of promises, as
+ * long as no middleware or other route matches the path.
  */
 export function addRoute(app: Hono, path: string, handler: FetchHandler): void {
   app.all(path, (context: Context) => {

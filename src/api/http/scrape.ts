@@ -46,8 +46,8 @@ export function acceptsGzip(header: string): boolean {
 const renderers = new WeakMap<Metrics, () => Promise<Rendering>>();
 
 /**
- * Returns a function that resolves to the current metrics. Concurrent callers share one rendering, which starts after all of
- * them have called, so a scrape never misses an earlier change.
+ * Returns a function that resolves to the current metrics. Concurrent callers share one rendering, which
+ * starts after all of them have called, so a scrape never misses an earlier change.
  */
 function sharedRendering(metrics: Metrics): () => Promise<Rendering> {
   let next: Promise<Rendering> | undefined;

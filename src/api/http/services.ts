@@ -43,7 +43,8 @@ function lazily(load: () => Promise<FetchHandler>): FetchHandler {
   let loaded: FetchHandler | undefined;
   return (request, peer) => {
     if (loaded !== undefined) return loaded(request, peer);
-    // The body arrives meanwhile, and should not have to fit into the share of connections without an identity.
+    // The body arrives meanwhile, and should not have to fit into the share of connections without an
+    // identity.
     void peer.account?.identify({ path: request.path, metadata: request.headers, peer });
     // Node cannot `require` the library while an `import()` of it is in progress, so it is loaded first.
     loadLibrary();

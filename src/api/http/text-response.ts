@@ -26,8 +26,8 @@ export const httpError = (
 
 /**
  * Returns a redirect for a path with repeated slashes, as Go's `ServeMux` does. They typically come from a
- * base URL with a trailing slash. Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is
- * also redirected to `/v3/`.
+ * base URL with a trailing slash. Uses status 307, which preserves the POST method. With `hasGateway`, `/v3`
+ * is also redirected to `/v3/`.
  */
 export function redirectToCleanPath({ path, url }: HttpRequest, hasGateway: boolean): Response | undefined {
   const isGatewayRoot = hasGateway && path === "/v3";

@@ -17,8 +17,8 @@ let isResuming = false;
 export const isWithinBudget = (): boolean => !systemClock.iterationBudget.isOver();
 
 /**
- * Resolves when the caller may do one step of work. Callers resume one at a time and in order, so that together they stay within
- * the time budget of each event-loop iteration, however many there are.
+ * Resolves when the caller may do one step of work. Callers resume one at a time and in order, so that
+ * together they stay within the time budget of each event-loop iteration, however many there are.
  */
 export function yieldIfOverBudget(): Promise<void> {
   if (!isResuming) void resumeWaiting();
@@ -60,8 +60,8 @@ export async function runSteps<T>(steps: Steps<T>): Promise<T> {
 
 /**
  * Creates a pull-based response body. `next` is called only when the reader has consumed the previous chunk,
- * so a slow reader costs no memory; it returns undefined at the end, and an empty chunk for a pause. `cancel` is
- * called if the reader cancels.
+ * so a slow reader costs no memory; it returns undefined at the end, and an empty chunk for a pause. `cancel`
+ * is called if the reader cancels.
  */
 export function streamOf(
   next: () => Promise<string | Uint8Array | undefined>,
@@ -107,7 +107,10 @@ export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Arr
   return joined;
 }
 
-/** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
+/**
+ * The JSON of a larger response message is generated twice, to measure and to send it, rather than held in
+ * memory.
+ */
 const heldJsonBytesMax = 1024 * 1024;
 
 export interface Measured {
@@ -115,7 +118,10 @@ export interface Measured {
   readonly parts: Iterable<Uint8Array>;
 }
 
-/** Returns the output of `generate` with its total length, within the time budget of each event-loop iteration. */
+/**
+ * Returns the output of `generate` with its total length, within the time budget of each event-loop
+ * iteration.
+ */
 export async function measure(generate: () => Iterable<Uint8Array>): Promise<Measured> {
   let held: Uint8Array[] | undefined = [];
   let length = 0;

@@ -1,4 +1,7 @@
-/** GET /etclite/backup: a member's backup position (backup/position.ts), as opaque text. etcd does not have this endpoint. */
+/**
+ * GET /etclite/backup: a member's backup position (backup/position.ts), as opaque text. etcd does not have
+ * this endpoint.
+ */
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../state/membership/member.ts";
 import { formatId } from "../../state/membership/member.ts";
@@ -16,7 +19,10 @@ export function handleBackupPosition(exchange: Exchange, position: string): void
   if (exchange.allows("GET")) exchange.respond(200, { "Content-Type": "text/plain" }, position);
 }
 
-/** Resolves to an empty string if `member` has no position, runs etcd or is in another cluster. Rejects if it does not respond. */
+/**
+ * Resolves to an empty string if `member` has no position, runs etcd or is in another cluster. Rejects if it
+ * does not respond.
+ */
 export function fetchBackupPosition(
   member: Member,
   { clusterId }: LocalIdentity,

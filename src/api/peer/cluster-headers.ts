@@ -55,7 +55,10 @@ export function isForOtherCluster(exchange: Exchange, local: LocalIdentity): boo
   return clusterId !== "" && clusterId !== formatId(local.clusterId);
 }
 
-/** Whether the request carries this cluster's ID. A web page cannot send that header to a peer port on localhost. */
+/**
+ * Whether the request carries this cluster's ID. A web page cannot send that header to a peer port on
+ * localhost.
+ */
 export const namesThisCluster = (exchange: Exchange, { clusterId }: LocalIdentity): boolean =>
   exchange.header("x-etcd-cluster-id") === formatId(clusterId);
 

@@ -14,7 +14,10 @@ export interface OutgoingStream {
    * `onDrain` before writing more.
    */
   write(bytes: Uint8Array): boolean;
-  /** Bytes written but not yet accepted by the kernel. At 0, the caller may reuse the arrays that it has written. */
+  /**
+   * Bytes written but not yet accepted by the kernel. At 0, the caller may reuse the arrays that it has
+   * written.
+   */
   readonly waitingBytes: number;
   onDrain(callback: () => void): void;
   /** Calls `callback` once when the connection closes, asynchronously if it is already closed. */
@@ -70,7 +73,10 @@ export class Exchange {
     return this.request.headers.get(name) ?? "";
   }
 
-  /** Resolves to the next chunk of the body, or to undefined at its end. Rejects if the connection closes or stalls. */
+  /**
+   * Resolves to the next chunk of the body, or to undefined at its end. Rejects if the connection closes or
+   * stalls.
+   */
   async read(): Promise<Uint8Array | undefined> {
     const { bodyTimer } = this.#options;
     bodyTimer.start();
@@ -123,7 +129,10 @@ export class Exchange {
     return false;
   }
 
-  /** Starts a streamed response. Its output is not charged to the connection, because a stream has its own limits. */
+  /**
+   * Starts a streamed response. Its output is not charged to the connection, because a stream has its own
+   * limits.
+   */
   stream(status: number, headers: HeaderFields): OutgoingStream {
     const socket = this.#options.connection.takeOver(status, headers);
     return {

@@ -62,7 +62,10 @@ const streamHead = "HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.4\r\nTransfer-Encod
 const chunk = (bytes: Uint8Array) =>
   Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]);
 
-/** Once a member has seen its peer, it aborts a dial that takes longer than `redialMinMs`, and the peer logs a lost stream. */
+/**
+ * Once a member has seen its peer, it aborts a dial that takes longer than `redialMinMs`, and the peer logs a
+ * lost stream.
+ */
 const slowRedial = { redialMinMs: 2_000, redialMaxMs: 2_000 };
 
 describe("hostile requests", () => {

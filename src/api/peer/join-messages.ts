@@ -14,7 +14,9 @@ export const statusPath = "/etclite/standing/";
 export const joinPath = "/etclite/join";
 /** Like `joinPath`, but the request is never forwarded. */
 export const joinHerePath = "/etclite/join/here";
-/** The media type of all these messages. A web page cannot send it to another origin without a CORS preflight. */
+/**
+ * The media type of all these messages. A web page cannot send it to another origin without a CORS preflight.
+ */
 export const protobufType = "application/protobuf";
 
 export function encodeStatus(status: BootstrapStatus): Uint8Array {

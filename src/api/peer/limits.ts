@@ -5,7 +5,10 @@ export interface PeerLimits {
   /** Maximum messages and bytes queued per stream. Further messages are dropped and reported to Raft. */
   readonly streamMessages: number;
   readonly streamBytes: number;
-  /** Maximum messages (other than proposals and appends) queued in a peer's pipeline, and maximum concurrent POSTs. */
+  /**
+   * Maximum messages (other than proposals and appends) queued in a peer's pipeline, and maximum concurrent
+   * POSTs.
+   */
   readonly pipelineMessages: number;
   readonly pipelinePosts: number;
   /** Target size of a batch of messages encoded together; a larger message is not split. */
@@ -25,20 +28,28 @@ export interface PeerLimits {
   readonly remotes: number;
   /** A stream is closed if nothing is received for this long (`--raft-read-timeout`; etcd: 5 s). */
   readonly streamTimeoutMs: number;
-  /** A stream is closed if writes are blocked and the peer is silent for this long (`--raft-write-timeout`; etcd: 5 s). */
+  /**
+   * A stream is closed if writes are blocked and the peer is silent for this long (`--raft-write-timeout`;
+   * etcd: 5 s).
+   */
   readonly streamStallTimeoutMs: number;
-  /** A link heartbeat is sent on a stream that was idle for this long: a third of the read timeout, as in etcd. */
+  /**
+   * A link heartbeat is sent on a stream that was idle for this long: a third of the read timeout, as in
+   * etcd.
+   */
   readonly linkHeartbeatMs: number;
   /** Initial and maximum backoff before a stream is redialed. The delay doubles on each attempt. */
   readonly redialMinMs: number;
   readonly redialMaxMs: number;
   readonly postTimeoutMs: number;
   /**
-   * How long a snapshot upload may make no progress. The peer imports the data as it arrives, and on a slow disk it reads
-   * nothing for minutes while it writes the index.
+   * How long a snapshot upload may make no progress. The peer imports the data as it arrives, and on a slow
+   * disk it reads nothing for minutes while it writes the index.
    */
   readonly snapshotTimeoutMs: number;
-  /** Interval between round-trip probes. Below `http.idleTimeoutMs`, or each probe would need a TLS handshake. */
+  /**
+   * Interval between round-trip probes. Below `http.idleTimeoutMs`, or each probe would need a TLS handshake.
+   */
   readonly probeIntervalMs: number;
   /** The same for a peer that keeps the connection alive. Below `http.keepAliveTimeoutMs`. */
   readonly keepAliveProbeIntervalMs: number;
@@ -56,7 +67,10 @@ export interface PeerLimits {
   readonly smallBodyBytes: number;
   /** Timeout of version requests and of requests forwarded to the leader. */
   readonly requestTimeoutMs: number;
-  /** Timeout of hash requests. Hashing millions of keys is slow. A longer request checks at this interval that the peer is still active. */
+  /**
+   * Timeout of hash requests. Hashing millions of keys is slow. A longer request checks at this interval that
+   * the peer is still active.
+   */
   readonly hashTimeoutMs: number;
   readonly http: Http1Limits;
 }

@@ -1,4 +1,7 @@
-/** POST /etclite/maintenance/<kind>/<member ID>: a task that a member forwards for a client. etcd does not have this endpoint. */
+/**
+ * POST /etclite/maintenance/<kind>/<member ID>: a task that a member forwards for a client. etcd does not
+ * have this endpoint.
+ */
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -15,7 +18,9 @@ export const maintenancePath = "/etclite/maintenance/";
 /** Carries the gRPC status code of a task that failed. */
 const codeHeader = "x-etclite-code";
 
-/** Defragmenting a large database takes minutes. A leadership transfer times out on the leader much earlier. */
+/**
+ * Defragmenting a large database takes minutes. A leadership transfer times out on the leader much earlier.
+ */
 const timeoutsMs = { defragment: 600_000, "move-leader": 30_000 } as const;
 
 export async function handleMaintenance(

@@ -71,7 +71,10 @@ export class PeerConnection implements Http1Host {
     this.http.start(first);
   }
 
-  /** Gives the connection an identity. Its unread responses stay charged to it, because no handler waits for a send budget. */
+  /**
+   * Gives the connection an identity. Its unread responses stay charged to it, because no handler waits for a
+   * send budget.
+   */
   trust(): void {
     const { account } = this.http;
     if (!account.isAnonymous) return;

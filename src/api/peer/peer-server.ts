@@ -25,7 +25,10 @@ export interface PeerServerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
-  /** The port's own limits, which clients cannot use up. The connection limit defaults to a share of the open file limit. */
+  /**
+   * The port's own limits, which clients cannot use up. The connection limit defaults to a share of the open
+   * file limit.
+   */
   readonly admission?: Partial<AdmissionLimits> | undefined;
   /** Whether a request gives its connection an identity. Default: every request. */
   readonly isFromMember?: ((exchange: Exchange) => boolean) | undefined;
@@ -33,7 +36,10 @@ export interface PeerServerOptions {
   readonly allowsHost?: ((host: string) => boolean) | undefined;
 }
 
-/** Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove them. Members send neither. */
+/**
+ * Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove
+ * them. Members send neither.
+ */
 const isFromBrowser = ({ request }: Exchange): boolean =>
   request.headers.has("origin") || request.headers.has("sec-fetch-site");
 
@@ -104,8 +110,9 @@ export class PeerServer implements AdmittingServer {
   }
 
   /**
-   * Closes the oldest connection that carries neither a Raft stream nor a snapshot. Rejecting a new connection instead
-   * would let anyone who fills the port lock the members out. Recent activity is ignored, because an attacker can fake it.
+   * Closes the oldest connection that carries neither a Raft stream nor a snapshot. Rejecting a new
+   * connection instead would let anyone who fills the port lock the members out. Recent activity is ignored,
+   * because an attacker can fake it.
    */
   closeOldestIdle(minAgeMs: number): boolean {
     for (const connection of this.#connections) {

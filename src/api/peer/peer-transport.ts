@@ -243,7 +243,8 @@ export class PeerTransport implements Peers {
     revision: number,
     timeoutMs = this.limits.hashTimeoutMs,
   ): Promise<PeerHash> {
-    // The request's own connection does not reveal a peer that has frozen or lost its power, but the peer's streams do.
+    // The request's own connection does not reveal a peer that has frozen or lost its power, but the peer's
+    // streams do.
     const { clock } = this.#environment;
     const sinceMs = this.activeSinceMs(id);
     const lost = new AbortController();
@@ -282,7 +283,10 @@ export class PeerTransport implements Peers {
     return requestJoin(peerUrls, request, { ...this.#requestOptions, timeoutMs: joinTimeoutMs }, origin);
   }
 
-  /** Orders the member's peer URLs so that a request does not first wait for the timeout of one that is known to be dead. */
+  /**
+   * Orders the member's peer URLs so that a request does not first wait for the timeout of one that is known
+   * to be dead.
+   */
   #routed(member: Member): Member {
     const peer = this.#peers.get(member.id);
     return peer === undefined ? member : { ...member, peerUrls: peer.activeUrlFirst(member.peerUrls) };

@@ -163,7 +163,10 @@ export class Peer {
     this.#prober = new Prober({ ...shared, client, limits, clock, logger });
   }
 
-  /** Replaces the idle connections, and makes the peer open new streams. The pipeline carries the messages in the meantime. */
+  /**
+   * Replaces the idle connections, and makes the peer open new streams. The pipeline carries the messages in
+   * the meantime.
+   */
   reconnect(): void {
     for (const url of this.#picker.urls) this.#environment.client.forget(url);
     for (const writer of Object.values(this.#writers)) writer.endStream();

@@ -13,7 +13,10 @@ import { PeerSendQueue } from "./streams/send-queue.ts";
 
 export const pipelinePath = "/raft";
 
-/** 128 kbit/s. The progress of a POST is not observable, so its timeout allows for sending the body at this rate. */
+/**
+ * 128 kbit/s. The progress of a POST is not observable, so its timeout allows for sending the body at this
+ * rate.
+ */
 const slowestBytesPerMs = 16;
 
 export class Pipeline {

@@ -49,7 +49,8 @@ export function checkPostResponse(
     throw new Error(text);
   }
   if (status === 412) throw new Error(`unhandled error ${JSON.stringify(text)} when precondition failed`);
-  // Status 403 alone proves nothing: etcd also uses it for a misaddressed message, and any web server or proxy may send it.
+  // Status 403 alone proves nothing: etcd also uses it for a misaddressed message, and any web server or
+  // proxy may send it.
   if (status === 403 && text.includes(fromRemovedMember)) throw new LocalRemovedError();
   throw new Error(
     `unexpected http status ${status} while posting to ${JSON.stringify(where)}: ${text.slice(0, 200)}`,

@@ -77,7 +77,8 @@ export class Prober {
       this.#averageMs = (1 - sampleWeight) * lastMs + sampleWeight * tripMs;
 
       this.#driftMs = clock.wallMs() - remoteWallMs - this.#averageMs / 2;
-      // The peer may have read its clock at any time during the round trip, so that much drift is not certain.
+      // The peer may have read its clock at any time during the round trip, so that much drift is not
+      // certain.
       this.#certainDriftMs = Math.abs(clock.wallMs() - remoteWallMs - tripMs / 2) - tripMs / 2;
       series.clockDifferenceSeconds.set(this.#driftMs / 1000);
 

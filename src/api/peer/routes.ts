@@ -49,8 +49,8 @@ export type PeerRoutes = (exchange: Exchange) => void;
 const leaseRequestBytesMax = 64;
 
 /**
- * Whether a request names this cluster, or is a request for one lease, with which etcd sends no cluster ID. This only keeps strangers out
- * of the members' budget. Peer certificates are what authenticates a member.
+ * Whether a request names this cluster, or is a request for one lease, with which etcd sends no cluster ID.
+ * This only keeps strangers out of the members' budget. Peer certificates are what authenticates a member.
  */
 export function isFromMember(exchange: Exchange, local: LocalIdentity): boolean {
   if (namesThisCluster(exchange, local)) return true;

@@ -1,4 +1,7 @@
-/** POST /etclite/witness: makes a member read the witness's record, and returns its view as JSON. etcd does not have this endpoint. */
+/**
+ * POST /etclite/witness: makes a member read the witness's record, and returns its view as JSON. etcd does
+ * not have this endpoint.
+ */
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";

@@ -54,7 +54,8 @@ interface NextRequest {
 }
 
 /**
- * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are needed.
+ * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are
+ * needed.
  * @throws an Error that names the first bad file before the goal, and the last revision that can be restored.
  */
 export async function applyEntries(
@@ -168,7 +169,10 @@ class EntryApplier {
 const isBackupError = (error: unknown): error is Error =>
   error instanceof EntriesFileError || error instanceof BadFileError || error instanceof BackupTargetError;
 
-/** Converts an error about the content of an entry into an `EntriesFileError`. Returns any other error unchanged. */
+/**
+ * Converts an error about the content of an entry into an `EntriesFileError`. Returns any other error
+ * unchanged.
+ */
 function withFileName(cause: unknown, fileName: string): unknown {
   if (cause instanceof DecodeError)
     return new EntriesFileError(fileName, `an entry cannot be decoded (${cause.message})`);
@@ -213,7 +217,9 @@ function firstChange(entries: readonly Entry[]): string | undefined {
   return undefined;
 }
 
-/** Returns the entry's request if it touches data or is a revision jump. No other entry can create a revision. */
+/**
+ * Returns the entry's request if it touches data or is a revision jump. No other entry can create a revision.
+ */
 function dataRequestOf({ type, data }: Entry): DataRequest | undefined {
   if (type !== EntryType.normal || data.length === 0) return undefined;
   const { body } = decodeRaftRequest(data);

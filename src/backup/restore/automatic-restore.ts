@@ -59,7 +59,8 @@ export interface FailedRestore {
 const snapshotBytesMin = 2048;
 
 /**
- * Whether no name shows that a key was ever written, and no file can be a snapshot, which may hold users. Stops listing at the first one.
+ * Whether no name shows that a key was ever written, and no file can be a snapshot, which may hold users.
+ * Stops listing at the first one.
  * @throws BackupTargetError if the listing fails.
  */
 export async function isTargetEmpty(target: BackupTarget): Promise<boolean> {
@@ -74,15 +75,18 @@ export async function isTargetEmpty(target: BackupTarget): Promise<boolean> {
   return true;
 }
 
-/** How long to watch for another writer: three of its upload intervals, less the age of the last upload if they are long. */
+/**
+ * How long to watch for another writer: three of its upload intervals, less the age of the last upload if
+ * they are long.
+ */
 export function quietMs({ histories }: Catalog, delayMs: number, wallMs: number): number {
   const lastMs = Math.max(...histories.map(({ chains }) => chains.at(-1)?.to.atMs ?? 0));
   return Math.max(1000, 3 * Math.min(delayMs, 10_000), 3 * delayMs - Math.max(0, wallMs - lastMs));
 }
 
 /**
- * Creates the data directory of a single-member cluster, after the first snapshot of its history is in the target.
- * Never rejects. After a failure, and after `control.signal` is aborted, any old data is unchanged.
+ * Creates the data directory of a single-member cluster, after the first snapshot of its history is in the
+ * target. Never rejects. After a failure, and after `control.signal` is aborted, any old data is unchanged.
  */
 export async function restoreAutomatically(
   options: AutomaticRestoreOptions,
@@ -111,7 +115,8 @@ class Attempt {
     const { member, timeline, replaced, backupDelayMs } = this.#options;
     const { signal, logger, whenAllEmpty } = this.#control;
 
-    // A request that finds the link down transfers nothing, so its delay starts at seconds even if it is large.
+    // A request that finds the link down transfers nothing, so its delay starts at seconds even if it is
+    // large.
     const opened = await this.#options.openTarget((reason, bytes, failures) =>
       this.#wait(reason, Math.min(500 * 2 ** failures, transferRetryMs(4, bytes))),
     );
@@ -186,7 +191,10 @@ class Attempt {
   }
 }
 
-/** Another server may have written to the target, for example in a drill. Its data must never replace this member's. */
+/**
+ * Another server may have written to the target, for example in a drill. Its data must never replace this
+ * member's.
+ */
 function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, replaced: ReplacedData): void {
   if (!ownHistories(histories, replaced).includes(history)) {
     throw new Error(
@@ -201,7 +209,8 @@ function checkOwnHistory({ histories }: Catalog, { history }: RestorePlan, repla
 }
 
 /**
- * Resolves with whether a server on the store in `dir` needs the auth-off marker to run without authentication.
+ * Resolves with whether a server on the store in `dir` needs the auth-off marker to run without
+ * authentication.
  * @throws Error if it does, and the target has none.
  */
 export async function checkAuthOffMarker(

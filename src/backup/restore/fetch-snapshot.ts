@@ -1,4 +1,6 @@
-/** Imports the snapshot from which a restore starts while it downloads, so that the disk holds only one copy. */
+/**
+ * Imports the snapshot from which a restore starts while it downloads, so that the disk holds only one copy.
+ */
 
 import { appendFile, rm } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
@@ -18,7 +20,10 @@ import { type BackupTarget, BackupTargetError } from "../target.ts";
 /** Upper bound on the ratio of a snapshot's size to that of its database. */
 const paddingMax = 2;
 
-/** Estimates the database of the plan's best snapshot from a listing. What the later entries add is unknown until they are applied. */
+/**
+ * Estimates the database of the plan's best snapshot from a listing. What the later entries add is unknown
+ * until they are applied.
+ */
 export async function snapshotSize(
   target: BackupTarget,
   { snapshots }: RestorePlan,
@@ -34,8 +39,9 @@ export async function snapshotSize(
 }
 
 /**
- * Creates a backend in `dir` from the plan's best readable snapshot, and returns that. If a snapshot is corrupt, missing,
- * unreadable or archived, falls back to an earlier one, from which more entries must be replayed.
+ * Creates a backend in `dir` from the plan's best readable snapshot, and returns that. If a snapshot is
+ * corrupt, missing, unreadable or archived, falls back to an earlier one, from which more entries must be
+ * replayed.
  * @throws the error of the best snapshot if none can be read.
  */
 export async function fetchSnapshot(

@@ -18,8 +18,9 @@ import { cacheBytes, type RestoredStore } from "./restore-backup.ts";
 export type FirstTimeline = Omit<TimelineInfo, "clusterId" | "memberId" | "beginMs" | "parent">;
 
 /**
- * Returns a function that uploads the store as a new timeline, and resolves with its end. After a failure, another call continues
- * the same timeline: a file that was stored although its upload failed must not become a second history.
+ * Returns a function that uploads the store as a new timeline, and resolves with its end. After a failure,
+ * another call continues the same timeline: a file that was stored although its upload failed must not become
+ * a second history.
  */
 export function uploadFirstSnapshot(
   target: BackupTarget,

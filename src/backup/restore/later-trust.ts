@@ -1,6 +1,6 @@
 /**
- * Keeps a point-in-time restore from rolling back the trust state: a certificate or secret that was revoked after the recovery
- * point must stay revoked, and its replacement must work. See ../DESIGN.md.
+ * Keeps a point-in-time restore from rolling back the trust state: a certificate or secret that was revoked
+ * after the recovery point must stay revoked, and its replacement must work. See ../DESIGN.md.
  */
 
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -34,7 +34,8 @@ interface Continuation {
 }
 
 /**
- * Applies the auth requests after `restored` to `auth`, which is the state at that point, and returns what they do to the trust state.
+ * Applies the auth requests after `restored` to `auth`, which is the state at that point, and returns what
+ * they do to the trust state.
  * @throws BackupTargetError if the target is unreachable.
  */
 export async function readLaterTrust(
@@ -90,7 +91,10 @@ async function forEachLaterEntry(
   return problem;
 }
 
-/** Returns the rest of the restored history, and with `followsReplacements` those that have replaced it in earlier restores, oldest first. */
+/**
+ * Returns the rest of the restored history, and with `followsReplacements` those that have replaced it in
+ * earlier restores, oldest first.
+ */
 function continuationsOf(
   { histories }: Catalog,
   restored: Continuation,
@@ -125,7 +129,10 @@ async function* laterFiles(
   }
 }
 
-/** Returns the rows that the entry changes in `auth`. The log also has the requests that the cluster has rejected. */
+/**
+ * Returns the rows that the entry changes in `auth`. The log also has the requests that the cluster has
+ * rejected.
+ */
 function changesOf({ type, data }: Entry, auth: AuthState): MetaChange[] {
   if (type !== EntryType.normal || data.length === 0) return [];
 
@@ -141,7 +148,8 @@ function changesOf({ type, data }: Entry, auth: AuthState): MetaChange[] {
     if (!(error instanceof EtcdError)) throw error;
     if (kind.field !== authUserDelete.field) return [];
 
-    // The user may exist only in that history: an earlier restore has brought it back, or a gap hides its creation.
+    // The user may exist only in that history: an earlier restore has brought it back, or a gap hides its
+    // creation.
     const { name } = authUserDelete.decode(body.bytes);
     return name === rootName ? [] : auth.trust.revokeAllOf(name);
   }

@@ -51,7 +51,8 @@ import { type LaterTrust, readLaterTrust } from "./later-trust.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
- * any that they have seen. This also clears hundreds of bumps (replication/raft/revision-bump.ts) that never reached the backup.
+ * any that they have seen. This also clears hundreds of bumps (replication/raft/revision-bump.ts) that never
+ * reached the backup.
  */
 export const revisionBump = 1_000_000_000_000;
 
@@ -66,11 +67,14 @@ interface BackupSource {
   /** Restore this timeline and its ancestors. Required if several histories contain the recovery point. */
   readonly timeline: string | undefined;
   /**
-   * Step by which the restored revision is raised until it exceeds every revision in the backup. The resulting
-   * revision is marked as compacted. 0 disables both the bump and the compaction.
+   * Step by which the restored revision is raised until it exceeds every revision in the backup. The
+   * resulting revision is marked as compacted. 0 disables both the bump and the compaction.
    */
   readonly bumpRevision: number;
-  /** Set if a single member restores the backup in the place of its unusable data: the revision that the result must have. */
+  /**
+   * Set if a single member restores the backup in the place of its unusable data: the revision that the
+   * result must have.
+   */
   readonly revisionMin?: number | undefined;
   /** Whether an operator restores the backup in the place of a member's data. */
   readonly replacesData?: boolean | undefined;
@@ -105,7 +109,8 @@ export interface RestoredStore {
 
 /**
  * Creates the data directory for a member of a new cluster.
- * @param startHistory Uploads the store, and resolves with the end of the timeline that the member is to continue.
+ * @param startHistory Uploads the store, and resolves with the end of the timeline that the member is to
+ * continue.
  * @throws Error with a message for the operator if the backup cannot be restored.
  */
 export async function restoreBackup(
@@ -150,8 +155,8 @@ export async function restoreBackup(
 }
 
 /**
- * Creates a backend in `dir`, without syncing it. `newMembers` returns the rows that replace the membership; its argument
- * identifies the restored state.
+ * Creates a backend in `dir`, without syncing it. `newMembers` returns the rows that replace the membership;
+ * its argument identifies the restored state.
  * @throws Error with a message for the operator if the backup cannot be restored.
  */
 export async function restoreStore(
@@ -184,7 +189,8 @@ async function buildStore(
   const snapshot = await fetchSnapshot(target, plan, dir, logger);
   const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, quotaBytes });
   try {
-    // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
+    // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members
+    // anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
     const reached = await replay.run(() => applyEntries(target, plan, snapshot, goal, replay));
     await shrinkBackend(backend);
@@ -199,7 +205,8 @@ async function buildStore(
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
     const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
-    // A cluster retires the record of a witness that it has removed. After any other restore, the original may still be running.
+    // A cluster retires the record of a witness that it has removed. After any other restore, the original
+    // may still be running.
     const witness =
       source.replacesData && replay.witnessId !== undefined ? [removedRow(replay.witnessId)] : [];
     // Alarms describe the old members' disks, and would make the new cluster reject requests.
@@ -252,11 +259,15 @@ async function laterTrustOf(
   if (auth.trust.isEmpty && !hasClusterSecret) return undefined;
 
   const restored = { history: plan.history, afterIndex: backend.position.appliedIndex };
-  // An evicted host may have written another history. The record has what the honest ones add, and cannot be forged.
+  // An evicted host may have written another history. The record has what the honest ones add, and cannot be
+  // forged.
   return readLaterTrust(target, catalog, restored, auth, { followsReplacements: !hasTrustRecord });
 }
 
-/** @throws Error if the restored state is earlier than `revisionMin`, whatever the target's names say, or has other voters. */
+/**
+ * @throws Error if the restored state is earlier than `revisionMin`, whatever the target's names say, or has
+ * other voters.
+ */
 function checkReplacement(backend: Backend, revisionMin: number): void {
   const { revision } = backend.position;
   if (revision < revisionMin)
@@ -284,7 +295,10 @@ function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): n
   return step * Math.ceil((latest - revision) / step + 0.5);
 }
 
-/** Replaces the membership, except for removed witnesses, and resets all leases to their full TTL, as a snapshot restore does. */
+/**
+ * Replaces the membership, except for removed witnesses, and resets all leases to their full TTL, as a
+ * snapshot restore does.
+ */
 export async function finalizeBackend(
   backend: Backend,
   newMembers: readonly MetaChange[],

@@ -1,6 +1,6 @@
 /**
- * AWS credentials that follow rotation. The SDK refreshes credentials that have an expiry time, but it reads the shared
- * credentials file only once per process.
+ * AWS credentials that follow rotation. The SDK refreshes credentials that have an expiry time, but it reads
+ * the shared credentials file only once per process.
  */
 import type { S3Client } from "@aws-sdk/client-s3";
 import { type DefaultProviderInit, defaultProvider } from "@aws-sdk/credential-provider-node";
@@ -10,7 +10,9 @@ type Provider = ReturnType<typeof defaultProvider>;
 type Identity = Awaited<ReturnType<Provider>>;
 type Caller = Parameters<Provider>[0];
 
-/** Credentials without an expiry time are reloaded at this interval, or earlier if the server rejects them. */
+/**
+ * Credentials without an expiry time are reloaded at this interval, or earlier if the server rejects them.
+ */
 const reloadIntervalMs = 60_000;
 
 export class RotatingCredentials {
@@ -89,7 +91,9 @@ function mayBeStaleCredentials(error: unknown, commandName: string | undefined):
   return status === 401 || (status === 403 && code !== "InvalidObjectState");
 }
 
-/** Omits text from STS and from `credential_process`: it can contain secrets that `Secrets` has never seen. */
+/**
+ * Omits text from STS and from `credential_process`: it can contain secrets that `Secrets` has never seen.
+ */
 function describeFailure(error: Error): string {
   const status = statusOf(error);
   if (status !== undefined) return `the token service responded ${status} ${error.name}`;

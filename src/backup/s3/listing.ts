@@ -34,7 +34,10 @@ class Pagination {
   #pageNumber = 0;
   #emptyPages = 0;
 
-  /** Returns the token of the next page, or undefined if this is the last. @throws Error if the listing may be incomplete. */
+  /**
+   * Returns the token of the next page, or undefined if this is the last. @throws Error if the listing may be
+   * incomplete.
+   */
   accept(page: ListObjectsV2CommandOutput): string | undefined {
     this.#pageNumber++;
     const token = this.#nextToken(page);

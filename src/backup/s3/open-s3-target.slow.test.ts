@@ -152,7 +152,10 @@ describe("S3 client settings", () => {
     }
   });
 
-  /** `provide` changes the source to an access key ID. The first request after a rotation is HEAD, whose errors have no code. */
+  /**
+   * `provide` changes the source to an access key ID. The first request after a rotation is HEAD, whose
+   * errors have no code.
+   */
   async function rotate(s3: SmallS3, provide: (id: string) => void, opened: () => Promise<BackupTarget>) {
     provide("testkey");
     const target = await opened();

@@ -35,7 +35,9 @@ export async function openS3Target(url: string, wait?: OutageWait): Promise<S3Ta
   });
 }
 
-/** Adds the credentials to `secrets`. The client remains usable after `destroy`, which closes its connections. */
+/**
+ * Adds the credentials to `secrets`. The client remains usable after `destroy`, which closes its connections.
+ */
 export async function createClient(secrets: Secrets, more: S3ClientConfig = {}): Promise<S3Client> {
   const { AWS_CA_BUNDLE, REQUESTS_CA_BUNDLE, AWS_REGION, AWS_DEFAULT_REGION } = process.env;
   const profiles = await parseKnownFiles({ ignoreCache: true });
@@ -62,7 +64,8 @@ export async function createClient(secrets: Secrets, more: S3ClientConfig = {}):
     credentials: credentials.provider,
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
-    // With a custom agent the SDK would send the header without waiting for the response, and some proxies reject it.
+    // With a custom agent the SDK would send the header without waiting for the response, and some proxies
+    // reject it.
     expectContinueHeader: false,
     ...more,
   });
@@ -73,7 +76,9 @@ export async function createClient(secrets: Secrets, more: S3ClientConfig = {}):
 
 const isValidEndpoint = (url: string): boolean => /^https?:\/\/[^@]+$/i.test(url) && URL.canParse(url);
 
-/** As in the AWS CLI, `auto` means virtual-hosted style for Amazon S3 and path style for a custom endpoint. */
+/**
+ * As in the AWS CLI, `auto` means virtual-hosted style for Amazon S3 and path style for a custom endpoint.
+ */
 function addressing(profile: Profile, hasCustomEndpoint: boolean): S3ClientConfig {
   const style = profile["s3.addressing_style"] ?? "auto";
   if (!["auto", "path", "virtual"].includes(style)) {

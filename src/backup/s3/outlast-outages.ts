@@ -1,4 +1,7 @@
-/** Repeats single requests while S3 is unreachable, so that a long transfer keeps its progress on a link that drops. */
+/**
+ * Repeats single requests while S3 is unreachable, so that a long transfer keeps its progress on a link that
+ * drops.
+ */
 import type { S3Client } from "@aws-sdk/client-s3";
 import type { OutageWait } from "../target.ts";
 import { reasonOf, type Secrets, statusOf } from "./s3-error.ts";

@@ -1,6 +1,7 @@
 /**
- * Protects request bodies with `Content-MD5` and the SHA-256 that is part of the signature. These replace the SDK's
- * `x-amz-checksum-*` headers, which some providers reject and whose multipart rules differ between the rest.
+ * Protects request bodies with `Content-MD5` and the SHA-256 that is part of the signature. These replace the
+ * SDK's `x-amz-checksum-*` headers, which some providers reject and whose multipart rules differ between the
+ * rest.
  */
 import { createHash } from "node:crypto";
 import { setImmediate as nextIteration } from "node:timers/promises";
@@ -23,7 +24,10 @@ export async function digest(algorithm: "md5" | "sha256", bytes: Uint8Array): Pr
 
 const uploadCommands = ["PutObjectCommand", "UploadPartCommand"];
 
-/** Adds the SHA-256 to the uploads of `client`. If the server accepts one only without its `Content-MD5`, later ones omit that header. */
+/**
+ * Adds the SHA-256 to the uploads of `client`. If the server accepts one only without its `Content-MD5`,
+ * later ones omit that header.
+ */
 export function usePayloadDigests(client: S3Client): void {
   let acceptsMd5 = true;
 

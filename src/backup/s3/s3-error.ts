@@ -15,7 +15,10 @@ export const codeOf = (error: unknown): string => (error instanceof S3ServiceExc
 /** Codes of status 400 that concern the payload, the credentials or the connection. */
 const unrelatedToHeaders = /Digest|Mismatch|Token|Timeout|Incomplete|InvalidPart|EntityToo|Authorization|KMS/;
 
-/** Whether the server may have rejected a header that it does not implement. Providers do not agree on a code for that. */
+/**
+ * Whether the server may have rejected a header that it does not implement. Providers do not agree on a code
+ * for that.
+ */
 export function mayBeUnsupportedHeader(error: unknown): boolean {
   const status = statusOf(error);
   const code = codeOf(error);

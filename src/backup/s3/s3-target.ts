@@ -40,7 +40,10 @@ export class S3Target implements BackupTarget {
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #features: ServerFeatures = { conditionalWrites: true };
-  /** When each multipart upload was first listed (ms since 1970), for servers such as SeaweedFS that omit its creation time. */
+  /**
+   * When each multipart upload was first listed (ms since 1970), for servers such as SeaweedFS that omit its
+   * creation time.
+   */
   #firstListedMs = new Map<string | undefined, number>();
 
   constructor({ client, secrets, bucket, prefix, location }: S3TargetOptions) {
@@ -142,7 +145,10 @@ export class S3Target implements BackupTarget {
     return (await this.#tryTo(`look up ${name}`, () => head(this.#client, this.#key(name)))) !== undefined;
   }
 
-  /** Aborts only uploads of backup files directly below the prefix: other applications and clusters may share the bucket. */
+  /**
+   * Aborts only uploads of backup files directly below the prefix: other applications and clusters may share
+   * the bucket.
+   */
   async removeUnfinished(olderThanMs: number): Promise<void> {
     const Bucket = this.#bucket;
     const visited = new Set<string>();

@@ -1,4 +1,7 @@
-/** The HTTP transport for S3 and STS: trusted CAs, proxies and timeouts. The AWS SDK for JavaScript reads none of these settings. */
+/**
+ * The HTTP transport for S3 and STS: trusted CAs, proxies and timeouts. The AWS SDK for JavaScript reads none
+ * of these settings.
+ */
 import { readFile } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
@@ -31,7 +34,10 @@ export async function loadTrustedCas(bundlePath: string | undefined): Promise<Se
   return tls.createSecureContext({ ca: bundle });
 }
 
-/** A request handler for the AWS SDK. It selects the route per request, because S3 and STS may need different routes. */
+/**
+ * A request handler for the AWS SDK. It selects the route per request, because S3 and STS may need different
+ * routes.
+ */
 export class Transport {
   readonly #env = { ...process.env };
   readonly #secureContext: SecureContext;
@@ -57,7 +63,8 @@ export class Transport {
     if (protocol === "https:") {
       return this.#handler("tunnel", () => new TunnelAgent(proxy, secureContext)).handle(request, options);
     }
-    // Plain HTTP goes to the proxy with an absolute URL (RFC 9112, 3.2.2): many proxies allow CONNECT only to port 443.
+    // Plain HTTP goes to the proxy with an absolute URL (RFC 9112, 3.2.2): many proxies allow CONNECT only to
+    // port 443.
     const forwarded = Object.assign(HttpRequest.clone(request), {
       protocol: proxy.protocol,
       hostname: proxy.hostname,
@@ -89,7 +96,10 @@ export class Transport {
   }
 }
 
-/** Verifies the proxy's certificate against the proxy's name. The default is the Host header, which names the destination. */
+/**
+ * Verifies the proxy's certificate against the proxy's name. The default is the Host header, which names the
+ * destination.
+ */
 function tlsAgentFor({ hostname }: HttpProxy, secureContext: SecureContext): https.Agent {
   return new https.Agent({ ...pooling, secureContext, servername: isIP(hostname) === 0 ? hostname : "" });
 }

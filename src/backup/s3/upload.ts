@@ -54,7 +54,10 @@ export class Upload {
     this.#options = signal === undefined ? {} : { abortSignal: signal };
   }
 
-  /** @throws `KeyTakenError`, the errors of `content` and of the client, or an Error if the server stored other bytes. */
+  /**
+   * @throws `KeyTakenError`, the errors of `content` and of the client, or an Error if the server stored
+   * other bytes.
+   */
   async send(content: AsyncIterable<Uint8Array>, totalBytes: number): Promise<void> {
     const partBytes = Math.max(partBytesMin, Math.ceil(totalBytes / partsMax / mebibyte) * mebibyte);
     if (totalBytes > partBytes) await this.#sendMultipart(inParts(content, partBytes));
@@ -105,7 +108,10 @@ export class Upload {
     }
   }
 
-  /** Sends an object or a part with its MD5, and compares the ETag with it in case the server ignores request digests. */
+  /**
+   * Sends an object or a part with its MD5, and compares the ETag with it in case the server ignores request
+   * digests.
+   */
   async #sendBody(
     partNumber: number,
     Body: Uint8Array,
@@ -154,7 +160,9 @@ export class Upload {
     return stored;
   }
 
-  /** If a response is lost, the client repeats the request, which then conflicts with the upload's own object. */
+  /**
+   * If a response is lost, the client repeats the request, which then conflicts with the upload's own object.
+   */
   async #recover(error: unknown): Promise<Stored> {
     const own = await this.#findOwnObject().catch((headError: unknown) => {
       throw headError instanceof KeyTakenError ? headError : error;

@@ -1,4 +1,7 @@
-/** Builds backups from short descriptions such as `snapshot 10` and `entries 11-20`. Files are valid, but hold no real data. */
+/**
+ * Builds backups from short descriptions such as `snapshot 10` and `entries 11-20`. Files are valid, but hold
+ * no real data.
+ */
 import { createHash } from "node:crypto";
 import { EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
@@ -38,7 +41,10 @@ export class TestBackup {
     this.target = target;
   }
 
-  /** Adds a timeline and returns its ID. A file's description may end with its time label in seconds: `snapshot 10 @500`. */
+  /**
+   * Adds a timeline and returns its ID. A file's description may end with its time label in seconds:
+   * `snapshot 10 @500`.
+   */
   timeline({ log = "a", ...options }: TimelineOptions, ...files: readonly string[]): string {
     // IDs descend, so that no test passes because of the time in an ID.
     const timeline = timelineId(beginMs - ++this.#timelines * 1000, this.#timelines);

@@ -1,4 +1,7 @@
-/** Keeps the auth-off marker of an encrypted backup (../auth-off-marker.ts) in step with the cluster's authentication. */
+/**
+ * Keeps the auth-off marker of an encrypted backup (../auth-off-marker.ts) in step with the cluster's
+ * authentication.
+ */
 import { messageOf } from "../../lib/caught.ts";
 import { createAuthOffMarker, removeAuthOffMarkers } from "../auth-off-marker.ts";
 import type { BackupDependencies } from "./dependencies.ts";

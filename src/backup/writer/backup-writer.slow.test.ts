@@ -35,7 +35,10 @@ class FaultyTarget extends MemoryTarget {
   }
 
   readonly unreadable = new Set<string>();
-  /** The snapshots and entries files that were read, the number of requests other than uploads, and of listed files. */
+  /**
+   * The snapshots and entries files that were read, the number of requests other than uploads, and of listed
+   * files.
+   */
   traffic = { read: [] as string[], requests: 0, listed: 0 };
 
   override async *scan(prefix: string, { startAfter = "" }: ListOptions = {}) {
@@ -541,11 +544,15 @@ describe("BackupWriter", () => {
     deleted: ({ files }, name) => files.delete(name),
   };
 
-  /** Injects `fault` into file number `at` of those whose name includes `kind`, and expects a complete backup afterwards. */
+  /**
+   * Injects `fault` into file number `at` of those whose name includes `kind`, and expects a complete backup
+   * afterwards.
+   */
   async function checkRecovery(fault: string, kind: string, at: number, restarts: boolean): Promise<void> {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
-    // A listing does not show this fault, and a verified file is not read again. The next snapshot replaces it.
+    // A listing does not show this fault, and a verified file is not read again. The next snapshot replaces
+    // it.
     const settings = { delayMs: 1000, ...(fault === "unreadable" && { snapshotIntervalMs: 10_000 }) };
     for (let run = 0; run < 3; run++) {
       if (run > 0) await member.writer.stop();

@@ -1,6 +1,6 @@
 /**
- * Writes the backup while this member is the leader. No client request waits for it: entries are read from the log, and a slow target
- * only increases the part of the log that is retained.
+ * Writes the backup while this member is the leader. No client request waits for it: entries are read from
+ * the log, and a slow target only increases the part of the log that is retained.
  */
 
 import type { Timer } from "../../lib/clock.ts";
@@ -244,7 +244,8 @@ export class BackupWriter {
     if (this.#isStopping) return;
 
     this.#pollMonitor();
-    // Also after a failure: the target may be full. Not during a check, whose result may call for another run.
+    // Also after a failure: the target may be full. Not during a check, whose result may call for another
+    // run.
     if (!this.#timeline?.monitor.isChecking) this.#housekeeper.poll(this.#timeline);
   }
 
@@ -394,7 +395,10 @@ export class BackupWriter {
     else logger.warn("beginning a backup with a snapshot", { ...fields, reason: found.start.reason });
   }
 
-  /** Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext to an encrypted backup. */
+  /**
+   * Warns about plaintext that encryption has left behind. @throws BackupKeyError instead of adding plaintext
+   * to an encrypted backup.
+   */
   async #checkEncryption(heads: readonly TimelineHead[]): Promise<void> {
     const { keyIds, peerPositions } = this.#deps;
     if (keyIds.length > 0) return this.#warnAboutPlaintext(heads);
@@ -439,7 +443,10 @@ export class BackupWriter {
     return this.#positionWrite;
   }
 
-  /** Waits for a running snapshot upload: a target that is slower than the writes would otherwise never receive a complete one. */
+  /**
+   * Waits for a running snapshot upload: a target that is slower than the writes would otherwise never
+   * receive a complete one.
+   */
   async #endTimeline(timeline: TimelineWriter, error: Error): Promise<void> {
     this.#deps.logger.warn("the backup cannot continue its timeline and may have a gap", {
       "after-index": timeline.sentIndex,

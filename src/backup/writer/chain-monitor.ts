@@ -1,4 +1,6 @@
-/** Checks in the background that the target still holds everything that the latest recovery point depends on. */
+/**
+ * Checks in the background that the target still holds everything that the latest recovery point depends on.
+ */
 
 import { parseName, type RecoveryPoint } from "../names.ts";
 import type { VerifiedFiles } from "../position.ts";
@@ -36,7 +38,10 @@ export interface MonitorContext {
   readonly saveVerified: (verified: VerifiedFiles) => Promise<void>;
 }
 
-/** The period of the checks is `--backup-delay`. While the chain does not change, it grows to this fraction of that time. */
+/**
+ * The period of the checks is `--backup-delay`. While the chain does not change, it grows to this fraction of
+ * that time.
+ */
 const idleFraction = 0.1;
 const idlePeriodMaxMs = 300_000;
 /** A listing costs about 350 bytes per file, so a longer chain is listed less often. */
@@ -44,9 +49,9 @@ const listedFilesPerPeriod = 10;
 const periodsMin = 3;
 
 /**
- * Three checks: the snapshot exists (every period), each new file is read back once, and a listing shows that the files that
- * were read still exist with the same total size. They are read again only if it does not. Other corruption lasts until
- * the next snapshot replaces the chain.
+ * Three checks: the snapshot exists (every period), each new file is read back once, and a listing shows that
+ * the files that were read still exist with the same total size. They are read again only if it does not.
+ * Other corruption lasts until the next snapshot replaces the chain.
  */
 export class ChainMonitor {
   readonly #context: MonitorContext;
@@ -167,7 +172,10 @@ export class ChainMonitor {
     this.#isWalking = false;
   }
 
-  /** Discards `walked.verified` if the size of those files has changed. @throws BadFileError if a file is missing. */
+  /**
+   * Discards `walked.verified` if the size of those files has changed. @throws BadFileError if a file is
+   * missing.
+   */
   async #checkListing({ snapshot, sources, to }: LatestChain, walked: Walked): Promise<void> {
     const { target } = this.#context.deps;
     const { verified } = walked;

@@ -1,6 +1,6 @@
 /**
- * The timeline that a leader is writing: a directory of the target with one metadata file, entries files and snapshots.
- * This file knows how those get there. timeline-writer.ts decides what to upload, and when.
+ * The timeline that a leader is writing: a directory of the target with one metadata file, entries files and
+ * snapshots. This file knows how those get there. timeline-writer.ts decides what to upload, and when.
  *
  *     new ──first upload──► open ──full, or `close`──► closing
  *
@@ -19,9 +19,15 @@ import { type Upload, upload } from "./upload.ts";
 
 export interface TimelineContext {
   readonly deps: BackupDependencies;
-  /** Is copied into the metadata and the position. It changes only when the cluster is restored or bumps its revision. */
+  /**
+   * Is copied into the metadata and the position. It changes only when the cluster is restored or bumps its
+   * revision.
+   */
   readonly generation: Generation;
-  /** Records on the member's disk how far it may have uploaded, so that it recognizes its history after a restart. Never rejects. */
+  /**
+   * Records on the member's disk how far it may have uploaded, so that it recognizes its history after a
+   * restart. Never rejects.
+   */
   readonly savePosition: (position: BackupPosition) => Promise<void>;
   /** Runs before each upload. Rejects if nothing may be written to the target. */
   readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
@@ -113,7 +119,10 @@ export class CurrentTimeline {
     await this.#upload({ name: file.name, content, totalBytes: file.bytes, signal });
   }
 
-  /** The position is saved before the upload. After a crash in between, the target would otherwise seem to have another writer's files. */
+  /**
+   * The position is saved before the upload. After a crash in between, the target would otherwise seem to
+   * have another writer's files.
+   */
   async #announce(index: RaftIndex): Promise<void> {
     await this.open();
 

@@ -1,4 +1,7 @@
-/** Finds the history that this member's log continues. Lists only the last few timelines, however large the backup is. */
+/**
+ * Finds the history that this member's log continues. Lists only the last few timelines, however large the
+ * backup is.
+ */
 
 import { decodeEntries, type EntryRun, entryOverheadBytes } from "../../codec/entry-record.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
@@ -45,8 +48,8 @@ const searchedFilesMax = 100_000;
 
 /**
  * Returns undefined if no history in the target is known to be this member's.
- * @throws BackupTargetError if the target is unreachable, or BackupKeyError if this member lacks the key of a history that may be
- * its own. A corrupt file never makes it throw.
+ * @throws BackupTargetError if the target is unreachable, or BackupKeyError if this member lacks the key of a
+ * history that may be its own. A corrupt file never makes it throw.
  */
 export async function findParent(
   deps: BackupDependencies,
@@ -82,7 +85,10 @@ export async function findParent(
   return undefined;
 }
 
-/** Returns the histories that end in this cluster's latest tips or in this member's `own` timeline, the longest first. */
+/**
+ * Returns the histories that end in this cluster's latest tips or in this member's `own` timeline, the
+ * longest first.
+ */
 async function readCandidates(
   deps: BackupDependencies,
   heads: Heads,
@@ -104,7 +110,10 @@ function lacksKey(tip: TimelineHead, badFile: BadFileError | undefined, keyIds: 
   return badFile instanceof BackupKeyError && !keyIds.includes(tip.info?.keyId ?? "");
 }
 
-/** Returns undefined if the result of comparing the history's last entries with the log allows extending its chain. */
+/**
+ * Returns undefined if the result of comparing the history's last entries with the log allows extending its
+ * chain.
+ */
 function snapshotIfNeeded(
   history: History,
   badFile: BadFileError | undefined,
@@ -176,7 +185,9 @@ async function startAfter(
   return { kind: "extend chain", chain: { snapshot, sources, to: chain.to }, hasOtherEncryptionKey };
 }
 
-/** Whether the log holds `entries`. Undefined if there are none, or if the log does not reach back to them. */
+/**
+ * Whether the log holds `entries`. Undefined if there are none, or if the log does not reach back to them.
+ */
 async function logHolds(
   { log, server }: BackupDependencies,
   entries: readonly Entry[],

@@ -1,6 +1,6 @@
 /**
- * Applies retention to this member's history, and checks that a restore would choose that history. Runs in the background on the leader:
- * no upload waits for it.
+ * Applies retention to this member's history, and checks that a restore would choose that history. Runs in
+ * the background on the leader: no upload waits for it.
  */
 import type { Fault } from "../../lib/problems.ts";
 import { type Catalog, listErrorsOf, readCatalog } from "../catalog.ts";
@@ -16,13 +16,19 @@ import { expiredFiles, type RetentionContext } from "./retention.ts";
 import type { TimelineWriter } from "./timeline-writer.ts";
 
 const intervalMs = 3_600_000;
-/** A run lists the complete target. A larger one is listed less often, but at least once per snapshot interval. */
+/**
+ * A run lists the complete target. A larger one is listed less often, but at least once per snapshot
+ * interval.
+ */
 const listedFilesPerInterval = 500;
 /** An incomplete upload of this age has been abandoned. */
 const unfinishedMs = 24 * 3_600_000;
 /** The pause after a run, as a multiple of that run's duration. It is capped at `intervalMs`. */
 const pauseFactor = 4;
-/** A listing may lag, so a run whose result is in doubt is repeated after this fraction of its budget, which then quadruples. */
+/**
+ * A listing may lag, so a run whose result is in doubt is repeated after this fraction of its budget, which
+ * then quadruples.
+ */
 const recheckFraction = 1 / 256;
 
 export class Housekeeper {
@@ -81,7 +87,10 @@ export class Housekeeper {
     ];
   }
 
-  /** Starts a run after each verified snapshot or split brain, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
+  /**
+   * Starts a run after each verified snapshot or split brain, and hourly for a small backup. `writer` is
+   * undefined if no timeline could be started.
+   */
   poll(writer: TimelineWriter | undefined): void {
     const nowMs = this.#deps.clock.monotonicMs();
     if (this.#running !== undefined || nowMs < this.#pauseUntilMs) return;
@@ -185,7 +194,8 @@ export class Housekeeper {
     this.#logOtherHistories(catalog, own);
     if (own === undefined) return;
 
-    // A history that grows no longer counts as replaced. Otherwise an idle cluster would lose its backup to a test server.
+    // A history that grows no longer counts as replaced. Otherwise an idle cluster would lose its backup to a
+    // test server.
     const isReplaced = catalog.histories.some((other) => isReplacedBy(own, generationOf(other)));
     if (snapshot && isReplaced) this.#deps.server.proposeNoOp?.();
 
@@ -195,7 +205,10 @@ export class Housekeeper {
     await this.#removeExpired(catalog, this.#retentionContext(own, verified), signal);
   }
 
-  /** The history of a member that cannot start a timeline. If the target is full, only retention lets it continue. */
+  /**
+   * The history of a member that cannot start a timeline. If the target is full, only retention lets it
+   * continue.
+   */
   #earlierHistory(catalog: Catalog): History | undefined {
     const history = historyWithTip(catalog, [this.#position().written?.timeline]);
     // A history that is ahead of this data belongs to the server that this one was copied from.
@@ -217,7 +230,10 @@ export class Housekeeper {
   async #removeExpired(catalog: Catalog, context: RetentionContext, signal: AbortSignal): Promise<void> {
     const { target } = this.#deps;
     let failure: unknown = listErrorsOf(catalog.timelines.values()).map((message) => new Error(message))[0];
-    /** Timelines with a file that could not be deleted. Their metadata stays, so that the file remains part of its history. */
+    /**
+     * Timelines with a file that could not be deleted. Their metadata stays, so that the file remains part of
+     * its history.
+     */
     const failed = new Set<string>();
     const remove = async (name: string) => {
       const timeline = name.slice(0, name.indexOf("/"));

@@ -1,4 +1,7 @@
-/** Detects with a few small requests that another server has written to the target since its last complete listing. */
+/**
+ * Detects with a few small requests that another server has written to the target since its last complete
+ * listing.
+ */
 import type { Catalog } from "../catalog.ts";
 import type { History } from "../histories.ts";
 import { isTimelineId, parseName } from "../names.ts";
@@ -10,7 +13,9 @@ const directoryProbeMs = 5000;
 /** A request to a bucket costs money and traffic. This is 5 minutes with the default `--backup-delay`. */
 const delaysPerBucketProbe = 30;
 const intervalMsMax = 3_600_000;
-/** The end of another history is listed again after this fraction of the time for which it has not changed. */
+/**
+ * The end of another history is listed again after this fraction of the time for which it has not changed.
+ */
 const idleFraction = 0.25;
 
 /** How often a member may poll the target. */
@@ -53,7 +58,8 @@ export class OtherWriters {
   }
 
   /**
-   * With `hasProblem`, whether a timeline was removed, which may have solved the problem. Otherwise whether another server has uploaded.
+   * With `hasProblem`, whether a timeline was removed, which may have solved the problem. Otherwise whether
+   * another server has uploaded.
    * @throws BackupTargetError if the target is unreachable.
    */
   async hasChanged(writer: TimelineWriter, hasProblem: boolean): Promise<boolean> {

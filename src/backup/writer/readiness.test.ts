@@ -16,7 +16,9 @@ const problemsOf = ({ problems }: TestMember) =>
 /** A follower never encrypts, so only the IDs matter. */
 const keysWith = (...ids: string[]) => ({ ids }) as unknown as BackupKeys;
 
-/** A follower whose cluster has written one timeline to a directory, or to a bucket if `directory` is empty. */
+/**
+ * A follower whose cluster has written one timeline to a directory, or to a bucket if `directory` is empty.
+ */
 async function follower({ keyId, ...changes }: Partial<TestMember> & { keyId?: string } = {}) {
   const backup = new TestBackup();
   const written = link(backup.timeline({ keyId }, "snapshot 10"), 10);

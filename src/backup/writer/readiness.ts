@@ -1,7 +1,8 @@
 /**
- * Checks on every member that it could back up as the leader, and that its key file could restore the backup. It never writes.
- * Only the leader checks that a restore would choose this cluster's history (restore-check.ts), because the result is the same for
- * every member that has the same target. See ../DESIGN.md.
+ * Checks on every member that it could back up as the leader, and that its key file could restore the backup.
+ * It never writes. Only the leader checks that a restore would choose this cluster's history
+ * (restore-check.ts), because the result is the same for every member that has the same target. See
+ * ../DESIGN.md.
  */
 import { messageOf } from "../../lib/caught.ts";
 import type { Fault } from "../../lib/problems.ts";
@@ -13,14 +14,18 @@ import type { BackupDependencies } from "./dependencies.ts";
 import { probeIntervalMs } from "./other-writers.ts";
 
 const keyFileIntervalMs = 5000;
-/** A bucket's settings rarely change, so it is checked once in this many probe intervals: hourly by default. */
+/**
+ * A bucket's settings rarely change, so it is checked once in this many probe intervals: hourly by default.
+ */
 const probesPerBucketCheck = 12;
 const intervalMsMax = 3_600_000;
 const retryMsMin = 5000;
 
 /** How long a finding must last before it is a problem. */
 const graceMs = {
-  /** A second check suffices. The first may have fallen between the two steps of a replacement or a remount. */
+  /**
+   * A second check suffices. The first may have fallen between the two steps of a replacement or a remount.
+   */
   mistake: 4000,
   outage: 300_000,
   /** Members differ while they are restarted one by one with a new setting. */
@@ -42,9 +47,15 @@ export class Readiness {
   #timeline: string | undefined;
   /** The last one that the target had. */
   #foundTimeline: string | undefined;
-  /** The key that encrypts that timeline. Undefined if none does, or if this member's target does not have the timeline. */
+  /**
+   * The key that encrypts that timeline. Undefined if none does, or if this member's target does not have the
+   * timeline.
+   */
   #clusterKeyId: string | undefined;
-  /** Whether this process once had the cluster's key. If it lacks the key now, its own restart is probably next. */
+  /**
+   * Whether this process once had the cluster's key. If it lacks the key now, its own restart is probably
+   * next.
+   */
   #hadClusterKey = false;
 
   constructor(deps: BackupDependencies, position: () => BackupPosition) {
@@ -96,8 +107,9 @@ export class Readiness {
         await requireIdentity(target, directory, position);
         await local.requireWritable(directory);
 
-        // The directory may be a mounted bucket, which serves the two checks above from its cache. To read the timeline file, it
-        // would list the timeline and download the file, so that is done only once per timeline.
+        // The directory may be a mounted bucket, which serves the two checks above from its cache. To read
+        // the timeline file, it would list the timeline and download the file, so that is done only once per
+        // timeline.
         if (timeline !== undefined && timeline === this.#foundTimeline) return undefined;
       }
       if (timeline !== undefined) return await this.#checkTimeline(timeline);
@@ -151,7 +163,8 @@ export class Readiness {
     try {
       const stored = await local.readKeyIds();
 
-      // A restore needs the key of the current timeline, and the key with which this member would encrypt as the leader.
+      // A restore needs the key of the current timeline, and the key with which this member would encrypt as
+      // the leader.
       const neededIds = [clusterKeyId, keyIds[0]];
       const lost = neededIds.find((id) => id !== undefined && !stored.includes(id));
       if (lost === undefined) return undefined;
@@ -172,7 +185,10 @@ interface Schedule {
   readonly retryMsMax: number;
 }
 
-/** Repeats a check, one run at a time, and turns a finding into a problem once a run confirms it after its grace period. */
+/**
+ * Repeats a check, one run at a time, and turns a finding into a problem once a run confirms it after its
+ * grace period.
+ */
 class RepeatedCheck {
   problem: Finding | undefined;
   readonly #deps: BackupDependencies;

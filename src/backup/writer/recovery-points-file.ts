@@ -56,7 +56,8 @@ export class RecoveryPointsFile {
     const points = lines.flatMap((line) => pointOf(line) ?? []);
     this.#lines = lines.length;
 
-    // Appends are not synced, so a power failure can leave half a line. The next point must not be appended to that.
+    // Appends are not synced, so a power failure can leave half a line. The next point must not be appended
+    // to that.
     if (!text.endsWith("\n")) this.replace(points);
     return points;
   }

@@ -48,7 +48,8 @@ export function findRestoreProblem(
       };
     }
 
-    // A copy of an idle member continues its history without a fork. Only entries that the leader lacks reveal it.
+    // A copy of an idle member continues its history without a fork. Only entries that the leader lacks
+    // reveal it.
     const isContinued = history.tip !== tip && history.endIndex > server.applied.index;
     if (!isContinued) return undefined;
     const error = `${describeTimeline(history.tip)} continues this cluster's history with entries that the cluster does not have`;

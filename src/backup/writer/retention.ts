@@ -1,6 +1,7 @@
 /**
- * Decides which files of the member's own history have expired. That history always keeps its latest snapshot with the entries after it,
- * and every other history keeps all its files. The rules and their reasons are in ../DESIGN.md.
+ * Decides which files of the member's own history have expired. That history always keeps its latest snapshot
+ * with the entries after it, and every other history keeps all its files. The rules and their reasons are in
+ * ../DESIGN.md.
  */
 import type { Catalog } from "../catalog.ts";
 import { fingerprintOf } from "../fingerprint.ts";
@@ -38,8 +39,9 @@ interface Kept {
 }
 
 /**
- * Yields the expired files in batches. A batch must be deleted before the next one, and its files may be deleted in any order.
- * Snapshots come first, oldest first, so that an interrupted run leaves no chain with a hole.
+ * Yields the expired files in batches. A batch must be deleted before the next one, and its files may be
+ * deleted in any order. Snapshots come first, oldest first, so that an interrupted run leaves no chain with a
+ * hole.
  */
 export async function* expiredFiles(
   target: BackupTarget,
@@ -82,7 +84,9 @@ export async function* expiredFiles(
   }
 }
 
-/** The indexes to keep in each timeline. Another history also keeps the ancestors that it shares with `own`. */
+/**
+ * The indexes to keep in each timeline. Another history also keeps the ancestors that it shares with `own`.
+ */
 function keptRanges(
   { histories, timelines, duplicates }: Catalog,
   own: History,
@@ -148,7 +152,8 @@ async function firstKeptIndex(
   const isUnlimited = policy.retentionMs === 0 && policy.snapshotsMax === 0;
   if (oldest === undefined || isUnlimited) return 0;
   if (history.segments.every(({ first }) => first.index >= oldest.index)) return oldest.index;
-  // The next leader recognizes its history by the last request, which in an idle cluster may precede every snapshot.
+  // The next leader recognizes its history by the last request, which in an idle cluster may precede every
+  // snapshot.
   const { entries } = await fingerprintOf(target, history);
   return Math.min(oldest.index, entries[0]?.index ?? oldest.index);
 }
@@ -169,9 +174,10 @@ function expiredSnapshotCount(timelines: Catalog["timelines"], context: Retentio
 }
 
 /**
- * The position of the last snapshot that is older than `retentionMs`, or -1. Age is the sum of the steps between consecutive snapshots.
- * Writers schedule snapshots on the monotonic clock, so a step far longer than their interval is a clock jump or downtime, and counts
- * as zero. The steps of an idle cluster are that long too, so a snapshot is also at least as old as this process has observed it.
+ * The position of the last snapshot that is older than `retentionMs`, or -1. Age is the sum of the steps
+ * between consecutive snapshots. Writers schedule snapshots on the monotonic clock, so a step far longer than
+ * their interval is a clock jump or downtime, and counts as zero. The steps of an idle cluster are that long
+ * too, so a snapshot is also at least as old as this process has observed it.
  */
 function lastOlderThan(
   retentionMs: number,

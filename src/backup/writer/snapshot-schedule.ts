@@ -1,8 +1,14 @@
 /** Decides when the writer takes its next snapshot. All times are on the monotonic clock, in milliseconds. */
 
-/** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
+/**
+ * The delay before the second replacement snapshot in a row. It doubles, because a target may make every file
+ * unreadable.
+ */
 const replacementDelayMs = 5000;
-/** While no key changes, a snapshot is taken only once in this many intervals. It replaces one that may have decayed in the target. */
+/**
+ * While no key changes, a snapshot is taken only once in this many intervals. It replaces one that may have
+ * decayed in the target.
+ */
 const unchangedIntervals = 7;
 
 /** A snapshot is due at once, until `taken` is called. */

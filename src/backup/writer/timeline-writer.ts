@@ -1,13 +1,16 @@
 /**
- * Decides what a leader uploads to the backup, and when: log entries as they are applied, and periodic snapshots in the background.
+ * Decides what a leader uploads to the backup, and when: log entries as they are applied, and periodic
+ * snapshots in the background.
  *
- * A restore needs a *chain*: a snapshot, and every entry after it. It yields a *recovery point*, which is a log index with its revision
- * and time. The files go into a *timeline*, a directory that only this writer uses. A chain can span several timelines:
+ * A restore needs a *chain*: a snapshot, and every entry after it. It yields a *recovery point*, which is a
+ * log index with its revision and time. The files go into a *timeline*, a directory that only this writer
+ * uses. A chain can span several timelines:
  *
- *     earlier leader's timeline:   snapshot at 100, entries 101-140
- *     this writer's timeline:                                        entries 141-150, entries 151-170 ◄── `#sent`
+ *     earlier leader's timeline: snapshot at 100, entries 101-140
+ *     this writer's timeline:                                      entries 141-150, 151-170 ◄── `#sent`
  *
- * One writer can fill several timelines in turn: `#timeline.close()` requests the next, and `#rotateIfDue` switches once that is safe.
+ * One writer can fill several timelines in turn: `#timeline.close()` requests the next, and `#rotateIfDue`
+ * switches once that is safe.
  *
  * The owner, `BackupWriter`, runs this loop, so `sendEntries` and `snapshotIfDue` never run at once:
  *
@@ -17,9 +20,9 @@
  *       await writer.snapshotIfDue()
  *     writer.stop()                                when it no longer is
  *
- * If a call throws, the owner logs the error, counts it, backs off and continues the loop. Only if `isEnded` is set does it start a new
- * writer. Two things can happen between or during those calls: a snapshot's upload settles, and `monitor`, which reads the chain's files
- * back, calls `#onBroken`.
+ * If a call throws, the owner logs the error, counts it, backs off and continues the loop. Only if `isEnded`
+ * is set does it start a new writer. Two things can happen between or during those calls: a snapshot's upload
+ * settles, and `monitor`, which reads the chain's files back, calls `#onBroken`.
  */
 
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
@@ -36,7 +39,10 @@ import { contentBytes, snapshotContent } from "./snapshot-content.ts";
 import { SnapshotSchedule } from "./snapshot-schedule.ts";
 import { FileGoneError } from "./upload.ts";
 
-/** Number of entries uploaded along with the first snapshot. They almost always include a request. See `#fingerprintFile`. */
+/**
+ * Number of entries uploaded along with the first snapshot. They almost always include a request. See
+ * `#fingerprintFile`.
+ */
 const fingerprintEntries = 16;
 /** Members' clocks may differ slightly. A time label that is further in the future gives no usable age. */
 const clockSkewMsMax = 60_000;
@@ -59,7 +65,9 @@ type ChainState =
   | {
       readonly state: "intact";
       readonly snapshot: SnapshotFile;
-      /** The earlier timelines that have entries after the snapshot. The rest of the chain is in `#timeline`. */
+      /**
+       * The earlier timelines that have entries after the snapshot. The rest of the chain is in `#timeline`.
+       */
       readonly earlier: readonly LogSource[];
       /** The first index of the first entries file that the chain may need. */
       readonly startIndex: number;
@@ -119,7 +127,8 @@ export class TimelineWriter {
   #gatherer: EntriesGatherer | undefined;
 
   private constructor(context: WriterContext, found: FoundParent | undefined) {
-    // These go into the timeline's metadata. If it starts with a snapshot of its own, entries may be missing after its parent.
+    // These go into the timeline's metadata. If it starts with a snapshot of its own, entries may be missing
+    // after its parent.
     const { parent, grandparent, start } = found ?? {};
     const followsGap = start?.kind === "new snapshot";
 
@@ -130,9 +139,10 @@ export class TimelineWriter {
   }
 
   /**
-   * Extends the chain of an earlier leader if that is intact, and this member's log reaches back to its end. Otherwise starts with a
-   * snapshot, and resolves when its upload has started.
-   * @param found The end of this cluster's history in the target, and which of the two applies. Undefined if there is no such history.
+   * Extends the chain of an earlier leader if that is intact, and this member's log reaches back to its end.
+   * Otherwise starts with a snapshot, and resolves when its upload has started.
+   * @param found The end of this cluster's history in the target, and which of the two applies. Undefined if
+   * there is no such history.
    */
   static async start(context: WriterContext, found: FoundParent | undefined): Promise<TimelineWriter> {
     const writer = new TimelineWriter(context, found);
@@ -148,7 +158,8 @@ export class TimelineWriter {
     this.#chain = { state: "intact", snapshot, earlier: sources, startIndex: 0 };
     this.#sent = { point: to };
 
-    // After a change of the key, a snapshot stays due, so that the latest recovery point soon needs only the new key.
+    // After a change of the key, a snapshot stays due, so that the latest recovery point soon needs only the
+    // new key.
     if (hasOtherEncryptionKey) return;
 
     const { clock } = this.#context.deps;
@@ -167,8 +178,9 @@ export class TimelineWriter {
   }
 
   /**
-   * Returns the last entries up to `point`. No restore needs them, but they are the history's *fingerprint*: the next leader recognizes
-   * its cluster's history by finding the last uploaded request in its own log, and an idle cluster would upload none.
+   * Returns the last entries up to `point`. No restore needs them, but they are the history's *fingerprint*:
+   * the next leader recognizes its cluster's history by finding the last uploaded request in its own log, and
+   * an idle cluster would upload none.
    */
   async #fingerprintFile(point: AppliedPoint): Promise<EntriesFile | undefined> {
     const { log, server } = this.#context.deps;
@@ -390,7 +402,10 @@ export class TimelineWriter {
     return this.#timeline.tipId;
   }
 
-  /** Replaces a closing timeline, which is full or may be corrupt, with a child that starts after the uploaded entries. */
+  /**
+   * Replaces a closing timeline, which is full or may be corrupt, with a child that starts after the uploaded
+   * entries.
+   */
   #rotateIfDue(): void {
     if (!this.#timeline.isClosing) return;
 

@@ -4,7 +4,10 @@ import { type BackupContent, type BackupTarget, BackupTargetError, NameTakenErro
 
 /** Base timeout for an upload that makes no progress. */
 const baseTimeoutMs = 60_000;
-/** The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate: a share of 256 kbit/s. */
+/**
+ * The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate: a share
+ * of 256 kbit/s.
+ */
 const bufferedBytesMax = 64 * 1024 * 1024;
 const slowestBytesPerSecond = 8 * 1024;
 

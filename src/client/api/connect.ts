@@ -10,7 +10,9 @@ import { EtcdClient } from "./etcd-client.ts";
 import { type HookOptions, Hooks } from "./hooks.ts";
 import { plainText, timeoutCause } from "./keyspace.ts";
 
-/** `ca`, `cert` and `key` are PEM contents. Files are read again for each connection, so they can be renewed. */
+/**
+ * `ca`, `cert` and `key` are PEM contents. Files are read again for each connection, so they can be renewed.
+ */
 export interface TlsOptions {
   /** The CAs that may have signed the server's certificate. Default: the host's CAs. */
   readonly ca?: Bytes | undefined;
@@ -29,23 +31,26 @@ export interface TlsOptions {
 
 export interface ConnectOptions extends HookOptions {
   /**
-   * The members' client URLs, or `host:port`, as an array or separated by commas. Default: `ETCDCTL_ENDPOINTS`,
-   * or else 127.0.0.1:2379; in a browser, the page's origin.
+   * The members' client URLs, or `host:port`, as an array or separated by commas. Default:
+   * `ETCDCTL_ENDPOINTS`, or else 127.0.0.1:2379; in a browser, the page's origin.
    */
   readonly endpoints?: string | readonly string[] | undefined;
   /** Signs in with a password. The client fetches a new token whenever the current one expires. */
   readonly user?: User | undefined;
-  /** An auth token instead of `user`, or a function that is called again whenever it fails or its token is rejected. */
+  /**
+   * An auth token instead of `user`, or a function that is called again whenever it fails or its token is
+   * rejected.
+   */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**
-   * Enables TLS. A function is called for each connection. `https` endpoints use TLS without this option too. Not
-   * available in browsers, which handle TLS.
+   * Enables TLS. A function is called for each connection. `https` endpoints use TLS without this option too.
+   * Not available in browsers, which handle TLS.
    */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
   /**
    * Reads the member list at this interval, and uses the client URLs of the voting members in addition to
-   * `endpoints`. URLs without TLS are ignored if an endpoint has TLS, and so are servers with another cluster ID. Not
-   * available in browsers. Default: never.
+   * `endpoints`. URLs without TLS are ignored if an endpoint has TLS, and so are servers with another cluster
+   * ID. Not available in browsers. Default: never.
    */
   readonly autoSyncIntervalMs?: number | undefined;
   /** The default time limit of a call, including retries and failover. Default: 15 s. */
@@ -110,7 +115,8 @@ export function endpointUrl(endpoint: string, defaultScheme: string): URL {
 }
 
 /**
- * Returns a client once one endpoint has responded and accepted the credentials. Closes the channel on failure.
+ * Returns a client once one endpoint has responded and accepted the credentials. Closes the channel on
+ * failure.
  * @param expected Describes what the channel needs, given the connection error, for the error message.
  */
 export async function openClient(
@@ -149,7 +155,10 @@ export async function openClient(
   }
 }
 
-/** Any of etcd's own errors shows that the server is reachable. Of those, `connect` reports only a rejected token. */
+/**
+ * Any of etcd's own errors shows that the server is reachable. Of those, `connect` reports only a rejected
+ * token.
+ */
 function provesConnection(error: unknown): boolean {
   if (!(error instanceof ClientError) || error.code === GrpcCode.canceled) return false;
 

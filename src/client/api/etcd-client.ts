@@ -9,7 +9,9 @@ import { type RegisterOptions, Registration } from "./registration.ts";
 import { View, type ViewOptions } from "./view.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
-/** The keys under one prefix, with every operation on them. A client is the namespace with the empty prefix. */
+/**
+ * The keys under one prefix, with every operation on them. A client is the namespace with the empty prefix.
+ */
 export class Namespace {
   /** Reads, writes and transactions. */
   readonly kv: KeyValues;
@@ -49,7 +51,8 @@ export class Namespace {
   }
 
   /**
-   * Writes a key that exists until it is released or this process fails, and writes it again after any outage.
+   * Writes a key that exists until it is released or this process fails, and writes it again after any
+   * outage.
    * @throws ClientError if the first write fails. Later failures are retried.
    */
   register(key: Bytes, value: Bytes, options?: RegisterOptions): Promise<Registration> {
@@ -57,8 +60,8 @@ export class Namespace {
   }
 
   /**
-   * Acquires a cluster-wide lock. Waiters acquire it in the order of their arrival, but only 32 of each client are
-   * queued in the cluster at a time. It is not reentrant.
+   * Acquires a cluster-wide lock. Waiters acquire it in the order of their arrival, but only 32 of each
+   * client are queued in the cluster at a time. It is not reentrant.
    * @throws LeaseLostError if the waiter's lease is lost while it waits.
    */
   async lock(name: Bytes, options: LockOptions = {}): Promise<HeldLock> {
@@ -84,8 +87,8 @@ export type ConnectionState = "connected" | "disconnected" | "closed";
 
 export class EtcdClient extends Namespace implements AsyncDisposable {
   /**
-   * Calls any etcd RPC, using the descriptors from "etclite/methods": `raw.unary(cluster.memberList, {})`. These
-   * calls have no default timeout.
+   * Calls any etcd RPC, using the descriptors from "etclite/methods": `raw.unary(cluster.memberList, {})`.
+   * These calls have no default timeout.
    */
   readonly raw: RpcClient;
   readonly #connection: Connection;
@@ -105,9 +108,10 @@ export class EtcdClient extends Namespace implements AsyncDisposable {
   }
 
   /**
-   * Releases the held leases, locks, leaderships and registrations, ends all watches and calls, and closes the
-   * connections. Waits at most 5 s for the cluster; what it could not release expires. Idempotent, and never rejects.
-   * Inside the work of `lead`, it resolves early, and the leader resigns when the work has returned.
+   * Releases the held leases, locks, leaderships and registrations, ends all watches and calls, and closes
+   * the connections. Waits at most 5 s for the cluster; what it could not release expires. Idempotent, and
+   * never rejects. Inside the work of `lead`, it resolves early, and the leader resigns when the work has
+   * returned.
    */
   close(): Promise<void> {
     return this.#connection.close();

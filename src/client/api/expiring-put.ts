@@ -1,6 +1,6 @@
 /**
- * A put with a TTL. The key gets a lease of its own, whose ID contains a checksum of the key. Any client can therefore
- * tell such a lease from one that an application granted, and revoke it when it replaces the key.
+ * A put with a TTL. The key gets a lease of its own, whose ID contains a checksum of the key. Any client can
+ * therefore tell such a lease from one that an application granted, and revoke it when it replaces the key.
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type * as wire from "../../codec/gen/plain.ts";
@@ -17,7 +17,10 @@ interface Write {
   readonly value: Uint8Array;
 }
 
-/** Returns the lease ID whose upper 31 bits are `salt`, and whose lower 32 bits are the salted FNV-1a hash of `key`. */
+/**
+ * Returns the lease ID whose upper 31 bits are `salt`, and whose lower 32 bits are the salted FNV-1a hash of
+ * `key`.
+ */
 function leaseIdFor(key: Uint8Array, salt: number): bigint {
   let hash = 0x811c9dc5 ^ salt;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);

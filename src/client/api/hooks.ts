@@ -10,8 +10,9 @@ export interface HookOptions {
   /** Called whenever `client.state` changes after `connect` has resolved. */
   readonly onStateChange?: ((state: ConnectionState) => unknown) | undefined;
   /**
-   * Called for each error that the client retries instead of throwing it, several times a second during an outage.
-   * Default: `console.warn`, at most every 10 minutes while errors continue. The cluster's errors must last for 10 s first.
+   * Called for each error that the client retries instead of throwing it, several times a second during an
+   * outage. Default: `console.warn`, at most every 10 minutes while errors continue. The cluster's errors
+   * must last for 10 s first.
    */
   readonly onRetry?: ((error: Error) => unknown) | undefined;
 }
@@ -63,7 +64,9 @@ export class Hooks {
   };
 }
 
-/** Calls a hook outside the client's own code, so that it can use the client, and its failure changes nothing. */
+/**
+ * Calls a hook outside the client's own code, so that it can use the client, and its failure changes nothing.
+ */
 function call<T>(hook: ((value: T) => unknown) | undefined, value: T): void {
   if (hook === undefined) return;
   Promise.resolve(value)

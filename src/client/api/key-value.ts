@@ -28,7 +28,8 @@ export class KeyValue {
     this.modRevision = numberOf(fields.mod_revision);
     this.version = Number(fields.version);
     this.lease = fields.lease === 0n ? undefined : leaseText(fields.lease);
-    // The bytes would keep the entire response in memory, so they are kept only if the text cannot restore them.
+    // The bytes would keep the entire response in memory, so they are kept only if the text cannot restore
+    // them.
     if (this.key.includes("\uFFFD")) this.#keyBytes = key;
     if (this.value.includes("\uFFFD")) this.#valueBytes = fields.value;
   }

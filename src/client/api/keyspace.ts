@@ -30,8 +30,9 @@ export interface CallOptions {
 /** Extends a key to a range. */
 export interface KeyRange {
   /**
-   * Selects all keys that start with the key; the empty prefix selects all keys. This is the default of `list`,
-   * `scan`, `count` and `view`. `watch` and `delete` default to one key, and require the option if it ends in "/".
+   * Selects all keys that start with the key; the empty prefix selects all keys. This is the default of
+   * `list`, `scan`, `count` and `view`. `watch` and `delete` default to one key, and require the option if it
+   * ends in "/".
    */
   readonly prefix?: boolean | undefined;
   /** Selects the keys from the key up to `end`, exclusive. `"\0"` means no upper bound. */
@@ -47,9 +48,14 @@ export const asPrefix = <Options extends KeyRange>(options: Options): Options =>
 export const callRules: Rules = { timeoutMs: rule.milliseconds, signal: rule.signal };
 export const rangeRules: Rules = { prefix: rule.boolean, end: rule.bytes };
 
-/** Longer than the server's request timeout of 7 s, so that a write usually ends with the server's own error. */
+/**
+ * Longer than the server's request timeout of 7 s, so that a write usually ends with the server's own error.
+ */
 const defaultTimeoutMs = 15_000;
-/** The number of one client's waiters for a lock or election that have a key and a lease. The rest wait in the client. */
+/**
+ * The number of one client's waiters for a lock or election that have a key and a lease. The rest wait in the
+ * client.
+ */
 const lockWaitersMax = 32;
 const slash = 0x2f;
 /** How long `close` waits for revocations. Leases that remain expire after their TTL. */
@@ -75,7 +81,10 @@ export class Connection {
   readonly watcher: WatchMultiplexer;
   /** Concurrent updates of a key would conflict, and n of them would need n^2 attempts. */
   readonly updates = new CallQueue(1);
-  /** The server reads all keys of a lock to find a waiter's predecessor, so n waiters there would cost n^2 reads. */
+  /**
+   * The server reads all keys of a lock to find a waiter's predecessor, so n waiters there would cost n^2
+   * reads.
+   */
   readonly lockWaiters = new CallQueue(lockWaitersMax);
   readonly #closing: AbortController;
   /** The value is whether the cleanup waits for a leader's work. */
@@ -242,12 +251,18 @@ export class Keyspace {
     });
   }
 
-  /** Returns the cluster's revision by a linearizable read of `key`. A member that lags would report a past one. */
+  /**
+   * Returns the cluster's revision by a linearizable read of `key`. A member that lags would report a past
+   * one.
+   */
   async currentRevision(key: Uint8Array, options: RequestOptions): Promise<bigint> {
     return (await this.call(range, { key, count_only: true }, options)).header!.revision;
   }
 
-  /** Converts an error of the RPC layer, which has etcdctl's wording, to the form that the public API documents. */
+  /**
+   * Converts an error of the RPC layer, which has etcdctl's wording, to the form that the public API
+   * documents.
+   */
   failure(error: unknown, { signal, timeoutMs }: RequestOptions): unknown {
     if (!(error instanceof ClientError)) return error;
 

@@ -26,8 +26,9 @@ import { Update } from "./update.ts";
 
 export interface PutOptions extends CallOptions, LeaseOption {
   /**
-   * Deletes the key after this many seconds, unless a later put replaces it. `update` keeps the expiry. The server raises
-   * a TTL below its minimum, which is 2 s by default, and a leader change can extend it. Not allowed with `lease`.
+   * Deletes the key after this many seconds, unless a later put replaces it. `update` keeps the expiry. The
+   * server raises a TTL below its minimum, which is 2 s by default, and a leader change can extend it. Not
+   * allowed with `lease`.
    */
   readonly ttlSeconds?: number | undefined;
 }
@@ -75,8 +76,8 @@ const deleteRules = { ...callRules, ...rangeRules };
 const defaultPageSize = 1_000;
 
 /**
- * Key-value operations. Reads are linearizable, and are retried on other members until the timeout. Every method
- * rejects with a `TypeError` for an invalid argument and with a `ClientError` for a failed call.
+ * Key-value operations. Reads are linearizable, and are retried on other members until the timeout. Every
+ * method rejects with a `TypeError` for an invalid argument and with a `ClientError` for a failed call.
  */
 export class KeyValues {
   readonly #space: Keyspace;
@@ -122,7 +123,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns a key's value parsed as JSON, or undefined if it does not exist. The result is not checked against `T`.
+   * Returns a key's value parsed as JSON, or undefined if it does not exist. The result is not checked
+   * against `T`.
    * @throws SyntaxError if the value is not JSON.
    */
   async getJson<T = unknown>(key: Bytes, options?: GetOptions): Promise<T | undefined> {
@@ -130,7 +132,8 @@ export class KeyValues {
   }
 
   /**
-   * Reads any number of keys at one revision. Returns them in the order of `keys`, with undefined for a missing key.
+   * Reads any number of keys at one revision. Returns them in the order of `keys`, with undefined for a
+   * missing key.
    * @throws CompactedError only if `options.revision` has been compacted.
    */
   async getMany<const Keys extends readonly Bytes[]>(
@@ -159,7 +162,10 @@ export class KeyValues {
     return found.map((kv) => kv && this.#space.keyValue(kv)) as KeyValuesOf<Keys>;
   }
 
-  /** Returns the keys that start with `key`, or those from `key` to `end`, in one response. Use `scan` for large ranges. */
+  /**
+   * Returns the keys that start with `key`, or those from `key` to `end`, in one response. Use `scan` for
+   * large ranges.
+   */
   async list(key: Bytes, options: ListOptions = {}): Promise<KeyValue[]> {
     checkOptions(options, listRules);
     const { kvs } = await this.#range(rangeRequest(this.#space, key, options, options.serializable), options);
@@ -168,8 +174,8 @@ export class KeyValues {
 
   /**
    * Yields the keys that start with `key`, or those from `key` to `end`, in key order. Pages are fetched on
-   * demand, all at the revision of the first, so the result is one consistent snapshot. `timeoutMs` applies to
-   * each page.
+   * demand, all at the revision of the first, so the result is one consistent snapshot. `timeoutMs` applies
+   * to each page.
    * @throws CompactedError if that revision is compacted before the last page.
    */
   async *scan(key: Bytes, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, undefined> {
@@ -191,9 +197,10 @@ export class KeyValues {
   }
 
   /**
-   * Returns one page of the keys that start with `key`, or of those from `key` to `end`, and the cursors of the adjacent
-   * pages. Pass the same range and order with a cursor. Cursors never expire, because each page reads the latest
-   * revision by default. A cursor reveals a key of its range, and no edit makes it select a key outside the range.
+   * Returns one page of the keys that start with `key`, or of those from `key` to `end`, and the cursors of
+   * the adjacent pages. Pass the same range and order with a cursor. Cursors never expire, because each page
+   * reads the latest revision by default. A cursor reveals a key of its range, and no edit makes it select a
+   * key outside the range.
    * @throws TypeError if the cursor is malformed or outside the range.
    */
   async page(key: Bytes, options: PageOptions = {}): Promise<Page> {
@@ -228,10 +235,11 @@ export class KeyValues {
   }
 
   /**
-   * Atomically replaces a key's value with the result of `change`, which receives the current key, or undefined
-   * if there is none. If another writer changes the key first, `change` is called again. If it returns
-   * undefined, nothing is written. Returns the key as it is afterwards. One client's updates of a key run in order, so
-   * `change` must be fast and must not update that key. After 1 s, the others proceed and `onRetry` is notified.
+   * Atomically replaces a key's value with the result of `change`, which receives the current key, or
+   * undefined if there is none. If another writer changes the key first, `change` is called again. If it
+   * returns undefined, nothing is written. Returns the key as it is afterwards. One client's updates of a key
+   * run in order, so `change` must be fast and must not update that key. After 1 s, the others proceed and
+   * `onRetry` is notified.
    * @throws TimeoutError if earlier updates, conflicts or `change` take until the timeout.
    * @throws OutcomeUnknownError if the write may have been applied.
    */
@@ -276,10 +284,11 @@ export class KeyValues {
   }
 
   /**
-   * Like `update`, for several keys. `change` receives them as `getMany` returns them, and returns operations on any keys,
-   * which run atomically if none of `keys` has changed. Returns the operations' results, or undefined if `change` does.
-   * As everywhere, `op.put` without a `lease` detaches the key from its lease.
-   * @throws ClientError `tooManyOps` if the keys or the operations exceed the server's `--max-txn-ops`, 128 by default.
+   * Like `update`, for several keys. `change` receives them as `getMany` returns them, and returns operations
+   * on any keys, which run atomically if none of `keys` has changed. Returns the operations' results, or
+   * undefined if `change` does. As everywhere, `op.put` without a `lease` detaches the key from its lease.
+   * @throws ClientError `tooManyOps` if the keys or the operations exceed the server's `--max-txn-ops`, 128
+   * by default.
    * @throws TimeoutError if earlier updates, conflicts or `change` take until the timeout.
    * @throws OutcomeUnknownError if the operations may have been applied. They are not retried.
    */

@@ -12,7 +12,9 @@ import { type CallOptions, callRules, closedError, type Keyspace } from "./keysp
 
 const grantOnce = withRepeatable(methods.leaseGrant, false);
 const revokeOnce = withRepeatable(methods.leaseRevoke, false);
-/** How long a cleanup delays its caller if the cluster does not respond. It then continues in the background. */
+/**
+ * How long a cleanup delays its caller if the cluster does not respond. It then continues in the background.
+ */
 export const cleanupWaitMs = 1_000;
 
 export class Leases {
@@ -102,8 +104,8 @@ export async function openSession(
 async function revoke(space: Keyspace, session: Session): Promise<void> {
   const wasLost = session.signal.reason instanceof LeaseLostError;
   session.orphan();
-  // A cluster that returns from an outage restarts every TTL, so this continues for as long as the outage does.
-  // Repeating it is harmless, because the lease ID is never granted again.
+  // A cluster that returns from an outage restarts every TTL, so this continues for as long as the outage
+  // does. Repeating it is harmless, because the lease ID is never granted again.
   const options = { requireLeader: true, failsOver: true };
   const revoked = space.call(methods.leaseRevoke, { ID: session.lease }, options).catch((error: unknown) => {
     if (!hasReason(error, "leaseNotFound") && !space.rpc.closed.aborted) throw error;
@@ -135,8 +137,8 @@ export class HeldLease implements AsyncDisposable {
   }
 
   /**
-   * Aborts when the lease is no longer held. After a loss, the reason is a `LeaseLostError`. If renewals get no
-   * response, this happens before the server can expire the lease. After `release` or the client's
+   * Aborts when the lease is no longer held. After a loss, the reason is a `LeaseLostError`. If renewals get
+   * no response, this happens before the server can expire the lease. After `release` or the client's
    * `close`, it is an `AbortError`.
    */
   get signal(): AbortSignal {
@@ -149,7 +151,8 @@ export class HeldLease implements AsyncDisposable {
   }
 
   /**
-   * Stops renewing the lease and revokes it, which deletes its keys. Idempotent, and never fails after a loss.
+   * Stops renewing the lease and revokes it, which deletes its keys. Idempotent, and never fails after a
+   * loss.
    * @throws TimeoutError if the cluster is unreachable. The client keeps trying until it is closed.
    */
   release(): Promise<void> {

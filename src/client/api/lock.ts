@@ -1,7 +1,7 @@
 /**
  * Locks and elections. Their keys are compatible with `etcdctl lock`, `etcdctl elect` and Go's `concurrency`
- * package. Each attempt has a lease of its own. Revoking it removes the key, and makes a write that is still in
- * flight fail, so an attempt that fails or is aborted leaves nothing behind.
+ * package. Each attempt has a lease of its own. Revoking it removes the key, and makes a write that is still
+ * in flight fail, so an attempt that fails or is aborted leaves nothing behind.
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { ClientError, LeaseLostError, rejectionCodes, TimeoutError } from "../client-error.ts";
@@ -54,7 +54,9 @@ export interface Acquired extends OwnedSession {
   readonly entry: QueueEntry;
 }
 
-/** Enters `queue` and waits to be its first key. With `waits: false`, returns undefined instead of waiting. */
+/**
+ * Enters `queue` and waits to be its first key. With `waits: false`, returns undefined instead of waiting.
+ */
 export async function acquire(
   space: Keyspace,
   queue: Queue,
@@ -191,11 +193,11 @@ export class Election {
   }
 
   /**
-   * Campaigns until `signal` aborts or the client is closed, and calls `work` for each term as the leader. A term
-   * lasts until `term.signal` aborts, even if `work` returns earlier. The next campaign starts once `work` has
-   * returned, so terms never overlap. After `signal` or `close`, too, the candidate resigns only then, unless its lease
-   * expires first. If `work` throws, the error goes to `onRetry` and the candidate resigns. Work that outlives its term
-   * by 2 s is reported there too.
+   * Campaigns until `signal` aborts or the client is closed, and calls `work` for each term as the leader. A
+   * term lasts until `term.signal` aborts, even if `work` returns earlier. The next campaign starts once
+   * `work` has returned, so terms never overlap. After `signal` or `close`, too, the candidate resigns only
+   * then, unless its lease expires first. If `work` throws, the error goes to `onRetry` and the candidate
+   * resigns. Work that outlives its term by 2 s is reported there too.
    * @throws ClientError if the server rejects the first campaign, for example with `permissionDenied`.
    */
   async lead(value: Bytes, work: (term: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
@@ -265,9 +267,9 @@ export class Election {
   }
 
   /**
-   * Yields the current leader, and again whenever the leader or its value changes; undefined means that there is
-   * none. A leader that has already been replaced may be skipped. Ends when the client is closed, and throws
-   * the reason of `signal` when it aborts.
+   * Yields the current leader, and again whenever the leader or its value changes; undefined means that there
+   * is none. A leader that has already been replaced may be skipped. Ends when the client is closed, and
+   * throws the reason of `signal` when it aborts.
    */
   async *observe(
     options: Pick<CallOptions, "signal"> = {},

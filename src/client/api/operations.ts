@@ -1,4 +1,6 @@
-/** The reads and writes of the key-value API. `KeyValues` sends one at a time, and `Txn` several atomically. */
+/**
+ * The reads and writes of the key-value API. `KeyValues` sends one at a time, and `Txn` several atomically.
+ */
 
 import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
@@ -17,7 +19,9 @@ import type { KeyValue } from "./key-value.ts";
 import { asPrefix, type CallOptions, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 
 export interface LeaseOption {
-  /** Attaches the key to this lease, so that it is deleted with it. A put without a lease detaches the key. */
+  /**
+   * Attaches the key to this lease, so that it is deleted with it. A put without a lease detaches the key.
+   */
   readonly lease?: LeaseId | undefined;
 }
 
@@ -92,7 +96,9 @@ export interface Operation<Result> {
   readonly result: (space: Keyspace, response: wire.ResponseOp, revision: number) => Result;
 }
 
-/** The operations of a transaction. Each has the arguments and the result of the `kv` method with its name. */
+/**
+ * The operations of a transaction. Each has the arguments and the result of the `kv` method with its name.
+ */
 export const op = {
   get(key: Bytes, options: RevisionOption = {}): Operation<KeyValue | undefined> {
     checkOptions(options, revisionRules);

@@ -1,6 +1,6 @@
 /**
- * Pages of a range, with cursors that are safe to accept from a browser. A cursor holds only a boundary between two keys
- * and a side of it. The range, the revision and the limit always come from the application.
+ * Pages of a range, with cursors that are safe to accept from a browser. A cursor holds only a boundary
+ * between two keys and a side of it. The range, the revision and the limit always come from the application.
  */
 import type * as wire from "../../codec/gen/plain.ts";
 import { concatBytes } from "../../lib/bytes.ts";
@@ -47,7 +47,10 @@ function encodeCursor(space: Keyspace, { side, boundary }: Cursor): string {
   return side[0] + base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }
 
-/** @throws TypeError unless the boundary is between `start` and `end`. An undefined `end` means no upper bound. */
+/**
+ * @throws TypeError unless the boundary is between `start` and `end`. An undefined `end` means no upper
+ * bound.
+ */
 function decodeCursor(space: Keyspace, text: string, start: Uint8Array, end: Uint8Array | undefined): Cursor {
   const invalid = () => new TypeError("options.cursor must be the next or previous of a page of this range");
   const base64 = text.slice(1);

@@ -17,8 +17,9 @@ export const foundIn = ({ responses }: wire.TxnResponse): Found =>
   responses.map(({ response_range }) => response_range!.kvs[0]);
 
 /**
- * Reads `keys`, which include the namespace's prefix, in as many transactions as the server requires. All use the
- * revision of the first. If that is compacted meanwhile, the read starts again, unless the caller chose the revision.
+ * Reads `keys`, which include the namespace's prefix, in as many transactions as the server requires. All use
+ * the revision of the first. If that is compacted meanwhile, the read starts again, unless the caller chose
+ * the revision.
  */
 export async function readKeys(
   space: Keyspace,

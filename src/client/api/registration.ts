@@ -19,15 +19,18 @@ export interface RegisterOptions extends CallOptions {
 const repeatablePut = withRepeatable(put, true);
 
 /**
- * A key under a lease that the client renews. If the lease is lost or the key is deleted, the key is written again.
- * If another client overwrites the key, its value stays until it is deleted.
+ * A key under a lease that the client renews. If the lease is lost or the key is deleted, the key is written
+ * again. If another client overwrites the key, its value stays until it is deleted.
  */
 export class Registration implements AsyncDisposable {
   readonly #space: Keyspace;
   readonly #request: { readonly key: Uint8Array; readonly value: Uint8Array };
   readonly #ttlSeconds: number;
   readonly #stopped: AbortController;
-  /** The leases that may have the key, the current one last. A lost one is revoked only after the key has moved. */
+  /**
+   * The leases that may have the key, the current one last. A lost one is revoked only after the key has
+   * moved.
+   */
   readonly #leases: OwnedSession[] = [];
   /** The revision of the latest write; undefined while the key may be missing. */
   #revision: bigint | undefined;
@@ -61,7 +64,10 @@ export class Registration implements AsyncDisposable {
     return registration;
   }
 
-  /** False from when the key may have expired or was deleted until it has been written again, and after `release`. */
+  /**
+   * False from when the key may have expired or was deleted until it has been written again, and after
+   * `release`.
+   */
   get isRegistered(): boolean {
     return this.#revision !== undefined && this.#leases.at(-1)?.session.signal.aborted === false;
   }

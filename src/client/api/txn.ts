@@ -42,7 +42,10 @@ function comparison(
   return { condition: (space) => ({ ...fields, key: space.key(key) }) };
 }
 
-/** The conditions of a transaction. The version and revisions of a missing key are 0, and its lease is undefined. */
+/**
+ * The conditions of a transaction. The version and revisions of a missing key are 0, and its lease is
+ * undefined.
+ */
 export const compare = {
   exists: (key: Bytes): Comparison => comparison("version", key, ">", 0n),
   missing: (key: Bytes): Comparison => comparison("version", key, "=", 0n),
@@ -64,7 +67,9 @@ export type ResultsOf<List extends Operations> = {
   -readonly [At in keyof List]: List[At] extends Operation<infer Result> ? Result : never;
 };
 
-/** `results` has one element for each operation of the branch that ran. Test `succeeded` to narrow its type. */
+/**
+ * `results` has one element for each operation of the branch that ran. Test `succeeded` to narrow its type.
+ */
 export type TxnResult<Then, Else> =
   | { readonly succeeded: true; readonly revision: number; readonly results: Then }
   | { readonly succeeded: false; readonly revision: number; readonly results: Else };

@@ -16,14 +16,17 @@ type Change = (found: Found) => Promise<Requests | undefined>;
 
 /** The delay after a conflict is random, up to a limit that doubles from 1 ms to this value. */
 const conflictDelayMsMax = 200;
-/** How long the first run of an application's function can delay other updates. Doubles whenever it is exceeded. */
+/**
+ * How long the first run of an application's function can delay other updates. Doubles whenever it is
+ * exceeded.
+ */
 const firstHoldMs = 1_000;
 /** The MOD value of `Compare.CompareTarget`. */
 const modRevisionTarget = 2;
 
 /**
- * One call of `update` or `updateMany`. The transaction's comparisons make it atomic. The client's queue only prevents
- * conflicts between its own calls, so a call can leave the queue at any time without harm.
+ * One call of `update` or `updateMany`. The transaction's comparisons make it atomic. The client's queue only
+ * prevents conflicts between its own calls, so a call can leave the queue at any time without harm.
  */
 export class Update {
   readonly #space: Keyspace;
@@ -55,7 +58,8 @@ export class Update {
         const response = await this.#commit(found, success);
         if (response.succeeded) return response;
 
-        // Every other retry is immediate and needs no read. Otherwise, a client that never pauses would always win.
+        // Every other retry is immediate and needs no read. Otherwise, a client that never pauses would
+        // always win.
         this.#conflicts++;
         const retriesAtOnce = this.#conflicts % 2 === 1 && this.#ticket !== undefined;
         found = retriesAtOnce ? foundIn(response) : undefined;
@@ -81,7 +85,10 @@ export class Update {
     }
   }
 
-  /** The function may be waiting for one of the calls that are queued after this one, which would be a deadlock. */
+  /**
+   * The function may be waiting for one of the calls that are queued after this one, which would be a
+   * deadlock.
+   */
   #admitWaiters(): void {
     if (!this.#ticket?.hasWaiters()) return;
 

@@ -1,4 +1,6 @@
-/** A local copy of a range of keys that follows the cluster: list, watch, and list again if events were lost. */
+/**
+ * A local copy of a range of keys that follows the cluster: list, watch, and list again if events were lost.
+ */
 
 import { CompactedError } from "../client-error.ts";
 import type { RequestOptions } from "../rpc-client.ts";
@@ -18,12 +20,16 @@ import {
 import { KeyValues } from "./kv.ts";
 import { deleted, untilCreated } from "./watcher.ts";
 
-/** `timeoutMs` applies to each request of every load. `signal` closes the view, and its loops throw the reason. */
+/**
+ * `timeoutMs` applies to each request of every load. `signal` closes the view, and its loops throw the
+ * reason.
+ */
 export interface ViewOptions extends KeyRange, CallOptions {}
 
 /**
- * The current keys of a range, in memory. It always shows the range as it was at one revision, never a part of a
- * transaction. During an outage it keeps its keys, and it catches up afterwards, also after a compaction or a restore.
+ * The current keys of a range, in memory. It always shows the range as it was at one revision, never a part
+ * of a transaction. During an outage it keeps its keys, and it catches up afterwards, also after a compaction
+ * or a restore.
  */
 export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
   readonly #space: Keyspace;
@@ -67,7 +73,10 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
     return this.#revision;
   }
 
-  /** Whether the view receives changes. False from when an outage is noticed until it is over, and after `close`. */
+  /**
+   * Whether the view receives changes. False from when an outage is noticed until it is over, and after
+   * `close`.
+   */
   get isLive(): boolean {
     return this.#watch?.id !== undefined;
   }
@@ -83,8 +92,8 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
   }
 
   /**
-   * Yields `list()` now and after every change, until the view or its client is closed. A slow loop skips to the
-   * latest state. A view can have any number of loops, and leaving one does not close it.
+   * Yields `list()` now and after every change, until the view or its client is closed. A slow loop skips to
+   * the latest state. A view can have any number of loops, and leaving one does not close it.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<KeyValue[], void, undefined> {
     while (!this.#closed.signal.aborted) {

@@ -1,4 +1,7 @@
-/** Makes the calls of one client that compete for a key wait in memory, where waiting costs the server nothing. */
+/**
+ * Makes the calls of one client that compete for a key wait in memory, where waiting costs the server
+ * nothing.
+ */
 
 /** A call's position in the queues of its keys. */
 export interface Ticket {
@@ -27,8 +30,8 @@ interface Waiter {
 }
 
 /**
- * A first-in, first-out queue per key. A call enters the queues of all its keys at once, so it waits only for earlier
- * calls, and calls with overlapping keys cannot deadlock. A key without calls uses no memory.
+ * A first-in, first-out queue per key. A call enters the queues of all its keys at once, so it waits only for
+ * earlier calls, and calls with overlapping keys cannot deadlock. A key without calls uses no memory.
  */
 export class CallQueue {
   readonly #concurrency: number;

@@ -78,8 +78,8 @@ export class Queue {
 }
 
 /**
- * Waits for the first event after `revision` that `matches`, by default a deletion. Returns undefined if the history
- * has been compacted or rolled back, in which case the caller must read the current state.
+ * Waits for the first event after `revision` that `matches`, by default a deletion. Returns undefined if the
+ * history has been compacted or rolled back, in which case the caller must read the current state.
  */
 export async function nextEvent(
   watcher: WatchMultiplexer,

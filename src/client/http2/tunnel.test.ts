@@ -14,7 +14,9 @@ async function listen(t: TestContext, server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Starts a proxy that passes each request's head to `respond`, and returns a function that dials through it. */
+/**
+ * Starts a proxy that passes each request's head to `respond`, and returns a function that dials through it.
+ */
 async function startProxy(t: TestContext, respond: (socket: Socket, head: string) => void) {
   const server = createServer((socket) => {
     socket.on("error", () => {});

@@ -1,4 +1,6 @@
-/** A manual clock for the client, which has no `Clock` parameter because it uses only APIs that browsers have. */
+/**
+ * A manual clock for the client, which has no `Clock` parameter because it uses only APIs that browsers have.
+ */
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 
 /** Calls `run` with a clock that replaces `performance.now` and `setTimeout`. Network I/O remains real. */

@@ -60,7 +60,9 @@ export async function proxyTo(url: string) {
         return true;
       };
     },
-    /** Forwards the next request that contains `text`, and calls `action` instead of forwarding its response. */
+    /**
+     * Forwards the next request that contains `text`, and calls `action` instead of forwarding its response.
+     */
     afterRequest(text: string, action: () => void): void {
       let isSent = false;
       proxy.filter = (chunk, isRequest) => {

@@ -1,6 +1,6 @@
 /**
- * One gRPC-web call through `@connectrpc/connect-web`. Messages are already encoded, so they pass through the transport as the
- * unknown fields of an empty message.
+ * One gRPC-web call through `@connectrpc/connect-web`. Messages are already encoded, so they pass through the
+ * transport as the unknown fields of an empty message.
  */
 import { fromBinary, type Message, toBinary } from "@bufbuild/protobuf";
 import { EmptySchema } from "@bufbuild/protobuf/wkt";

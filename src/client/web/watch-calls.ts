@@ -12,7 +12,9 @@ export class WatchCalls {
   /** Merges the responses of all calls. A write waits until its response has been read. */
   readonly #merged = new TransformStream<Uint8Array, Uint8Array>();
   readonly #writer = this.#merged.writable.getWriter();
-  /** Resolves when all requested watches exist. Create responses must arrive in the order of their requests. */
+  /**
+   * Resolves when all requested watches exist. Create responses must arrive in the order of their requests.
+   */
   #created = Promise.resolve();
   #lastId = 0n;
 

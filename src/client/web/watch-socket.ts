@@ -4,7 +4,10 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { WatchRequestSchema, WatchResponseSchema } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { statusError, type WebRequest } from "./grpc-web.ts";
 
-/** A WebSocket has no backpressure. Above this many unread characters it is closed, and the watch resumes later. */
+/**
+ * A WebSocket has no backpressure. Above this many unread characters it is closed, and the watch resumes
+ * later.
+ */
 const unreadCharactersMax = 4 * 1024 * 1024;
 
 export class WatchSocket {

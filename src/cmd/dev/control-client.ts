@@ -1,6 +1,7 @@
 /**
- * `etclite dev kill m1` and the other subcommands. A running `etclite dev` advertises itself with an empty file in the
- * temporary directory, whose name holds its first client port, its control port and its process ID.
+ * `etclite dev kill m1` and the other subcommands. A running `etclite dev` advertises itself with an empty
+ * file in the temporary directory, whose name holds its first client port, its control port and its process
+ * ID.
  */
 import { lstatSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";

@@ -1,6 +1,7 @@
 /**
- * The HTTP server through which other processes and the console control `etclite dev`. It has its own loopback port, so
- * no fault affects it and no member has such routes. `POST /kill/m1` runs the command `kill m1`.
+ * The HTTP server through which other processes and the console control `etclite dev`. It has its own
+ * loopback port, so no fault affects it and no member has such routes. `POST /kill/m1` runs the command
+ * `kill m1`.
  */
 
 import { addConsole } from "../../api/http/console/console.ts";

@@ -1,4 +1,7 @@
-/** The commands that control a running `etclite dev`. Its terminal, its subcommands and the console all use them. */
+/**
+ * The commands that control a running `etclite dev`. Its terminal, its subcommands and the console all use
+ * them.
+ */
 import { ConfigError } from "../../config/config.ts";
 import type { EtcdCluster } from "../../embed/cluster/cluster.ts";
 import type { MemberStatus } from "../../embed/cluster/options.ts";

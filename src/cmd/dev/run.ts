@@ -11,7 +11,9 @@ import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn
  */
 const internalFailureStatus = 125;
 
-/** Inherited values of these variables describe another cluster, and would keep the command from connecting. */
+/**
+ * Inherited values of these variables describe another cluster, and would keep the command from connecting.
+ */
 const clientVariable =
   /^ETCD(CTL)?_(CACERT|CERT|KEY|USER|USERNAME|PASSWORD|ROOT_PASSWORD)$|^ETCDCTL_DISCOVERY_SRV$/;
 

@@ -12,7 +12,10 @@ const foregroundPollIntervalMs = 1000;
 
 const help = `${controls.map(({ use, short }) => `  ${use.padEnd(23)}${short}\n`).join("")}${memberHelp}`;
 
-/** Runs one command per line, in order, for the rest of the process's life. The end of the input does not stop the cluster. */
+/**
+ * Runs one command per line, in order, for the rest of the process's life. The end of the input does not stop
+ * the cluster.
+ */
 export function readCommands(cluster: EtcdCluster, output: CommandOutput): void {
   const serve = async (lines: Interface) => {
     for await (const line of lines) {

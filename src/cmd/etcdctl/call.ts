@@ -17,7 +17,9 @@ export class CtlCall {
   readonly #inherited: readonly Flag[];
   readonly #hints: ConnectionHints;
   #isPrepared = false;
-  /** The configuration of the member on this host, if the endpoints follow its membership. Set by `prepare`. */
+  /**
+   * The configuration of the member on this host, if the endpoints follow its membership. Set by `prepare`.
+   */
   hostConfigFile: string | undefined;
 
   constructor({ flags, args, argv, inherited }: CommandCall, io: CtlIo, connectionHints: ConnectionHints) {

@@ -1,4 +1,7 @@
-/** What all members of a cluster have in common, which a join token carries, and whether the last token still matches it. */
+/**
+ * What all members of a cluster have in common, which a join token carries, and whether the last token still
+ * matches it.
+ */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
@@ -38,7 +41,10 @@ export const optionalListeners = ["listen-metrics-urls", "listen-client-http-url
 export const isPortableUrl = (url: string): boolean =>
   /^https?:\/\/(0\.0\.0\.0|\[::1?\]|localhost|127\.[\d.]+):\d+$/.test(url);
 
-/** Returns this host's setup with the known members. It contacts no server. @throws the system's error if a file is unreadable. */
+/**
+ * Returns this host's setup with the known members. It contacts no server. @throws the system's error if a
+ * file is unreadable.
+ */
 export async function currentSetup(host: HostConfig): Promise<ClusterSetup> {
   const settings: Record<string, unknown> = {};
   const files: Record<string, string> = {};
@@ -101,13 +107,17 @@ export async function recordToken(configFile: string, setup: ClusterSetup): Prom
   await replaceFile(diskForOwner(dir), dir, tokenRecordName, encodeState({ ...digests, replacedSettings }));
 }
 
-/** Whether this host has printed or received a token with the settings of `setup`, and later one with others. */
+/**
+ * Whether this host has printed or received a token with the settings of `setup`, and later one with others.
+ */
 export async function hasReplacedSettings(configFile: string, setup: ClusterSetup): Promise<boolean> {
   const record = await readTokenRecord(configFile);
   return record?.replacedSettings?.includes(digestsOf(setup).settings) ?? false;
 }
 
-/** Returns a notice if the recorded token lacks a later change. Undefined also if there is no readable record. */
+/**
+ * Returns a notice if the recorded token lacks a later change. Undefined also if there is no readable record.
+ */
 export async function staleTokenNotice(host: HostConfig): Promise<string | undefined> {
   const recorded = await readTokenRecord(host.file);
   if (recorded === undefined) return undefined;

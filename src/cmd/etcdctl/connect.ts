@@ -76,7 +76,10 @@ async function endpointsFromFlags(call: Invocation): Promise<string[]> {
   return (await memberEndpoints(call)) ?? flags.strings("endpoints").map((endpoint) => endpoint.trim());
 }
 
-/** Returns the endpoints of the members that this host now knows. Undefined without a readable configuration of a member. */
+/**
+ * Returns the endpoints of the members that this host now knows. Undefined without a readable configuration
+ * of a member.
+ */
 export async function memberEndpoints({ hostConfigFile }: Invocation): Promise<string[] | undefined> {
   if (hostConfigFile === undefined) return undefined;
 
@@ -114,7 +117,8 @@ export interface TlsSettings extends Paths {
 }
 
 /**
- * Returns the TLS options, or none for plaintext. As in etcdctl, the key pair is read again for each connection.
+ * Returns the TLS options, or none for plaintext. As in etcdctl, the key pair is read again for each
+ * connection.
  * @throws Exit if a certificate or key file is invalid.
  */
 export async function tlsFrom(settings: TlsSettings): Promise<Pick<ClientOptions, "tls" | "loadTls">> {

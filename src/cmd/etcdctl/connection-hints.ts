@@ -181,7 +181,9 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
   );
 }
 
-/** Explains why a member has no leader if it runs on a shared log. The health service needs no credentials. */
+/**
+ * Explains why a member has no leader if it runs on a shared log. The health service needs no credentials.
+ */
 async function sharedLogHint(
   options: ClientOptions,
   endpoint: string,

@@ -33,7 +33,10 @@ export function contextPath({ env }: CtlIo): string | undefined {
   return dir ? join(dir, "etclite", "ctl.yaml") : undefined;
 }
 
-/** The one key of a context that is not a flag: the configuration of a member on this host, whose membership replaces `endpoints`. */
+/**
+ * The one key of a context that is not a flag: the configuration of a member on this host, whose membership
+ * replaces `endpoints`.
+ */
 export const hostConfigKey = "config-file";
 
 /**

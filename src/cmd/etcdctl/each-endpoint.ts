@@ -8,8 +8,8 @@ import { Exit, ExitCode, orExit } from "./exit.ts";
 export const downgradeProblem = "the member advertises no URL with TLS; add its URL to --endpoints to use it";
 
 /**
- * Members that have not published client URLs are omitted. A URL that would give up TLS is returned only if its member has no
- * other, so that `connectTo` reports that member as failed.
+ * Members that have not published client URLs are omitted. A URL that would give up TLS is returned only if
+ * its member has no other, so that `connectTo` reports that member as failed.
  */
 export async function endpointsOf(call: CtlCall, options: ClientOptions): Promise<readonly string[]> {
   if (!call.flags.bool("cluster")) return call.flags.strings("endpoints");

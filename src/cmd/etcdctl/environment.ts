@@ -52,7 +52,10 @@ export async function applyEnvironment(
   }
 }
 
-/** Returns the names of the variables that have supplied a flag, and of those whose flag is on the command line. */
+/**
+ * Returns the names of the variables that have supplied a flag, and of those whose flag is on the command
+ * line.
+ */
 function setFlags(flags: FlagValues, inherited: readonly Flag[], { env }: CtlIo) {
   const used = new Set<string>();
   const shadowed = new Set<string>();

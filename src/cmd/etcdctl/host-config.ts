@@ -1,4 +1,7 @@
-/** Reads the configuration that `etclite init` or `etclite join` has written on this host, and the members that the host knows. */
+/**
+ * Reads the configuration that `etclite init` or `etclite join` has written on this host, and the members
+ * that the host knows.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parse } from "yaml";
@@ -19,7 +22,10 @@ export interface HostConfig {
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
-/** @throws Error with a remedy if the file is missing or sets no cluster secret; otherwise the system's or the parser's error. */
+/**
+ * @throws Error with a remedy if the file is missing or sets no cluster secret; otherwise the system's or the
+ * parser's error.
+ */
 export function readHostConfig(file: string): HostConfig {
   if (!existsSync(file))
     throw new Error(`${file} does not exist: run this on a member's host, or set --config-file`);
@@ -61,7 +67,10 @@ export async function knownMembers(host: HostConfig): Promise<KnownMember[]> {
   return hasMember(members, host.name) ? mergeMembers(members, [localMemberOf(host)]) : [...members];
 }
 
-/** Until a member has published its client URL, it is taken to be on the port before its peer port, as `init` assigns it. */
+/**
+ * Until a member has published its client URL, it is taken to be on the port before its peer port, as `init`
+ * assigns it.
+ */
 export function clientUrlOf({ clientUrls, peerUrls }: KnownMember): string {
   return clientUrls[0] ?? peerUrls[0]!.replace(/\d+$/, (port) => String(Number(port) - 1));
 }

@@ -36,7 +36,8 @@ export async function requireSameOrMissing(
 }
 
 /**
- * Durably creates all files or none. One that already has the right contents is accepted, so that a command can be repeated.
+ * Durably creates all files or none. One that already has the right contents is accepted, so that a command
+ * can be repeated.
  * @throws Error that ends with `remedy` if a file exists with other contents; otherwise the system error.
  */
 export async function createFiles(
@@ -72,7 +73,10 @@ export async function createFiles(
   }
 }
 
-/** Atomically and durably replaces the file at `path`, or the one that it links to. The owner and the mode stay. */
+/**
+ * Atomically and durably replaces the file at `path`, or the one that it links to. The owner and the mode
+ * stay.
+ */
 export async function replaceOwnedFile(path: string, text: string): Promise<void> {
   const file = await realpath(path);
   const { uid, gid, mode } = await stat(file);

@@ -1,9 +1,13 @@
-/** The hosts and users whose secret or certificates need an operator, for `ctl status` and `rotate --finish`. */
+/**
+ * The hosts and users whose secret or certificates need an operator, for `ctl status` and `rotate --finish`.
+ */
 import type { MemberState } from "../../codec/gen/plain.ts";
 
 export const memberNameOf = ({ member }: MemberState): string => member!.name || member!.ID.toString(16);
 
-/** Returns the names of the members and users that lack the secret with the ID `currentId`, or may lack it. */
+/**
+ * Returns the names of the members and users that lack the secret with the ID `currentId`, or may lack it.
+ */
 export function rotationProgressOf(states: readonly MemberState[], currentId: string) {
   const changed = states.filter(({ secret }) => secret?.id === currentId);
   const others = states.filter((state) => !changed.includes(state));

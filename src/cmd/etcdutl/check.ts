@@ -1,4 +1,7 @@
-/** `etclite utl check`: verifies a data directory without modifying it, and reports its problems and what a start would do. */
+/**
+ * `etclite utl check`: verifies a data directory without modifying it, and reports its problems and what a
+ * start would do.
+ */
 
 import { isatty } from "node:tty";
 import type { Config } from "../../config/config.ts";

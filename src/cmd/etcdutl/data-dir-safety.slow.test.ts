@@ -65,7 +65,10 @@ const restoreArgs = async () => [
 ];
 const dirArgs = (dir: string) => ["--data-dir", join(dir, "data"), "--wal-dir", join(dir, "wal")];
 
-/** Runs `command` and copies `dir` after each directory sync and rename. Each copy is what a kill would leave there. */
+/**
+ * Runs `command` and copies `dir` after each directory sync and rename. Each copy is what a kill would leave
+ * there.
+ */
 async function interruptions(dir: string, command: () => Promise<void>): Promise<string[]> {
   const copies: string[] = [];
   const { syncDir, rename } = nodeDisk;
@@ -143,7 +146,9 @@ describe("a failed restore", () => {
 });
 
 describe("a WAL directory", () => {
-  /** Creates `data` and `wal` in a new directory as a first start does. The database has applied nothing yet. */
+  /**
+   * Creates `data` and `wal` in a new directory as a first start does. The database has applied nothing yet.
+   */
   async function started(name: string): Promise<{ dir: string; dataDir: string; walDir: string }> {
     const dir = join(root, name);
     const [dataDir, walDir] = [join(dir, "data"), join(dir, "wal")];

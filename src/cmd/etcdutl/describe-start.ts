@@ -1,4 +1,7 @@
-/** Runs the server's start decision on a stopped member, without changing anything and without contacting its peers. */
+/**
+ * Runs the server's start decision on a stopped member, without changing anything and without contacting its
+ * peers.
+ */
 
 import { openTarget } from "../../backup/open-target.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -61,7 +64,10 @@ export async function describeStart(
   }
 }
 
-/** The member is taken to have served, because `decide` leaves it to a start with `auto` or a shared log to rejoin by itself. */
+/**
+ * The member is taken to have served, because `decide` leaves it to a start with `auto` or a shared log to
+ * rejoin by itself.
+ */
 function describeFailure(config: Config, error: unknown): StartDescription {
   const { action } = decide(initialFacts(policyOf(config), failedWith(error, true)));
   const reason = messageOf(error);
@@ -117,7 +123,10 @@ async function describeOpen(
   return describeLoaded(found, config, data, wal);
 }
 
-/** What the check has read of the database, in place of the open backend. Without a report, the database is empty. */
+/**
+ * What the check has read of the database, in place of the open backend. Without a report, the database is
+ * empty.
+ */
 function databaseOf(report: StoreReport | undefined): StoredState {
   const { state, meta } = report ?? {};
   return {

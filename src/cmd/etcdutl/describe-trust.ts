@@ -5,7 +5,8 @@ import { type KnownCertificate, TrustState } from "../../state/auth/trust-state.
 const usersMax = 20;
 
 /**
- * Returns the lines to print after the restore of a snapshot file; none for a cluster that shows no sign of a cluster secret.
+ * Returns the lines to print after the restore of a snapshot file; none for a cluster that shows no sign of a
+ * cluster secret.
  * @param restored The certificates that the snapshot lists.
  * @param secretFile `cluster-secret-file` of the configuration file; empty if there is none.
  */

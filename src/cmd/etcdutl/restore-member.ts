@@ -1,4 +1,7 @@
-/** Determines which member or shared log a restore creates, from the flags and the member's configuration file. */
+/**
+ * Determines which member or shared log a restore creates, from the flags and the member's configuration
+ * file.
+ */
 import { readFileSync } from "node:fs";
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../../config/bootstrap.ts";
@@ -106,7 +109,10 @@ function checkSharedLog(url: string, flags: CommandCall["flags"]): void {
   }
 }
 
-/** Loads `--config-file` as the server does, so that both derive the same defaults. Resolves with undefined without that flag. */
+/**
+ * Loads `--config-file` as the server does, so that both derive the same defaults. Resolves with undefined
+ * without that flag.
+ */
 export async function readConfigFlag(flags: CommandCall["flags"]): Promise<Config | undefined> {
   const path = flags.string("config-file");
   if (path === "") return undefined;

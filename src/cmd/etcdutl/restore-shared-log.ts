@@ -1,4 +1,7 @@
-/** Creates a shared log that starts with a restored store. Members load it from there, so no data directory is written. */
+/**
+ * Creates a shared log that starts with a restored store. Members load it from there, so no data directory is
+ * written.
+ */
 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -34,9 +37,10 @@ export interface NewSharedLog {
 const timeoutMs = 10_000;
 
 /**
- * Creates the log, and resolves to the result of `fillStore`. That function creates a backend without members in `storeDir`,
- * which is inside a temporary directory.
- * @throws Error if a log exists already, or the error of `fillStore` or of the store. No log is changed or partly created.
+ * Creates the log, and resolves to the result of `fillStore`. That function creates a backend without members
+ * in `storeDir`, which is inside a temporary directory.
+ * @throws Error if a log exists already, or the error of `fillStore` or of the store. No log is changed or
+ * partly created.
  */
 export async function createSharedLog<T>(
   { sharedLog: url, passwordFile }: NewSharedLog,

@@ -125,7 +125,10 @@ function describeError(error: FlagError, command: Command, { isNative }: Command
   return error.message + (replacement ?? hint);
 }
 
-/** Returns the argument that should have named a subcommand of `path`. `words` are the arguments other than flags. */
+/**
+ * Returns the argument that should have named a subcommand of `path`. `words` are the arguments other than
+ * flags.
+ */
 function unknownCommandOf(path: Path, words: readonly string[], parsed: Parsed): string | undefined {
   // cobra reports an unknown top-level command even with an invalid flag or with --help.
   if (path.length === 1 && words.length > 0) return words[0];
@@ -208,7 +211,10 @@ function rejectUnknown(
   return 1;
 }
 
-/** Returns the end of the error for a subcommand or flag that has been replaced, and undefined for any other `arg`. */
+/**
+ * Returns the end of the error for a subcommand or flag that has been replaced, and undefined for any other
+ * `arg`.
+ */
 function replacementOf(arg: string, { replacements = {} }: Command): string | undefined {
   return Object.hasOwn(replacements, arg) ? `: use ${goQuote(replacements[arg]!)} instead` : undefined;
 }

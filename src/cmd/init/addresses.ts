@@ -69,7 +69,10 @@ export function checkDistinct(members: readonly Placement[]): void {
   if (taken) throw new Error(`two members would listen on ${taken}: each one uses PORT and the next port`);
 }
 
-/** A member listens on all interfaces, because its address may be assigned after it has started, or be translated. */
+/**
+ * A member listens on all interfaces, because its address may be assigned after it has started, or be
+ * translated.
+ */
 export function urlsOf(member: Placement): Record<string, string> {
   const wildcard = member.host.includes(":") ? "[::]" : "0.0.0.0";
   const listener = isLoopback(member.host) ? member : { ...member, host: wildcard };
@@ -102,7 +105,10 @@ export async function localMembers(members: readonly Placement[]): Promise<Place
 export const describeMembers = (members: readonly Placement[]): string =>
   members.map(({ name, host }) => `${name} (${host})`).join(", ");
 
-/** Returns this host among the members that `init` was given. `name` may be empty. @throws Error unless exactly one matches. */
+/**
+ * Returns this host among the members that `init` was given. `name` may be empty. @throws Error unless
+ * exactly one matches.
+ */
 export async function findListedMember(members: readonly Placement[], name: string): Promise<Placement> {
   if (name === "" && members.length === 1) return members[0]!;
 
@@ -114,7 +120,10 @@ export async function findListedMember(members: readonly Placement[], name: stri
   throw new Error(`${problem}: set --name to one of ${describeMembers(members)}`);
 }
 
-/** Returns the source address that the routing table gives for the first of `members` with a route. No packet is sent to them. */
+/**
+ * Returns the source address that the routing table gives for the first of `members` with a route. No packet
+ * is sent to them.
+ */
 export async function routedHost(members: readonly Placement[]): Promise<string | undefined> {
   for (const { host, peerPort } of members) {
     for (const { address, family } of await resolveHost(host)) {

@@ -1,4 +1,7 @@
-/** Writes the files of a host that has no configuration yet. `init` and `join` differ only in where the setup comes from. */
+/**
+ * Writes the files of a host that has no configuration yet. `init` and `join` differ only in where the setup
+ * comes from.
+ */
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -66,8 +69,8 @@ export async function configureHost(setup: ClusterSetup, local: Placement, call:
 }
 
 /**
- * Returns `initial-cluster` for a host without data. It omits the host unless the token lists it at its address, which keeps the member
- * from bootstrapping a second cluster.
+ * Returns `initial-cluster` for a host without data. It omits the host unless the token lists it at its
+ * address, which keeps the member from bootstrapping a second cluster.
  * @throws Error if the member could then join no peer.
  */
 export function initialClusterFor(setup: ClusterSetup, local: Placement): string {
@@ -96,7 +99,10 @@ export async function parseConfig(configFile: string, text: string): Promise<Con
   return loaded.config;
 }
 
-/** Writes `files` beside `configFile`, and prepares the service if that is its file. Resolves with lines for the user. */
+/**
+ * Writes `files` beside `configFile`, and prepares the service if that is its file. Resolves with lines for
+ * the user.
+ */
 async function writeMember(configFile: string, config: Config, files: readonly NewFile[]): Promise<string[]> {
   const isService = configFile === service.configFile;
   const isNew = !existsSync(configFile);
@@ -107,7 +113,8 @@ async function writeMember(configFile: string, config: Config, files: readonly N
 
     const access = isService && isUnitInstalled() ? await planServiceAccess(config) : undefined;
     const remedy = "choose a --config-file in another directory";
-    // The drop-in of a configured member must stay, and a refusal must leave no configuration that would block the next attempt.
+    // The drop-in of a configured member must stay, and a refusal must leave no configuration that would
+    // block the next attempt.
     await requireSameOrMissing(dirname(configFile), files, remedy);
     const notes = access === undefined ? [] : await grantServiceAccess(access);
 

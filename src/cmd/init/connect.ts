@@ -21,7 +21,10 @@ export async function connectAsRoot(secretFile: string, endpoints: readonly stri
   return new Client({ endpoints, ...(await tlsForRoot(secretFile)) });
 }
 
-/** Returns the cluster's state as the member at `endpoint` sees it, or undefined if it does not respond. It needs no quorum. */
+/**
+ * Returns the cluster's state as the member at `endpoint` sees it, or undefined if it does not respond. It
+ * needs no quorum.
+ */
 export async function stateAt(
   secretFile: string,
   endpoint: string,
@@ -44,7 +47,10 @@ export async function stateAt(
   }
 }
 
-/** Returns for each endpoint whether a member responds there that has the secret in `secretText`, or one from a later routine rotation. */
+/**
+ * Returns for each endpoint whether a member responds there that has the secret in `secretText`, or one from
+ * a later routine rotation.
+ */
 export async function probeMembers(secretText: string, endpoints: readonly string[]): Promise<boolean[]> {
   const tls = await tlsFromText(secretText);
   // A member rejects the certificate of a retired secret, but still presents a chain to its CA.

@@ -1,4 +1,7 @@
-/** The context with which `etclite ctl` connects to this host's cluster. It is named after the cluster's token. */
+/**
+ * The context with which `etclite ctl` connects to this host's cluster. It is named after the cluster's
+ * token.
+ */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
@@ -13,7 +16,10 @@ import { processIo } from "../etcdctl/io.ts";
 
 const secretKey = "cluster-secret-file";
 
-/** Keeps the user's other contexts, and the current one unless its secret was replaced. Resolves with a line for the user. */
+/**
+ * Keeps the user's other contexts, and the current one unless its secret was replaced. Resolves with a line
+ * for the user.
+ */
 export async function addContext(host: HostConfig): Promise<string> {
   const { initialClusterToken: name, clusterSecretFile } = host;
   try {

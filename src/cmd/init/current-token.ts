@@ -40,7 +40,10 @@ export async function printToken(
   await printSetup(setup, call);
 }
 
-/** Prints the token for `setup` on standard output and the advice on standard error, and records it as printed. */
+/**
+ * Prints the token for `setup` on standard output and the advice on standard error, and records it as
+ * printed.
+ */
 export async function printSetup(setup: ClusterSetup, call: CommandCall): Promise<void> {
   const { output } = call;
   const host = readHostConfig(configFileOf(call));

@@ -83,7 +83,10 @@ const newIdentity = () => ({
   secretText: generateSecret(),
 });
 
-/** A repeated command reuses this identity, and so generates the files that exist. Any other command is rejected for its differing files. */
+/**
+ * A repeated command reuses this identity, and so generates the files that exist. Any other command is
+ * rejected for its differing files.
+ */
 function existingIdentity(call: CommandCall): ReturnType<typeof newIdentity> | undefined {
   try {
     const host = readHostConfig(configFileOf(call));
@@ -118,7 +121,9 @@ async function rebuiltSetup(listed: readonly Placement[], call: CommandCall): Pr
   };
 }
 
-/** A rebuild beside a running member would be a second cluster with the same credentials and the same backup. */
+/**
+ * A rebuild beside a running member would be a second cluster with the same credentials and the same backup.
+ */
 async function requireLost(
   old: ClusterSetup,
   planned: readonly Placement[],

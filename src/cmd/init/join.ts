@@ -100,7 +100,8 @@ async function joinNewHost(setup: ClusterSetup, call: CommandCall): Promise<void
   const local = await choosePlacement(name, listed, members, flags.string("address"));
   if (isLocalOnly && !isLoopback(local.host)) throw localOnlyError();
 
-  // The cluster may have grown since the token was printed, and no listed peer would keep this host from starting another.
+  // The cluster may have grown since the token was printed, and no listed peer would keep this host from
+  // starting another.
   const isOnlyMember = members.length === 1 && isSamePlacement(members[0]!, local);
   if (isOnlyMember) throw onlyMemberError(local);
 
@@ -156,7 +157,10 @@ function withPlacement(setup: ClusterSetup, local: Placement): ClusterSetup {
   return { ...setup, settings: { ...setup.settings, "initial-cluster": formatPlacements(members) } };
 }
 
-/** Returns the name of the one member that is listed at `address`, or at an address of this host if that is empty. */
+/**
+ * Returns the name of the one member that is listed at `address`, or at an address of this host if that is
+ * empty.
+ */
 async function nameByAddress(members: readonly Placement[], address: string): Promise<string> {
   const isAtAddress = (member: Placement) =>
     isSamePlacement(member, parsePlacement(`${member.name}=${address}`));

@@ -32,7 +32,10 @@ const healthyWaitMs = 10_000;
 const retryMs = 250;
 const requestTimeoutMs = 15_000;
 
-/** The remaining member needs the witness's vote until it has removed the witness, which follows the removal of its peer. */
+/**
+ * The remaining member needs the witness's vote until it has removed the witness, which follows the removal
+ * of its peer.
+ */
 const afterLeavingPair =
   'Keep the witness running until "etclite ctl status" on the remaining host reports "no witness is in use". ' +
   "Then add another host, or delete the witness settings there and restart the member.\n";
@@ -46,7 +49,8 @@ interface View {
 export async function leave(call: CommandCall): Promise<void> {
   const { args, output } = call;
   const configFile = configFileOf(call);
-  // The configuration gets this name once the member is removed, so that a repeated command need not reach the cluster.
+  // The configuration gets this name once the member is removed, so that a repeated command need not reach
+  // the cluster.
   const leftFile = `${configFile}.left`;
 
   const isResumed = !existsSync(configFile) && existsSync(leftFile);
@@ -101,7 +105,10 @@ async function removeDeadHost(host: HostConfig, name: string, { output }: Comman
   if (host.settings["witness"]) output.err(afterLeavingPair);
 }
 
-/** Resolves with false if the cluster has no such member. @throws Error with a remedy if the removal is unsafe or fails. */
+/**
+ * Resolves with false if the cluster has no such member. @throws Error with a remedy if the removal is unsafe
+ * or fails.
+ */
 async function removeMember(host: HostConfig, name: string): Promise<boolean> {
   const { endpoint, state } = await findView(host, name);
   const leaving = state.members.find(({ member }) => member!.name === name);
@@ -125,7 +132,10 @@ async function removeMember(host: HostConfig, name: string): Promise<boolean> {
   }
 }
 
-/** Succeeds also if the member is already removed. Retries while the server does not yet count its peers as healthy. */
+/**
+ * Succeeds also if the member is already removed. Retries while the server does not yet count its peers as
+ * healthy.
+ */
 async function requestRemoval(client: Client, id: bigint, name: string): Promise<void> {
   const endMs = performance.now() + healthyWaitMs;
   for (;;) {
@@ -146,7 +156,10 @@ async function requestRemoval(client: Client, id: bigint, name: string): Promise
   }
 }
 
-/** Prefers the leaving member's own view: it removes itself only when its peers can continue, and waits until they know. */
+/**
+ * Prefers the leaving member's own view: it removes itself only when its peers can continue, and waits until
+ * they know.
+ */
 async function findView(host: HostConfig, name: string): Promise<View> {
   const query = async (endpoint: string): Promise<View[]> => {
     const state = await stateAt(host.clusterSecretFile, endpoint);
@@ -187,7 +200,9 @@ function checkRemaining(host: HostConfig, { members }: ClusterStateResponse, nam
 const abandonAdvice = ({ file, clusterSecretFile }: HostConfig): string =>
   `stop the member and delete ${file} and ${clusterSecretFile}`;
 
-/** Deletes only what `join` has written. The record of the members stays, so that `join` recognizes the data. */
+/**
+ * Deletes only what `join` has written. The record of the members stays, so that `join` recognizes the data.
+ */
 async function deleteFiles(host: HostConfig): Promise<void> {
   const dir = dirname(host.file);
   await removeContext(host);

@@ -189,7 +189,10 @@ async function finish(rotation: Rotation, client: Client): Promise<void> {
   call.output.err(`${result} The cluster accepts only the secret ${currentIdOf(file)}.\n`);
 }
 
-/** A client presents its new certificate only in a new connection, so the members send GOAWAY to those with an old one. */
+/**
+ * A client presents its new certificate only in a new connection, so the members send GOAWAY to those with an
+ * old one.
+ */
 async function settledStates({ host, file }: Rotation, client: Client): Promise<MemberState[]> {
   const renewed = new Set<bigint>();
   const renew = async ({ member }: MemberState) => {
@@ -212,7 +215,10 @@ async function settledStates({ host, file }: Rotation, client: Client): Promise<
   }
 }
 
-/** @throws Error if retiring the old secret would lose the quorum, or without --force would cut off a host or a client. */
+/**
+ * @throws Error if retiring the old secret would lose the quorum, or without --force would cut off a host or
+ * a client.
+ */
 function requireReadyToFinish({ call, file }: Rotation, states: readonly MemberState[]): void {
   const obstacles = obstaclesToFinish(file, states);
   if (obstacles.length === 0) return;
@@ -281,7 +287,10 @@ interface EvictionPlan {
   readonly evicted: readonly string[];
   /** The members that stay, even if they lack the new secret when a majority has it. */
   readonly kept: readonly string[];
-  /** The other members, which the evicted host may have added. They stay only if they get the new secret in time. */
+  /**
+   * The other members, which the evicted host may have added. They stay only if they get the new secret in
+   * time.
+   */
   readonly unlisted: readonly string[];
   readonly keepsQuorum: boolean;
 }

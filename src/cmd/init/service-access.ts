@@ -1,4 +1,7 @@
-/** Gives the systemd service access to the paths and ports of a new configuration, which its sandbox would otherwise deny. */
+/**
+ * Gives the systemd service access to the paths and ports of a new configuration, which its sandbox would
+ * otherwise deny.
+ */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { chmod, chown, rm } from "node:fs/promises";
@@ -21,7 +24,10 @@ export const service = {
 } as const;
 
 const unitDirs = ["/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"];
-/** deploy/debian/postrm knows this name. It sorts before the file of `systemctl edit`, which therefore takes precedence. */
+/**
+ * deploy/debian/postrm knows this name. It sorts before the file of `systemctl edit`, which therefore takes
+ * precedence.
+ */
 const dropIn = { dir: "/etc/systemd/system/etclite.service.d", name: "10-init.conf" };
 const firstUnprivilegedPort = 1024;
 
@@ -61,7 +67,8 @@ export async function planServiceAccess(config: Config): Promise<ServiceAccess> 
     const existing = await existingDir(dir);
     requirePermission(existing, existing === dir ? "write to" : "enter");
     dirs.push(dir);
-    // systemd would bind a directory below a mount point, and the service would then keep a disk that the host has unmounted.
+    // systemd would bind a directory below a mount point, and the service would then keep a disk that the
+    // host has unmounted.
     writable.add((await mountPointsOf(dir)).at(-1) ?? dir);
   }
 
@@ -72,7 +79,10 @@ export async function planServiceAccess(config: Config): Promise<ServiceAccess> 
   return { dirs, settings };
 }
 
-/** Creates the missing directories, and replaces the drop-in of an earlier configuration. Resolves with lines for the user. */
+/**
+ * Creates the missing directories, and replaces the drop-in of an earlier configuration. Resolves with lines
+ * for the user.
+ */
 export async function grantServiceAccess({ dirs, settings }: ServiceAccess): Promise<string[]> {
   const notes: string[] = [];
   for (const dir of dirs) {
@@ -123,7 +133,9 @@ function usesPrivilegedPort(config: Config): boolean {
   return urls.some(({ port }) => Number(port) > 0 && Number(port) < firstUnprivilegedPort);
 }
 
-/** Resolves the links in `path`. @throws Error if the service cannot see the path, or a unit cannot name it. */
+/**
+ * Resolves the links in `path`. @throws Error if the service cannot see the path, or a unit cannot name it.
+ */
 async function resolveVisible(path: string): Promise<string> {
   const real = await resolveLinks(path);
   if (/\p{Cc}/u.test(real))

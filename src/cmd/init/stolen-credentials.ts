@@ -1,4 +1,7 @@
-/** The credentials that an evicted host's configuration gives it, and that a new cluster secret does not replace. */
+/**
+ * The credentials that an evicted host's configuration gives it, and that a new cluster secret does not
+ * replace.
+ */
 import type { HostConfig } from "../etcdctl/host-config.ts";
 
 export interface StolenCredential {

@@ -1,4 +1,7 @@
-/** Applies a token to a host that is already configured, and whose member may be running. It contacts no server. */
+/**
+ * Applies a token to a host that is already configured, and whose member may be running. It contacts no
+ * server.
+ */
 
 import { existsSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
@@ -40,7 +43,10 @@ import {
 
 const secretKey = "cluster-secret-file";
 
-/** A token gives these settings only to a host that lacks them, because they depend on its hardware, paths or addresses. */
+/**
+ * A token gives these settings only to a host that lacks them, because they depend on its hardware, paths or
+ * addresses.
+ */
 const isOnlyDefault = (key: string): boolean =>
   /^(memory-limit|audit-log|log-outputs|listen-.*)$|-file$/.test(key);
 
@@ -187,7 +193,8 @@ function addressSettings(host: HostConfig, local: Placement): Record<string, str
   const move = (key: string, url: string): string => {
     if (url === oldUrls[key]) return newUrls[key]!;
 
-    // A loopback listener that is not advertised is meant for this host only. Moving it would open it to the network.
+    // A loopback listener that is not advertised is meant for this host only. Moving it would open it to the
+    // network.
     const isAdvertised = clientUrls.includes(url) || peerUrls.includes(url);
     if (isLoopback(old.host) && !isAdvertised) return url;
 
@@ -207,7 +214,10 @@ function addressSettings(host: HostConfig, local: Placement): Record<string, str
   return settings;
 }
 
-/** Returns `initial-cluster` for a member with data. The token may be older than what the member knows, so it deletes no member. */
+/**
+ * Returns `initial-cluster` for a member with data. The token may be older than what the member knows, so it
+ * deletes no member.
+ */
 async function mergedMembers(host: HostConfig, setup: ClusterSetup, local: Placement): Promise<string> {
   const configuredText = String(host.settings["initial-cluster"]);
   const configured = parseMembers(configuredText);
@@ -225,7 +235,10 @@ async function mergedMembers(host: HostConfig, setup: ClusterSetup, local: Place
   return isUnchanged ? configuredText : merged;
 }
 
-/** Returns the files that differ from the token's, the secret first. @throws Error if the token's secret must not replace this host's. */
+/**
+ * Returns the files that differ from the token's, the secret first. @throws Error if the token's secret must
+ * not replace this host's.
+ */
 async function fileChanges(host: HostConfig, { files }: ClusterSetup): Promise<FileChange[]> {
   const dir = dirname(host.file);
   const changes: FileChange[] = [];

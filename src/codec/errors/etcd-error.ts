@@ -26,9 +26,15 @@ export const GrpcCode = {
 } as const;
 export type GrpcCode = (typeof GrpcCode)[keyof typeof GrpcCode];
 
-/** Local data is corrupt. Not an `EtcdError`, because those are outcomes on which all members agree. Clients get `DataLoss`. */
+/**
+ * Local data is corrupt. Not an `EtcdError`, because those are outcomes on which all members agree. Clients
+ * get `DataLoss`.
+ */
 export class CorruptionError extends Error {
-  /** Set while the error may be a transient failure of the disk. Clients then get `Unavailable`, and try another member. */
+  /**
+   * Set while the error may be a transient failure of the disk. Clients then get `Unavailable`, and try
+   * another member.
+   */
   isUnconfirmed = false;
 }
 
@@ -76,8 +82,8 @@ export class EtcdError extends Error {
 }
 
 /**
- * An error of a request that was certainly not applied, where the status alone does not prove that. The distinction is not sent over
- * the network, so only callers in the same process see it.
+ * An error of a request that was certainly not applied, where the status alone does not prove that. The
+ * distinction is not sent over the network, so only callers in the same process see it.
  */
 export class NotAppliedError extends EtcdError {
   constructor({ code, message, reason }: EtcdError) {

@@ -1,7 +1,7 @@
 /**
- * The errors that etcd 3.7 returns to clients: for each reason, the name of its gRPC code and its message. The
- * messages must match exactly, because clients such as clientv3 identify errors by text. The reasons are etcd's
- * names without the `Err` or `ErrGRPC` prefix.
+ * The errors that etcd 3.7 returns to clients: for each reason, the name of its gRPC code and its message.
+ * The messages must match exactly, because clients such as clientv3 identify errors by text. The reasons are
+ * etcd's names without the `Err` or `ErrGRPC` prefix.
  */
 
 const keyValue = {
@@ -118,8 +118,9 @@ const request = {
   canceled: ["canceled", "etcdserver: request canceled"],
   deadlineExceeded: ["deadlineExceeded", "etcdserver: context deadline exceeded"],
   /**
-   * Sends the client to another member. The text is from an old grpc-go, and clientv3 retries even a write after it
-   * (`isSafeRetryMutableRPC`). It must therefore never be the response to a request that may have been proposed.
+   * Sends the client to another member. The text is from an old grpc-go, and clientv3 retries even a write
+   * after it (`isSafeRetryMutableRPC`). It must therefore never be the response to a request that may have
+   * been proposed.
    */
   noConnection: ["unavailable", "there is no connection available"],
   contextCanceled: ["canceled", "context canceled"],
@@ -134,8 +135,8 @@ export type ErrorReason = keyof typeof reasons;
 export const memoryShortText = `${request.tooManyRequests[1]} for the member's memory; retry later or raise --memory-limit`;
 
 /**
- * Maps an error text that was received from another process to its reason; undefined if etcd defines no such error.
- * Only this function, and its counterpart in the browser console, identify these errors by text.
+ * Maps an error text that was received from another process to its reason; undefined if etcd defines no such
+ * error. Only this function, and its counterpart in the browser console, identify these errors by text.
  * @param among Finds the first of these reasons anywhere in `text`, with any package prefix ("etcdserver: ",
  * "membership: "). Peer responses and watch cancel reasons need this. By default, the whole text must match.
  */

@@ -11,8 +11,8 @@ export interface ErrorFactory {
 }
 
 /**
- * etcd's errors by reason. Call an entry to create the error (`throw errors.compacted()`), or read its code and
- * text (`errors.compacted.text`).
+ * etcd's errors by reason. Call an entry to create the error (`throw errors.compacted()`), or read its code
+ * and text (`errors.compacted.text`).
  */
 export const errors = Object.fromEntries(
   Object.entries(reasons).map(([reason, [codeName, text]]) => {

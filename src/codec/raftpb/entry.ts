@@ -39,7 +39,10 @@ export interface HardState {
   /** The candidate voted for in `term`, 0n for none. */
   readonly vote: MemberId;
   readonly commit: RaftIndex;
-  /** etclite extension, field 100: the disk has lost state that this member had acknowledged (raft/recovery.ts). */
+  /**
+   * etclite extension, field 100: the disk has lost state that this member had acknowledged
+   * (raft/recovery.ts).
+   */
   readonly isRecovering?: true;
 }
 

@@ -68,7 +68,10 @@ export interface Message {
   readonly index: RaftIndex;
   readonly entries: readonly Entry[];
   readonly commit: RaftIndex;
-  /** prop on a shared log: the member that asks to join. heartbeat: see raft/fence.ts. Otherwise only in raftpb's local storage messages. */
+  /**
+   * prop on a shared log: the member that asks to join. heartbeat: see raft/fence.ts. Otherwise only in
+   * raftpb's local storage messages.
+   */
   readonly vote: MemberId;
   readonly snapshot: Snapshot | undefined;
   readonly reject: boolean;

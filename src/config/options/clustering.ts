@@ -32,7 +32,10 @@ export const clusteringOptions = {
     default: "etcd-cluster",
     help: "Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being confused.",
   }),
-  /** Empty selects Raft. Parsed by `parseSharedLogUrl`. It may contain a password: display it with `redactValue`. */
+  /**
+   * Empty selects Raft. Parsed by `parseSharedLogUrl`. It may contain a password: display it with
+   * `redactValue`.
+   */
   sharedLog: text("shared-log", {
     default: "",
     isExtension: true,

@@ -34,12 +34,13 @@ const colors = HighlightStyle.define([
 ]);
 
 /**
- * Handles typing over a selection. Chromium would keep the color of the replaced text in an inline style, which the
- * Content Security Policy blocks and reports.
+ * Handles typing over a selection. Chromium would keep the color of the replaced text in an inline style,
+ * which the Content Security Policy blocks and reports.
  */
 const replaceSelection = EditorView.domEventHandlers({
   beforeinput(event, view) {
-    // Only Chromium has `ShadowRoot.getSelection`. The editor's own selection may not have caught up with it yet.
+    // Only Chromium has `ShadowRoot.getSelection`. The editor's own selection may not have caught up with it
+    // yet.
     const selected = (view.root as Partial<Document>).getSelection?.();
     const range = selected?.rangeCount ? selected.getRangeAt(0) : undefined;
     if (event.inputType !== "insertText" || event.data === null || !range || range.collapsed) return false;
@@ -62,14 +63,17 @@ const languageOf = (text: string): Extension => languages[apparentSyntax(text) ?
 /** The syntax is detected from this many characters at the start of the text. */
 const detectedCharacters = 4_096;
 
-/** Creates an editor in `host`. Returns functions that read its text, replace it as one undoable edit, focus it and release it. */
+/**
+ * Creates an editor in `host`. Returns functions that read its text, replace it as one undoable edit, focus
+ * it and release it.
+ */
 export function mountEditor(
   host: HTMLElement,
   text: string,
   label: string,
 ): { read(): string; write(text: string): void; focus(): void; destroy(): void } {
-  // In a document, CodeMirror adds a <style> element, which the Content Security Policy blocks. In a shadow root it uses a
-  // constructed style sheet, which is allowed.
+  // In a document, CodeMirror adds a <style> element, which the Content Security Policy blocks. In a shadow
+  // root it uses a constructed style sheet, which is allowed.
   const root = host.attachShadow({ mode: "open" });
   const language = new Compartment();
   const followSyntax = EditorState.transactionExtender.of(({ newDoc, startState }) => {

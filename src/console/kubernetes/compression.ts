@@ -1,6 +1,6 @@
 /**
- * Opens the frame in which Kubernetes 1.38 and later can store an object: `\0k8s`, an algorithm byte, the little-endian
- * CRC-32C of all other bytes, and the body.
+ * Opens the frame in which Kubernetes 1.38 and later can store an object: `\0k8s`, an algorithm byte, the
+ * little-endian CRC-32C of all other bytes, and the body.
  * @see `pkg/storage/value/compression/format.go` in k8s.io/apiserver
  */
 import { Inflate } from "fflate";

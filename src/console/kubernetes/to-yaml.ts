@@ -6,8 +6,8 @@ import { fieldTree, readFields } from "../protobuf.ts";
 import { decodeObject, type JsonObject, parseJson } from "./decode-object.ts";
 
 /**
- * Formats a value for which `guessFormat` returns "kubernetes". An object that the schema does not describe is shown by
- * field number.
+ * Formats a value for which `guessFormat` returns "kubernetes". An object that the schema does not describe
+ * is shown by field number.
  * @param showsManagedFields As kubectl's `--show-managed-fields`.
  */
 export function kubernetesYaml(value: string, showsManagedFields: boolean): string {

@@ -198,7 +198,10 @@ const advice: Readonly<Record<string, string>> = {
   CORRUPT: "Its data differs from that of the other members.",
 };
 
-/** Every member that reaches the quota raises its own NOSPACE alarm. They have one remedy, so they share a notice. */
+/**
+ * Every member that reaches the quota raises its own NOSPACE alarm. They have one remedy, so they share a
+ * notice.
+ */
 function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[]): HTMLElement[] {
   const stateOf = ({ memberID }: Alarm) => members.find(({ member }) => member.ID === memberID);
   const groups = Map.groupBy(alarms, (alarm) => {

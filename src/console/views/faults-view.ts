@@ -1,6 +1,6 @@
 /**
- * The fault panel of `etclite dev`, a separate bundle that other servers' consoles never load. It calls only the control
- * server (cmd/dev/control-server.ts), so it works while the member that served the page is down.
+ * The fault panel of `etclite dev`, a separate bundle that other servers' consoles never load. It calls only
+ * the control server (cmd/dev/control-server.ts), so it works while the member that served the page is down.
  */
 import { action, h, notify, replace } from "../dom.ts";
 import type { View } from "../view.ts";

@@ -44,7 +44,10 @@ export class KeyPane {
   readonly #key: string;
   readonly #canWrite: boolean;
   readonly #closed = new AbortController();
-  /** Undefined if the key does not currently exist. An action applies to the version that was current when it started. */
+  /**
+   * Undefined if the key does not currently exist. An action applies to the version that was current when it
+   * started.
+   */
   #version: Version | undefined;
   #isLoaded = false;
   #isLive = false;
@@ -198,7 +201,9 @@ export class KeyPane {
   }
 }
 
-/** Whether the text editor preserves the value. It would corrupt binary data and normalize CRLF line endings. */
+/**
+ * Whether the text editor preserves the value. It would corrupt binary data and normalize CRLF line endings.
+ */
 function isSafeToType(value: string): boolean {
   const isBinary = readEnvelope(value) !== undefined || ["protobuf", "hex"].includes(guessFormat(value));
   return !isBinary && !value.includes("\r");

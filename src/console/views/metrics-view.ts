@@ -185,7 +185,8 @@ class MetricsView implements View {
     const isFull = this.#times[0]! < earliestMs;
     if (isFull) this.#times.shift();
 
-    // The lines enter from the right. When they have filled `spanMinMs`, the range grows with them up to `spanMaxMs`.
+    // The lines enter from the right. When they have filled `spanMinMs`, the range grows with them up to
+    // `spanMaxMs`.
     const wantedFromMs = Math.min(this.#times[0]!, now.at - spanMinMs);
     const span = { fromMs: Math.max(earliestMs, wantedFromMs), toMs: now.at };
 

@@ -4,8 +4,8 @@ import { putIfUnchanged, type Version } from "../store.ts";
 import { drawDiff } from "./diff.ts";
 
 /**
- * Writes `value` if the key is still at `base`, which is undefined for a new key. Otherwise shows how the stored value differs,
- * and offers to overwrite it.
+ * Writes `value` if the key is still at `base`, which is undefined for a new key. Otherwise shows how the
+ * stored value differs, and offers to overwrite it.
  * @param lease A lease ID, or 0 for none. By default, the key keeps its lease.
  * @throws DetailedError with the diff if the user declines.
  */

@@ -39,7 +39,8 @@ export function denialPathOf(path: string): string {
 }
 
 /**
- * Opens the audit log, or resolves with undefined if `--audit-log` is not set. While its disk is not mounted, records are dropped.
+ * Opens the audit log, or resolves with undefined if `--audit-log` is not set. While its disk is not mounted,
+ * records are dropped.
  * @throws ConfigError if a file cannot be opened.
  */
 export async function openAudit(

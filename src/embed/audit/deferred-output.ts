@@ -1,4 +1,7 @@
-/** An audit log file whose disk is not mounted yet. As with a full disk, the member serves, and counts the records that it drops. */
+/**
+ * An audit log file whose disk is not mounted yet. As with a full disk, the member serves, and counts the
+ * records that it drops.
+ */
 import { messageOf } from "../../lib/caught.ts";
 import type { LogOutput } from "../../lib/runtime/logs/log-output.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";

@@ -47,8 +47,9 @@ interface AutoOptions {
 }
 
 /**
- * Resolves with the result of `start`, which takes ownership of the data directory, or with "empty" if the backup must be restored
- * instead. If `start` rejects because the data is unusable, the member rejoins under a new ID and `start` is called again.
+ * Resolves with the result of `start`, which takes ownership of the data directory, or with "empty" if the
+ * backup must be restored instead. If `start` rejects because the data is unusable, the member rejoins under
+ * a new ID and `start` is called again.
  * @throws the signal's abort reason if it is aborted first.
  */
 export async function startAuto<T>(
@@ -143,7 +144,8 @@ const hrefs = (cluster: ReadonlyMap<string, readonly { readonly href: string }[]
 const callersMax = 100;
 
 /**
- * Opens the ports of a member that is not running Raft yet: the peer port reports its status, and `--listen-metrics-urls` its liveness.
+ * Opens the ports of a member that is not running Raft yet: the peer port reports its status, and
+ * `--listen-metrics-urls` its liveness.
  * @throws the system's error if a port cannot be bound.
  */
 export async function openBootstrapListener(config: Config, logger: Logger): Promise<BootstrapListener> {

@@ -1,4 +1,6 @@
-/** The recovery steps that use a member's backup, on its real disks and ports. Loaded only with `--backup-to`. */
+/**
+ * The recovery steps that use a member's backup, on its real disks and ports. Loaded only with `--backup-to`.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { openTarget } from "../../backup/open-target.ts";
 import { timeText } from "../../backup/plan-restore.ts";
@@ -40,7 +42,10 @@ const operatorPollMs = 1_000;
 /** A member that has current data never needs it. */
 const loadRestore = () => import("../../backup/restore/automatic-restore.ts");
 
-/** The methods implement those of `RecoveryHost`. Except for `askBackup`, they need the data directory to be closed. */
+/**
+ * The methods implement those of `RecoveryHost`. Except for `askBackup`, they need the data directory to be
+ * closed.
+ */
 export class BackupRecovery {
   /** Set once this process has restored the backup. */
   restored: AutomaticRestore | undefined;
@@ -114,7 +119,8 @@ export class BackupRecovery {
         // An operator has supplied data since the directory was found empty.
         if ((await takeInventory(this.#dirs)).hasWal) return "ended";
 
-        // `utl restore` can then create the directory while this member waits. If this fails, a restore reports why.
+        // `utl restore` can then create the directory while this member waits. If this fails, a restore
+        // reports why.
         const dirs = await setMemberAside(this.#dirs).catch(() => []);
         if (dirs.length > 0) {
           logger

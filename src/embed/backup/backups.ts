@@ -55,9 +55,13 @@ interface BackedUp {
   readonly peerPort: Pick<PeerPort, "backupPositionOf"> | undefined;
 }
 
-/** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is invalid. */
+/**
+ * Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is
+ * invalid.
+ */
 export async function openBackups(config: Config): Promise<Backups> {
-  // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores nothing.
+  // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores
+  // nothing.
   const target = await openTarget(config.backupTo, config.backupKeyFile, true);
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;

@@ -1,4 +1,7 @@
-/** Generates a CA, a server certificate and a client certificate for a local cluster. The CA's key is never stored. */
+/**
+ * Generates a CA, a server certificate and a client certificate for a local cluster. The CA's key is never
+ * stored.
+ */
 import { randomBytes, X509Certificate } from "node:crypto";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { resolve } from "node:path";
@@ -16,7 +19,10 @@ export interface GeneratedFiles {
   readonly client: { readonly certFile: string; readonly keyFile: string };
 }
 
-/** Writes the files to `dir`, unless it has a set that is valid for at least 30 more days. Rejects with the system error. */
+/**
+ * Writes the files to `dir`, unless it has a set that is valid for at least 30 more days. Rejects with the
+ * system error.
+ */
 export async function generateCertificates(dir: string): Promise<GeneratedFiles> {
   const pair = (name: string) => ({
     certFile: resolve(dir, `${name}.pem`),

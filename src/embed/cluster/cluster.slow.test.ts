@@ -71,7 +71,10 @@ async function write(endpoint: string, value: string): Promise<void> {
     .finally(() => client.close());
 }
 
-/** Sends a request on a new connection. `ended` resolves to the error code, or to "end" after an orderly close. */
+/**
+ * Sends a request on a new connection. `ended` resolves to the error code, or to "end" after an orderly
+ * close.
+ */
 function openConnection(endpoint: string) {
   const socket = connect(Number(new URL(endpoint).port), "127.0.0.1");
   socket.write("GET /version HTTP/1.1\r\nHost: test\r\n\r\n");

@@ -1,6 +1,6 @@
 /**
- * A cluster whose members all run in this process and can fail on demand. `etclite dev` and `etclite run` use it too. See
- * DESIGN.md.
+ * A cluster whose members all run in this process and can fail on demand. `etclite dev` and `etclite run` use
+ * it too. See DESIGN.md.
  *
  *     await using cluster = await EtcdCluster.start({ members: 3 });
  *     const name = await cluster.kill("leader");
@@ -30,9 +30,9 @@ const electionsMax = 15;
 const delayMsMax = 60_000;
 
 /**
- * A method's `target` is the name of a member, "leader" or "follower". The last two wait for a leader like `leader()`.
- * Faults take effect in call order and can be combined. The methods reject with `ConfigError` if the target or an argument
- * is invalid.
+ * A method's `target` is the name of a member, "leader" or "follower". The last two wait for a leader like
+ * `leader()`. Faults take effect in call order and can be combined. The methods reject with `ConfigError` if
+ * the target or an argument is invalid.
  */
 export class EtcdCluster implements AsyncDisposable {
   readonly #members: LocalMember[] = [];
@@ -54,8 +54,8 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts a cluster, and resolves when every member is ready and has the seed and the users. Nothing is left open on
-   * failure.
+   * Starts a cluster, and resolves when every member is ready and has the seed and the users. Nothing is left
+   * open on failure.
    * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
    */
   static async start(options: EtcdClusterOptions = {}): Promise<EtcdCluster> {
@@ -94,7 +94,10 @@ export class EtcdCluster implements AsyncDisposable {
     return this.#isSeeded;
   }
 
-  /** The environment variables with which etcdctl and other clients connect, as the first user if there are users. */
+  /**
+   * The environment variables with which etcdctl and other clients connect, as the first user if there are
+   * users.
+   */
   get env(): Record<string, string> {
     const env: Record<string, string> = {};
     const share = (name: string, value: string) =>
@@ -132,14 +135,17 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   /**
-   * Stops a member like SIGKILL: its connections are reset, its port rejects new ones, and it does not transfer
-   * leadership. Resolves to its name.
+   * Stops a member like SIGKILL: its connections are reset, its port rejects new ones, and it does not
+   * transfer leadership. Resolves to its name.
    */
   kill(target: string): Promise<string> {
     return this.#change(target, (member) => member.kill());
   }
 
-  /** Suspends a member like SIGSTOP: it accepts connections, but responds to neither clients nor peers. Resolves to its name. */
+  /**
+   * Suspends a member like SIGSTOP: it accepts connections, but responds to neither clients nor peers.
+   * Resolves to its name.
+   */
   pause(target: string): Promise<string> {
     return this.#change(target, (member) => {
       const { name, state } = member.status;
@@ -156,7 +162,10 @@ export class EtcdCluster implements AsyncDisposable {
     });
   }
 
-  /** Delays everything that a member sends to clients and peers by `delayMs`, from 0 to 60,000. Resolves to its name. */
+  /**
+   * Delays everything that a member sends to clients and peers by `delayMs`, from 0 to 60,000. Resolves to
+   * its name.
+   */
   delay(target: string, delayMs: number): Promise<string> {
     return this.#change(target, (member) => {
       if (typeof delayMs !== "number" || !(delayMs >= 0 && delayMs <= delayMsMax))
@@ -166,8 +175,9 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   /**
-   * Removes the faults of a member, or of all members. A killed member restarts with its data, on the same ports. If a quorum
-   * is connected, waits at most 15 election timeouts until there is a leader and those members have rejoined.
+   * Removes the faults of a member, or of all members. A killed member restarts with its data, on the same
+   * ports. If a quorum is connected, waits at most 15 election timeouts until there is a leader and those
+   * members have rejoined.
    */
   async restore(target?: string): Promise<void> {
     const restore = (member: LocalMember) => member.restore(this.#closing.signal);
@@ -260,7 +270,9 @@ export class EtcdCluster implements AsyncDisposable {
     for (const [at, { from, to }] of pairs.entries()) await from.link(to, ports[at]!);
   }
 
-  /** Writes the seed and the users, and waits until every member has them. `seedName` is for error messages. */
+  /**
+   * Writes the seed and the users, and waits until every member has them. `seedName` is for error messages.
+   */
   async #provision(
     running: readonly RunningMember[],
     keys: KeyAndValue[] | undefined,

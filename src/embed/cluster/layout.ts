@@ -13,8 +13,8 @@ export interface Layout {
 }
 
 /**
- * Returns the members' configurations. Ports may differ between runs, because persistent members publish their current URLs
- * to their peers.
+ * Returns the members' configurations. Ports may differ between runs, because persistent members publish
+ * their current URLs to their peers.
  * @throws ConfigError if a setting is invalid or a requested port is in use.
  */
 export async function layOut(

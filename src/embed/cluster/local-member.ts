@@ -112,7 +112,9 @@ export class LocalMember {
     await relay.listen(port);
   }
 
-  /** Starts the server, and resolves when its listeners are open. Clients can connect after `admitClients`. */
+  /**
+   * Starts the server, and resolves when its listeners are open. Clients can connect after `admitClients`.
+   */
   async start(signal: AbortSignal): Promise<void> {
     const { config, logger, hasPeers: peers, witness, onExit } = this.#options;
     const witnessStore = witness?.storeFor(() => this.isConnected);
@@ -164,7 +166,10 @@ export class LocalMember {
     if (this.#hooks) await this.#clients.listen(this.config.advertiseClientUrls[0]!.port);
   }
 
-  /** Resets the connections before the server stops, so that neither clients nor peers receive anything from its shutdown. */
+  /**
+   * Resets the connections before the server stops, so that neither clients nor peers receive anything from
+   * its shutdown.
+   */
   async kill(): Promise<void> {
     const [running, process] = [this.#running, this.#process];
     this.#running = undefined;
@@ -233,7 +238,9 @@ export class LocalMember {
   }
 }
 
-/** As in a stopped process, time advances during a pause, and the timers that expire in it fire afterwards. */
+/**
+ * As in a stopped process, time advances during a pause, and the timers that expire in it fire afterwards.
+ */
 class PausableClock implements Clock {
   readonly monotonicMs = systemClock.monotonicMs;
   readonly wallMs = systemClock.wallMs;

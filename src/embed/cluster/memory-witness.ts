@@ -1,4 +1,7 @@
-/** The witness of a local cluster. It is not persisted: two members that start together replace a missing record. */
+/**
+ * The witness of a local cluster. It is not persisted: two members that start together replace a missing
+ * record.
+ */
 import type { WitnessStore } from "../../replication/raft/witness/store.ts";
 
 export class MemoryWitness {

@@ -25,15 +25,17 @@ export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "log
   readonly witness?: boolean | undefined;
   /** The client port of m1. The other members use the following ports. Default, or if 0: free ports. */
   readonly port?: number | undefined;
-  /** Receives one subdirectory per member. Default: the data is kept in memory until the cluster is closed. */
+  /**
+   * Receives one subdirectory per member. Default: the data is kept in memory until the cluster is closed.
+   */
   readonly dataDir?: string | undefined;
   /** Serves clients over TLS with generated certificates. Add `clientCertAuth` for mutual TLS. */
   readonly tls?: boolean | undefined;
   /** Creates these users and enables authentication. If "root" is not listed, it gets a random password. */
   readonly users?: readonly ClusterUser[] | undefined;
   /**
-   * The initial keys: the path of a YAML or JSON file in the format of the console's export, or that file's entries.
-   * They are written only if the cluster has never had any keys.
+   * The initial keys: the path of a YAML or JSON file in the format of the console's export, or that file's
+   * entries. They are written only if the cluster has never had any keys.
    */
   readonly seed?:
     | string
@@ -42,7 +44,10 @@ export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "log
   /** Receives each server log line as JSON. Without it, nothing is logged. */
   readonly onLog?: ((line: string) => void) | undefined;
   readonly logLevel?: LogLevel | undefined;
-  /** Called when a member stops because of an unrecoverable error, such as a disk failure. Default: `console.error`. */
+  /**
+   * Called when a member stops because of an unrecoverable error, such as a disk failure. Default:
+   * `console.error`.
+   */
   readonly onFatal?: ((error: Error) => void) | undefined;
   /** Aborts the startup. */
   readonly signal?: AbortSignal | undefined;

@@ -1,6 +1,6 @@
 /**
- * Writes the seed and the users of a local cluster. The requests are proposed as root without a token, because a
- * persistent cluster may already have authentication enabled with other passwords.
+ * Writes the seed and the users of a local cluster. The requests are proposed as root without a token,
+ * because a persistent cluster may already have authentication enabled with other passwords.
  */
 
 import { Permission_Type } from "../../codec/gen/services.ts";
@@ -79,8 +79,8 @@ export async function writeSeed(
 }
 
 /**
- * Creates the users, which must include root, each with a role of the same name, and enables authentication. An existing
- * user gets the given password and grants.
+ * Creates the users, which must include root, each with a role of the same name, and enables authentication.
+ * An existing user gets the given password and grants.
  */
 export async function writeUsers(server: EtcdServer, users: readonly ClusterUser[]): Promise<void> {
   const { auth } = server;

@@ -1,4 +1,6 @@
-/** A TCP relay on the loopback interface that can hold, delay and reset the connections that pass through it. */
+/**
+ * A TCP relay on the loopback interface that can hold, delay and reset the connections that pass through it.
+ */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
 export interface Conditions {

@@ -1,4 +1,7 @@
-/** Reports each unmet expectation of an environment for Bitnami's image, as a problem and as an error in the log. */
+/**
+ * Reports each unmet expectation of an environment for Bitnami's image, as a problem and as an error in the
+ * log.
+ */
 import { existsSync } from "node:fs";
 import { defaultMismatches, passwordMismatch } from "../../config/bitnami.ts";
 import type { Config } from "../../config/config.ts";

@@ -1,4 +1,7 @@
-/** Lists the problems that follow from the server's state, and exports the whole list. Other components add theirs through the logger. */
+/**
+ * Lists the problems that follow from the server's state, and exports the whole list. Other components add
+ * theirs through the logger.
+ */
 import { AlarmType } from "../../codec/gen/services.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";

@@ -1,4 +1,6 @@
-/** The `typed-client` suite runs this entry point in Chromium. It needs only `fetch`, which every runtime has. */
+/**
+ * The `typed-client` suite runs this entry point in Chromium. It needs only `fetch`, which every runtime has.
+ */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { connect } from "./client-browser.ts";

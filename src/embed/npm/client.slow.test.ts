@@ -1,4 +1,7 @@
-/** "etclite/client" on a network that fails. The contract that all transports share is in test/e2e/typed-client. */
+/**
+ * "etclite/client" on a network that fails. The contract that all transports share is in
+ * test/e2e/typed-client.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

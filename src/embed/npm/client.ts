@@ -30,7 +30,9 @@ restoreNames(api);
 
 /** Servers close connections that ping more often than every 5 s without receiving responses. */
 const pingIntervalMs = 10_000;
-/** With several endpoints, a connection that is silent for 1 s after a request and ignores a ping is closed. */
+/**
+ * With several endpoints, a connection that is silent for 1 s after a request and ignores a ping is closed.
+ */
 const failoverKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 5_000, probeAfterMs: 1_000 };
 /** With one endpoint, new calls move to a new connection early, but those in progress get more time. */
 const singleKeepAlive = { ...failoverKeepAlive, timeoutMs: 10_000 };
@@ -106,7 +108,10 @@ class ClientTls {
     return this.latest.ca ? tlsVariables.ca : tlsVariables.cert;
   }
 
-  /** Reports invalid files and options at once. A function may recover, so it is retried like a connection instead. */
+  /**
+   * Reports invalid files and options at once. A function may recover, so it is retried like a connection
+   * instead.
+   */
   async validate(): Promise<void> {
     if (typeof this.#option === "function") return;
     this.latest = await tlsOf(this.#option, this.#isFromEnvironment);
@@ -125,8 +130,8 @@ class ClientTls {
 }
 
 /**
- * Adds the members' client URLs to the endpoints. Unlike clientv3, it keeps the given endpoints, because the members may
- * advertise URLs that this host cannot reach.
+ * Adds the members' client URLs to the endpoints. Unlike clientv3, it keeps the given endpoints, because the
+ * members may advertise URLs that this host cannot reach.
  */
 class MemberSync {
   readonly #rpc: RpcClient;
@@ -174,7 +179,9 @@ class MemberSync {
     this.#rpc.channel.setEndpoints([...this.#given, ...learned]);
   }
 
-  /** Rejects a server of another cluster: an address can be reused, and "localhost" differs from host to host. */
+  /**
+   * Rejects a server of another cluster: an address can be reused, and "localhost" differs from host to host.
+   */
   async verify({ text }: Endpoint, probe: Probe): Promise<void> {
     if (!this.#clusterId || this.#isReplaced) return;
     const { channel } = this.#rpc;

@@ -173,7 +173,8 @@ describe("the library", () => {
         (error: ClientError) => error,
       );
 
-    // Concurrent writes pass the check before the proposal together, so some exceed the quota when they are applied.
+    // Concurrent writes pass the check before the proposal together, so some exceed the quota when they are
+    // applied.
     const keys = Array.from({ length: 40 }, (_, at) => `key${at}`);
     const failures = await Promise.all(keys.map((key) => put(key, 64 << 10)));
     for (const [at, failure] of failures.entries())

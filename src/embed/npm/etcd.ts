@@ -30,13 +30,14 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
   /**
-   * Lets `start` wait, as the binary does, for an operator or for an unreachable backup, and cancels that wait. Without it,
-   * `start` rejects with the reason instead.
+   * Lets `start` wait, as the binary does, for an operator or for an unreachable backup, and cancels that
+   * wait. Without it, `start` rejects with the reason instead.
    */
   readonly signal?: AbortSignal;
   /**
-   * Called when the server has stopped because of an error that it cannot recover from, or was removed from its cluster. The error
-   * is also the `cause` of later call failures. Default: the error is printed with `console.error`.
+   * Called when the server has stopped because of an error that it cannot recover from, or was removed from
+   * its cluster. The error is also the `cause` of later call failures. Default: the error is printed with
+   * `console.error`.
    */
   readonly onFatal?: (error: Error) => void;
 }
@@ -60,8 +61,8 @@ export class Etcd implements AsyncDisposable {
   }
 
   /**
-   * Starts a server and resolves when it is ready. Unlike the binary, it compacts by default: it keeps an hour of history, and less
-   * if the quota or the disk is nearly full.
+   * Starts a server and resolves when it is ready. Unlike the binary, it compacts by default: it keeps an
+   * hour of history, and less if the quota or the disk is nearly full.
    * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {

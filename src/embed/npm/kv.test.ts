@@ -1,4 +1,7 @@
-/** The key-value API when something happens between two of its requests. The contract is in test/e2e/typed-client. */
+/**
+ * The key-value API when something happens between two of its requests. The contract is in
+ * test/e2e/typed-client.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import * as lease from "../../client/methods/lease.ts";

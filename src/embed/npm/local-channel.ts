@@ -60,7 +60,10 @@ class LocalChannel implements CallChannel {
     }
   }
 
-  /** Also resolves when the channel or the server is closed, or the signal is aborted. @throws EtcdError at the deadline. */
+  /**
+   * Also resolves when the channel or the server is closed, or the signal is aborted. @throws EtcdError at
+   * the deadline.
+   */
   async #untilRestarted({ signal, deadlineMs }: CallOptions): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const wake = () => resolve();
@@ -170,7 +173,10 @@ class ListenedCall implements OpenCall {
     this.#call.cancel();
   }
 
-  /** Fails the call with `error`, because the channel was closed, the member has stopped or the caller's signal was aborted. */
+  /**
+   * Fails the call with `error`, because the channel was closed, the member has stopped or the caller's
+   * signal was aborted.
+   */
   abort(error: EtcdError): void {
     if (this.#isFinished) return;
     this.cancel();

@@ -57,7 +57,10 @@ export class ClientPorts {
     this.isOpen = true;
   }
 
-  /** Closes the ports as a graceful stop does, or reopens them if `absence` is undefined. A port that is in use is tried again. */
+  /**
+   * Closes the ports as a graceful stop does, or reopens them if `absence` is undefined. A port that is in
+   * use is tried again.
+   */
   setAbsence(absence: AbsenceReason | undefined): void {
     if (absence === this.#absence) return;
     this.#absence = absence;

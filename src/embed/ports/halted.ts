@@ -1,7 +1,8 @@
 /**
  * Serves the ports of a member that has halted because of corruption. Exiting would only make its supervisor
  * restart it into the same error, so the process stays up and reports the error: on its metrics ports, and
- * on its client ports unless a peer serves. It holds no lock, so `etclite utl repair` can run at the same time.
+ * on its client ports unless a peer serves. It holds no lock, so `etclite utl repair` can run at the same
+ * time.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";

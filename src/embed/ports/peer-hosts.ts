@@ -7,8 +7,9 @@ import { allowsAllHosts, hostName, isAddress } from "../../transport/host-header
 const nameOf = (text: string): string => hostForRequest(hostName(text.split("://").at(-1)!)).toLowerCase();
 
 /**
- * Returns the check of `--host-whitelist` for the peer port, or undefined if every host is allowed. It also accepts addresses and
- * the hosts of all known peer URLs, so that a whitelist that was written for clients cannot cut members off.
+ * Returns the check of `--host-whitelist` for the peer port, or undefined if every host is allowed. It also
+ * accepts addresses and the hosts of all known peer URLs, so that a whitelist that was written for clients
+ * cannot cut members off.
  */
 export function peerHostCheck(
   config: Config,

@@ -1,4 +1,7 @@
-/** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
+/**
+ * `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that
+ * flag is set.
+ */
 
 import { randomInt } from "node:crypto";
 import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
@@ -42,16 +45,18 @@ export interface SharedStart {
 }
 
 /**
- * Resolves once the member's store is within reach of the log. Nothing is left open on failure, and nothing is written
- * before the log is known to be usable.
- * @throws LogStoreError, Error if the data directory belongs to another cluster, or the signal's abort reason.
+ * Resolves once the member's store is within reach of the log. Nothing is left open on failure, and nothing
+ * is written before the log is known to be usable.
+ * @throws LogStoreError, Error if the data directory belongs to another cluster, or the signal's abort
+ * reason.
  */
 export async function prepareShared(options: SharedHostOptions): Promise<SharedStart> {
   const { config, signal } = options;
   const logger = options.logger.at("shared-log");
   const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
 
-  // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
+  // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest
+  // entries.
   if (marker !== undefined && options.restartCause instanceof DivergedError)
     await writeMarker(storesDirOf(config.dataDir), {
       ...marker,

@@ -34,7 +34,9 @@ export function announceStart(config: Config, data: MemberData, logger: Logger):
   });
 }
 
-/** Logs the memory limit and its source, and warns if the system provides less memory than the member needs. */
+/**
+ * Logs the memory limit and its source, and warns if the system provides less memory than the member needs.
+ */
 export function announceMemoryLimit(config: Config, system: SystemMemory, logger: Logger): void {
   const { limitBytes } = memoryBudget(config, system.bytes);
   const source = config.memoryLimitBytes === 0 ? system.source : "--memory-limit";

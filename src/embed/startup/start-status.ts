@@ -12,8 +12,8 @@ export interface StartStatusOptions {
 }
 
 /**
- * Runs `start`, and reports what it waits for. A member that closes its client ports has found a serving cluster, and with a full disk
- * its start may never end, so the reason for its absence replaces `text`.
+ * Runs `start`, and reports what it waits for. A member that closes its client ports has found a serving
+ * cluster, and with a full disk its start may never end, so the reason for its absence replaces `text`.
  */
 export async function withStartStatus(
   { availability, status, text }: StartStatusOptions,

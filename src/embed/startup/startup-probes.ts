@@ -22,7 +22,10 @@ const health: HealthSource = {
   },
 };
 
-/** Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers or its data. */
+/**
+ * Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers or its
+ * data.
+ */
 export async function openStartupProbes(
   config: Config,
   logger: Logger,

@@ -39,7 +39,10 @@ export interface RootPasswordOptions {
   readonly isTerminal: boolean;
   /** The file that receives the generated password if stderr is not a terminal. */
   readonly file: string;
-  /** Root has a certificate, so nobody needs the generated password. On a stolen disk, it would outlast a rotation. */
+  /**
+   * Root has a certificate, so nobody needs the generated password. On a stolen disk, it would outlast a
+   * rotation.
+   */
   readonly discards?: boolean;
   /** The operator's chosen password. If undefined, one is generated. */
   readonly given?: string | undefined;

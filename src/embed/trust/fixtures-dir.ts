@@ -11,8 +11,8 @@ let temporaryRoot: Promise<string> | undefined;
 const temporaryNames = new WeakMap<Config, string>();
 
 /**
- * Returns the path, without creating it. A member with `--storage-backend memory` may have no writable data directory, so it gets a
- * temporary one, which is removed when the process exits.
+ * Returns the path, without creating it. A member with `--storage-backend memory` may have no writable data
+ * directory, so it gets a temporary one, which is removed when the process exits.
  */
 export async function fixturesDirOf(config: Config): Promise<string> {
   const isTemporary = config.storageBackend === "memory" && (config.autoTls || config.peerAutoTls);

@@ -17,8 +17,9 @@ const requiresCertificate = (url: EtcdUrl, tls: TlsIdentity | undefined): boolea
   isSecure(url) && tls !== undefined && requiresClientCertificates(tls.settings);
 
 /**
- * Logs at most one warning about peer listeners that are reachable from other hosts and require no client certificate: at
- * once if the client port requires certificates, otherwise when the returned function reports that authentication is enabled.
+ * Logs at most one warning about peer listeners that are reachable from other hosts and require no client
+ * certificate: at once if the client port requires certificates, otherwise when the returned function reports
+ * that authentication is enabled.
  */
 export function openPeerPortWarning(
   { config, logger, peers }: { readonly config: Config; readonly logger: Logger; readonly peers: boolean },

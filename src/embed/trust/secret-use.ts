@@ -81,7 +81,10 @@ export class SecretUse {
     return usersOf(this.#oldConnections().filter((old) => !hasMoved(old)));
   }
 
-  /** Each old certificate may belong to another client, which need not be connected now, and so needs a new one of its own. */
+  /**
+   * Each old certificate may belong to another client, which need not be connected now, and so needs a new
+   * one of its own.
+   */
   #usersWithTooFewCertificates(currentId: string, nowMs: number): string[] {
     const valid = this.#trust.certificates().filter(({ expiresMs }) => expiresMs > nowMs);
 

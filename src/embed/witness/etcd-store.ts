@@ -32,7 +32,8 @@ export async function etcdConnector(config: Config, url: WitnessUrl): Promise<Co
       async read(signal) {
         const { kvs, header } = await client.unary(range, { key }, request(signal));
         const [kv] = kvs;
-        // Unlike a revision, the value still identifies the record after the server was restored from a backup.
+        // Unlike a revision, the value still identifies the record after the server was restored from a
+        // backup.
         const value = kv && Buffer.from(kv.value).toString("latin1");
         return value === undefined
           ? undefined

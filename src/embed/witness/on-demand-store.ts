@@ -1,6 +1,6 @@
 /**
- * Connects to a witness only while it is used. An idle connection costs more in TCP keepalives than the hourly handshake, and a
- * NAT router may have dropped it by the time of a failover.
+ * Connects to a witness only while it is used. An idle connection costs more in TCP keepalives than the
+ * hourly handshake, and a NAT router may have dropped it by the time of a failover.
  */
 import { aborted } from "../../lib/aborted.ts";
 import { messageOf } from "../../lib/caught.ts";

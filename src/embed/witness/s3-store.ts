@@ -11,7 +11,10 @@ import type { WitnessUrl } from "../../config/witness-url.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Connect, WitnessConnection } from "./on-demand-store.ts";
 
-/** A record has less than 600 bytes, and there are at most 8. The limit keeps a mistyped key from downloading a large object. */
+/**
+ * A record has less than 600 bytes, and there are at most 8. The limit keeps a mistyped key from downloading
+ * a large object.
+ */
 const recordBytesMax = 8_192;
 /** One for each connection that concurrent writes may have left. */
 const readRetries = 2;

@@ -1,4 +1,7 @@
-/** `--witness`: opens the store and exports the metrics. The clients are loaded only for a member that uses them. */
+/**
+ * `--witness`: opens the store and exports the metrics. The clients are loaded only for a member that uses
+ * them.
+ */
 import type { Config } from "../../config/config.ts";
 import { parseWitnessUrl } from "../../config/witness-url.ts";
 import { type Disk, replaceFile } from "../../lib/disk.ts";

@@ -5,8 +5,8 @@ type Crc32 = (data: Uint8Array | string, previous?: number) => number;
 const bun = (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun;
 
 /**
- * Returns the unsigned checksum of `data`, which is encoded as UTF-8 if it is a string. `previous` is the unsigned
- * checksum of the preceding bytes.
+ * Returns the unsigned checksum of `data`, which is encoded as UTF-8 if it is a string. `previous` is the
+ * unsigned checksum of the preceding bytes.
  */
 export const crc32: Crc32 = bun?.hash.crc32 ?? nodeCrc32();
 

@@ -1,11 +1,11 @@
 /**
- * The oldest supported runtimes, which `engines` in package.json repeats. src/cmd/npm/etclite.cjs makes the same check for
- * the npm package's command, in syntax that any version can parse.
+ * The oldest supported runtimes, which `engines` in package.json repeats. src/cmd/npm/etclite.cjs makes the
+ * same check for the npm package's command, in syntax that any version can parse.
  */
 
 /**
- * `npm run suite -- runtimes --oldest` runs the tests on these. Before Bun 1.4.4, a SQLite connection keeps returning old
- * data after an interrupted iteration. Deno 2.8 does not report the end of a paused TLS stream.
+ * `npm run suite -- runtimes --oldest` runs the tests on these. Before Bun 1.4.4, a SQLite connection keeps
+ * returning old data after an interrupted iteration. Deno 2.8 does not report the end of a paused TLS stream.
  */
 export const oldestVersions = { bun: "1.4.4", deno: "2.9", node: "22.18" } as const;
 const titles = { bun: "Bun", deno: "Deno", node: "Node" } as const;

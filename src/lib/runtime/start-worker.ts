@@ -18,15 +18,17 @@ export const workerPaths = [
 ] as const;
 type WorkerPath = (typeof workerPaths)[number];
 
-/** Only the npm package defines this: the code of each worker as one module without imports of other files. */
+/**
+ * Only the npm package defines this: the code of each worker as one module without imports of other files.
+ */
 declare const ETCLITE_WORKER_CODE: Readonly<Record<WorkerPath, string>> | undefined;
 const workerCode = typeof ETCLITE_WORKER_CODE === "undefined" ? undefined : ETCLITE_WORKER_CODE;
 
 /**
  * Locates a worker by replacing this module's own path below the build's root with `path`. That own path is
- * lib/runtime/start-worker.ts in the sources and in machine code, a .js file in chunks/ in the npm package, and a file at the root in
- * the JIT build. The URL is edited as text because, given a relative URL, the ahead-of-time compiler would include every file that it
- * could name.
+ * lib/runtime/start-worker.ts in the sources and in machine code, a .js file in chunks/ in the npm package,
+ * and a file at the root in the JIT build. The URL is edited as text because, given a relative URL, the
+ * ahead-of-time compiler would include every file that it could name.
  */
 function urlOf(path: WorkerPath): URL {
   const url = import.meta.url;
@@ -35,7 +37,8 @@ function urlOf(path: WorkerPath): URL {
 
   if (workerCode === undefined || existsSync(fileUrl)) return fileUrl;
 
-  // An application has bundled the npm package without the files of the workers, so use the embedded copy of their code.
+  // An application has bundled the npm package without the files of the workers, so use the embedded copy of
+  // their code.
   const code = `${workerCode[path]}\n//# sourceURL=etclite/${path}`;
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }
@@ -89,7 +92,10 @@ export function startLeanWorker(path: WorkerPath): LeanWorker {
   });
 }
 
-/** Called in a thread of `startLeanWorker`. Subscribes to the parent's messages, and returns the function that sends one. */
+/**
+ * Called in a thread of `startLeanWorker`. Subscribes to the parent's messages, and returns the function that
+ * sends one.
+ */
 export function leanParentPort<Incoming, Outgoing>(
   onMessage: (message: Incoming) => void,
 ): (message: Outgoing) => void {

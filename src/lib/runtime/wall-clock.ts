@@ -37,7 +37,10 @@ export const localZone = (atMs: number): number => -new Date(atMs).getTimezoneOf
 const tmWords = 7;
 const gmtoffWord = 5;
 
-/** Resolves to `localZone`, by the C library if possible: the first local `Date` loads ICU's time zones, which takes 6 ms. */
+/**
+ * Resolves to `localZone`, by the C library if possible: the first local `Date` loads ICU's time zones, which
+ * takes 6 ms.
+ */
 export async function openLocalZone(): Promise<(atMs: number) => number> {
   const libc = await openLibc({ localtime_r: { parameters: ["buffer", "buffer"], result: "i64" } });
   if (libc === undefined) return localZone;

@@ -39,7 +39,10 @@ export function handleAppend(raft: Raft, message: Message): void {
   });
 }
 
-/** Acknowledges the entries up to `index`. A leader that may have been replaced gets no help to commit beyond `leaderCommit`. */
+/**
+ * Acknowledges the entries up to `index`. A leader that may have been replaced gets no help to commit beyond
+ * `leaderCommit`.
+ */
 export function acknowledge(raft: Raft, to: MemberId, index: RaftIndex, leaderCommit: RaftIndex): void {
   const isCapped = mayHaveLostTerm(raft) && index > leaderCommit;
   raft.send({ type: MessageType.appResp, to, index: isCapped ? leaderCommit : index });

@@ -55,8 +55,8 @@ function recordLeaderContact(raft: Raft, message: Message): void {
 }
 
 /**
- * Treats the leader's partly received message or snapshot as a heartbeat if the heartbeats are late. On a slow link, they wait
- * behind that data for longer than an election timeout.
+ * Treats the leader's partly received message or snapshot as a heartbeat if the heartbeats are late. On a
+ * slow link, they wait behind that data for longer than an election timeout.
  */
 export function receivingFromLeader(raft: Raft): void {
   if (raft.electionElapsed < raft.config.electionTicks / 4) return;

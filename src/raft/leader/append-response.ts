@@ -39,7 +39,8 @@ function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
   const { index } = message;
   // The follower acknowledged an entry that this log lacks, so one of the two members has since restarted.
   if (index > log.last) {
-    // If a majority has lost that entry, the old probe may match forever. One of this term shows the follower the conflict.
+    // If a majority has lost that entry, the old probe may match forever. One of this term shows the follower
+    // the conflict.
     if (progress.state === "probe") progress.next = log.last + 1;
     return;
   }

@@ -20,15 +20,16 @@ import type { Progress } from "../tracker/progress.ts";
 const windowMessages = 8;
 
 /**
- * Serves a follower whose next entry is not in memory. Returns false if it needs a snapshot instead: the durable log lacks
- * the entry, or the server has declined an optional read.
+ * Serves a follower whose next entry is not in memory. Returns false if it needs a snapshot instead: the
+ * durable log lacks the entry, or the server has declined an optional read.
  */
 export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   const { log, config } = raft;
   const after = (progress.next - 1) as RaftIndex;
   if (!config.readsDurableLog || after === progress.unreadableAfter) return false;
 
-  // A new member loads a snapshot faster than the complete log, and an operator who lowers `keepEntries` wants snapshots.
+  // A new member loads a snapshot faster than the complete log, and an operator who lowers `keepEntries`
+  // wants snapshots.
   const isOptional = progress.state !== "replicate" && after < catchUpFloor(raft);
   const prefersSnapshot = after === 0 || config.keepEntries < defaultKeepEntries;
   if (isOptional && prefersSnapshot) return false;
@@ -36,7 +37,8 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   const isFull = isWindowFull(raft, progress);
   if (isFull && !progress.appendPending) return true;
 
-  // A probe is empty, and so is the append whose response frees a window that was lost. Both need the term at `after`.
+  // A probe is empty, and so is the append whose response frees a window that was lost. Both need the term at
+  // `after`.
   const needsEmptyAppend = isFull || progress.state === "probe";
   if (needsEmptyAppend && progress.lastRead?.index === after) {
     send(raft, to, progress, progress.lastRead.term, noEntries);
@@ -58,7 +60,10 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   return true;
 }
 
-/** The lowest index from which a follower catches up from the durable log whatever that costs. As in etcd, it trails the snapshot. */
+/**
+ * The lowest index from which a follower catches up from the durable log whatever that costs. As in etcd, it
+ * trails the snapshot.
+ */
 export function catchUpFloor({ log, config }: Raft): number {
   return Math.max((log.snapshotMeta?.index ?? 0) - config.keepEntries, 0);
 }
@@ -81,8 +86,9 @@ export function finishLogRead(raft: Raft, { to, after }: LogRead, result: LogRea
 }
 
 /**
- * Returns the next index to probe after a follower reported a conflicting term at `index`, which is not in memory. The
- * leader cannot skip by term there, so it doubles its step. Probing too early is safe: the follower keeps matching entries.
+ * Returns the next index to probe after a follower reported a conflicting term at `index`, which is not in
+ * memory. The leader cannot skip by term there, so it doubles its step. Probing too early is safe: the
+ * follower keeps matching entries.
  */
 export function probeBelow(raft: Raft, progress: Progress, index: number): number {
   const floor = catchUpFloor(raft);

@@ -53,8 +53,8 @@ function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progres
 }
 
 /**
- * Stops streaming to the member and probes for the last entry sent. The lost message may have been on another connection than
- * the entries, so they are resent only if the member rejects the probe.
+ * Stops streaming to the member and probes for the last entry sent. The lost message may have been on another
+ * connection than the entries, so they are resent only if the member rejects the probe.
  */
 export function reportUnreachable(raft: Raft, id: MemberId): void {
   const progress = raft.tracker.progress.get(id);

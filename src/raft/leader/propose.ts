@@ -57,7 +57,10 @@ export function proposeForwarded(raft: Raft, message: Message): void {
   if (!tryAppendForwarded(raft, message)) raft.holdProposal(message);
 }
 
-/** Appends a forwarded proposal, or drops one that was fenced for another term. Returns false if it cannot be appended yet. */
+/**
+ * Appends a forwarded proposal, or drops one that was fenced for another term. Returns false if it cannot be
+ * appended yet.
+ */
 export function tryAppendForwarded(raft: Raft, message: Message): boolean {
   const { entries } = message;
   if (isFenced(message) && message.term !== raft.term) return true;

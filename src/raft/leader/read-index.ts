@@ -39,8 +39,8 @@ function startRead(raft: Raft, request: Message): void {
     context: request.entries[0]!.data,
     index: raft.log.committed,
   };
-  // The requester confirms its own read: it ignores the response if it has entered a later term. If it forms a quorum with
-  // this leader, no later leader can have been elected before the read started.
+  // The requester confirms its own read: it ignores the response if it has entered a later term. If it forms
+  // a quorum with this leader, no later leader can have been elected before the read started.
   if (raft.tracker.quorumOf((id) => (id === raft.id || id === read.from ? 1 : 0)) === 1) {
     completeRead(raft, read);
     return;
@@ -72,7 +72,10 @@ function completeRead(raft: Raft, { from, context, index }: PendingRead): void {
   raft.send({ type: MessageType.readIndexResp, to: from, index, entries: [entry] });
 }
 
-/** Scratch space for the conversions below. A DataView for each context would cost more than the rest of a read. */
+/**
+ * Scratch space for the conversions below. A DataView for each context would cost more than the rest of a
+ * read.
+ */
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
 

@@ -15,7 +15,10 @@ import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";
 import { heartbeatContext } from "./read-index.ts";
 
-/** A probe is repeated on every heartbeat response and may be rejected, so it is sent empty if its entries are larger than this. */
+/**
+ * A probe is repeated on every heartbeat response and may be rejected, so it is sent empty if its entries are
+ * larger than this.
+ */
 const probeBytesMax = 256;
 const emptySlice = { entries: noEntries, bytes: 0 };
 
@@ -69,7 +72,8 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   let slice = noEntriesToSend
     ? emptySlice
     : log.entriesFrom(progress.next, progress.appendBytes(config.maxMessageBytes))!;
-  // A probe is not merely shortened: with only the first bootstrap entry, a member could take itself for the sole voter.
+  // A probe is not merely shortened: with only the first bootstrap entry, a member could take itself for the
+  // sole voter.
   if (progress.state === "probe" && slice.bytes > probeBytesMax) slice = emptySlice;
   raft.send({
     type: MessageType.app,

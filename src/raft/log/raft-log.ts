@@ -354,7 +354,10 @@ export interface LogRead {
   readonly last: { readonly index: RaftIndex; readonly term: Term };
   /** Soft limit: the result has at least one entry. */
   readonly bytesMax: number;
-  /** Whether the follower lacks more than `keepEntries`. The read should then fail if a snapshot is cheaper than the log. */
+  /**
+   * Whether the follower lacks more than `keepEntries`. The read should then fail if a snapshot is cheaper
+   * than the log.
+   */
   readonly isOptional: boolean;
 }
 

@@ -13,13 +13,16 @@ export interface InflightLimits {
 
 /** The window with which a follower starts to catch up: two seconds at 256 kbit/s. */
 const rampStartBytes = 64 * 1024;
-/** The window then grows by this fraction of the acknowledged bytes. A failure makes the leader resend at most the window. */
+/**
+ * The window then grows by this fraction of the acknowledged bytes. A failure makes the leader resend at most
+ * the window.
+ */
 const rampFraction = 1 / 8;
 
 export class Inflights {
   /**
-   * A further limit on the bytes in flight, which adapts a catch-up to the link's speed. The leader sets it to Infinity once the
-   * follower has acknowledged the commit index (leader/append-response.ts).
+   * A further limit on the bytes in flight, which adapts a catch-up to the link's speed. The leader sets it
+   * to Infinity once the follower has acknowledged the commit index (leader/append-response.ts).
    */
   rampBytes = rampStartBytes;
   readonly #limits: InflightLimits;

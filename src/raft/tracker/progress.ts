@@ -57,7 +57,10 @@ export class Progress {
     this.inflights = new Inflights(options.limits);
   }
 
-  /** Enters the probe state. Probing starts after `delivered`, the last entry or snapshot that the member may have received. */
+  /**
+   * Enters the probe state. Probing starts after `delivered`, the last entry or snapshot that the member may
+   * have received.
+   */
   becomeProbe(delivered = this.pendingSnapshot): void {
     this.#enter("probe");
     this.next = Math.max(this.match, delivered) + 1;
@@ -93,7 +96,10 @@ export class Progress {
     }
   }
 
-  /** The size at which the next append is cut off. Two appends fit into the window, so that the link does not idle. */
+  /**
+   * The size at which the next append is cut off. Two appends fit into the window, so that the link does not
+   * idle.
+   */
   appendBytes(maxMessageBytes: number): number {
     return Math.min(maxMessageBytes, this.inflights.rampBytes / 2);
   }

@@ -16,7 +16,10 @@ export class Tracker {
   /** The voters whose votes count only in a unanimous election. */
   readonly #conditional = new Set<MemberId>();
   #witness: MemberId | undefined;
-  /** This member, while it leads a term that the witness has granted. The witness then acknowledges whatever this member does. */
+  /**
+   * This member, while it leads a term that the witness has granted. The witness then acknowledges whatever
+   * this member does.
+   */
   soloLeader: MemberId | undefined;
   readonly #match = (id: MemberId): number => this.#progress.get(id)?.match ?? 0;
   readonly #vote = (id: MemberId): boolean | undefined => this.#votes.get(id);
@@ -123,7 +126,10 @@ export class Tracker {
     this.#conditional.clear();
   }
 
-  /** Whether the conditional voters of this election form a quorum, which may have been the only one to have a committed entry. */
+  /**
+   * Whether the conditional voters of this election form a quorum, which may have been the only one to have a
+   * committed entry.
+   */
   get isQuorumConditional(): boolean {
     return this.quorumOf((id) => Number(this.#conditional.has(id))) === 1;
   }

@@ -1,6 +1,6 @@
 /**
- * Recovers a Raft member from its data directory, or creates it from the flags on first start. Opens the store and the WAL,
- * checks that they are consistent, and builds Raft's initial state.
+ * Recovers a Raft member from its data directory, or creates it from the flags on first start. Opens the
+ * store and the WAL, checks that they are consistent, and builds Raft's initial state.
  */
 
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -101,12 +101,18 @@ export interface VoterData {
   readonly clusterId: ClusterId;
   readonly memberNames: readonly string[];
   readonly isForced: boolean;
-  /** Set with `ignoresForce`. The data of "after a restore" has never been served, so the flag cannot have acted on it. */
+  /**
+   * Set with `ignoresForce`. The data of "after a restore" has never been served, so the flag cannot have
+   * acted on it.
+   */
   readonly ignoredForce?: "after a restore" | "again" | undefined;
   /** Whether no peer can supply writes that the data lacks. A forced start removes all peers. */
   readonly isSoleVoter: boolean;
   readonly hasWitness: boolean;
-  /** How long after its start the member waits for its peer before the witness may vote. Undefined without a witness. */
+  /**
+   * How long after its start the member waits for its peer before the witness may vote. Undefined without a
+   * witness.
+   */
   readonly witnessDelayMs?: number | undefined;
 }
 
@@ -134,7 +140,9 @@ export interface RaftMember {
   connect(peers: RaftPeers): LogFactory<RaftReplicatedLog>;
 }
 
-/** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */
+/**
+ * @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete.
+ */
 export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<RaftMember> {
   const { appliedIndex } = options.stores.current.position;
   const { hasWal, settings, metrics, forceNewCluster } = options;
@@ -175,8 +183,9 @@ interface Loaded {
   contents: WalContents;
   readonly state: LoadedState;
   /**
-   * The process may have crashed after creating the WAL but before its first batch was complete. A partial first batch is ignored,
-   * unless it is the snapshot record of a leader's snapshot, which is valid on its own.
+   * The process may have crashed after creating the WAL but before its first batch was complete. A partial
+   * first batch is ignored, unless it is the snapshot record of a leader's snapshot, which is valid on its
+   * own.
    */
   readonly isFirst: boolean;
 }
@@ -198,7 +207,10 @@ async function load({ wal, contents }: OpenedWal, options: RaftBootstrapOptions)
   };
 }
 
-/** Compares existing data with the peers, and then with the backup. Resolves with undefined unless the member is a voter. */
+/**
+ * Compares existing data with the peers, and then with the backup. Resolves with undefined unless the member
+ * is a voter.
+ */
 async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise<BackupCheck | undefined> {
   const { wal, contents, state } = loaded;
   const { cluster, confState } = state;
@@ -215,7 +227,8 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
   const local = { ...localStateOf(cluster, contents, position), markRecovering };
   await options.validate?.(local, isForced);
 
-  // The term was durable before the claim. In an earlier term, the peer would take the claim for a split brain.
+  // The term was durable before the claim. In an earlier term, the peer would take the claim for a split
+  // brain.
   const claim = ownClaim(options.claimFile?.initial, cluster);
   const hasLostTerm = claim !== undefined && claim.term > (contents.hardState?.term ?? 0);
   if (hasLostTerm && !isForced) await markRecovering({ term: claim.term as Term, vote: cluster.localId });
@@ -244,7 +257,10 @@ async function checkData(loaded: Loaded, options: RaftBootstrapOptions): Promise
   return (await options.checkBackup?.(data)) ?? {};
 }
 
-/** A restored WAL has a snapshot record and no entry, and a member publishes its client URLs as soon as its cluster has a quorum. */
+/**
+ * A restored WAL has a snapshot record and no entry, and a member publishes its client URLs as soon as its
+ * cluster has a quorum.
+ */
 function ignoredForceOf({ contents, state }: Loaded): VoterData["ignoredForce"] {
   const hasNoEntry = contents.snapshot?.index === contents.lastIndex;
   const hasServed = state.cluster.members().some(({ clientUrls }) => clientUrls.length > 0);

@@ -88,7 +88,8 @@ export class Departure {
   async waitUntilSafeToExit(): Promise<void> {
     const { clock, commitIndex } = this.#options;
 
-    // Going from 2n + 1 voters to 2n leaves the quorum unchanged: a peer that misses the removal needs no additional vote.
+    // Going from 2n + 1 voters to 2n leaves the quorum unchanged: a peer that misses the removal needs no
+    // additional vote.
     const isQuorumUnchanged = this.#otherVoters().length % 2 === 0;
     if (isQuorumUnchanged) return this.waitForPropagation().then(() => this.#sleep(exitDelayMs));
 

@@ -80,8 +80,8 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership because the leader's WAL has not written an entry in `ownMs`, while a quorum of followers
-   * needs about `followersMs`. Never rejects.
+   * Transfers leadership because the leader's WAL has not written an entry in `ownMs`, while a quorum of
+   * followers needs about `followersMs`. Never rejects.
    */
   async onWalStalled(ownMs: number, followersMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;

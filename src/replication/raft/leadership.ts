@@ -105,8 +105,8 @@ export class RaftLeadership {
    * undefined.
    *
    * Once the new leader's first entry is applied, no further entry of an earlier leader will be. However, a
-   * previous leader that is still running may forward an unfenced proposal that was in transit. In that case this waits
-   * for one election timeout, which is shorter than the request timeout.
+   * previous leader that is still running may forward an unfenced proposal that was in transit. In that case
+   * this waits for one election timeout, which is shorter than the request timeout.
    */
   lostBefore(nowMs: number): Term | undefined {
     if (this.#failLostAtMs === Number.POSITIVE_INFINITY) return undefined;
@@ -149,7 +149,10 @@ export class RaftLeadership {
     this.#fastForwardFirstElection(nowMs);
   }
 
-  /** A leader sends no heartbeats while its event loop is blocked, so its followers may have started an election. */
+  /**
+   * A leader sends no heartbeats while its event loop is blocked, so its followers may have started an
+   * election.
+   */
   #reportLateHeartbeats(sinceTickMs: number): void {
     const { settings, logger, metrics, cluster } = this.#deps;
     const expectedMs = 2 * settings.tickMs;

@@ -1,4 +1,7 @@
-/** Performs the Raft core's reads of the WAL (`Ready.logReads`), with one cursor for each follower that is catching up. */
+/**
+ * Performs the Raft core's reads of the WAL (`Ready.logReads`), with one cursor for each follower that is
+ * catching up.
+ */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { LogRead, LogReadResult } from "../../raft/log/raft-log.ts";
@@ -23,7 +26,10 @@ export class LogReads {
     this.#logger = logger;
   }
 
-  /** Never rejects. Resolves to undefined if the entries cannot be read or cost too much; the follower then gets a snapshot. */
+  /**
+   * Never rejects. Resolves to undefined if the entries cannot be read or cost too much; the follower then
+   * gets a snapshot.
+   */
   async read({
     to,
     after,

@@ -2,8 +2,8 @@
  * Trims the log. Once enough entries have been applied, it syncs the backend, writes a snapshot record to the
  * WAL, and releases older in-memory entries and WAL segments.
  *
- * The WAL has a budget, derived from the free disk space. It overrides every reason to retain a segment. Writes wait for a
- * trim only if they would exceed it.
+ * The WAL has a budget, derived from the free disk space. It overrides every reason to retain a segment.
+ * Writes wait for a trim only if they would exceed it.
  */
 
 import { toError } from "../../lib/caught.ts";
@@ -45,7 +45,10 @@ const worthwhileBytes = 1024 * 1024;
 
 /** WAL size up to which segments are kept for lagging followers. */
 const catchUpBytesMax = 1024 ** 3;
-/** The entries that stay in memory although no follower needs them, so that a new leader rarely has to read its WAL. */
+/**
+ * The entries that stay in memory although no follower needs them, so that a new leader rarely has to read
+ * its WAL.
+ */
 const tailBytes = 128 * 1024;
 /** A WAL with this budget retains more entries than fit into memory (`MemoryBudget.raftLogBytes`). */
 const ampleBudgetBytes = 128 * 1024 * 1024;
@@ -81,8 +84,9 @@ export class LogTrimmer {
   }
 
   /**
-   * Whether new entries must wait, because they outrun the trims or a compaction. They wait only for work that completes
-   * without them, and not for work that waits for disk space: reads and elections need entries too.
+   * Whether new entries must wait, because they outrun the trims or a compaction. They wait only for work
+   * that completes without them, and not for work that waits for disk space: reads and elections need entries
+   * too.
    */
   get isOverBudget(): boolean {
     const { wal, node, diskSpace, compaction } = this.#options;
@@ -107,7 +111,10 @@ export class LogTrimmer {
     wal.limitSegments?.(this.#budgetBytes * segmentFraction);
   }
 
-  /** Call after entries are applied. The backend's own schedule ignores the WAL, which also holds entries that change nothing. */
+  /**
+   * Call after entries are applied. The backend's own schedule ignores the WAL, which also holds entries that
+   * change nothing.
+   */
   applied(): void {
     const isIdle = this.#flush === "none" && !this.#running;
     if (!isIdle || this.#stopped || !this.#isLarge) return;
@@ -138,16 +145,22 @@ export class LogTrimmer {
     this.#trimIfDue();
   }
 
-  /** Evicts from memory the entries up to `index`, which are in the backend. A follower may have needed them the last time. */
+  /**
+   * Evicts from memory the entries up to `index`, which are in the backend. A follower may have needed them
+   * the last time.
+   */
   evictWritten(index = this.#options.backend.position.appliedIndex): void {
     const { node } = this.#options;
-    // Raft then keeps only the entries that it retains for followers. During a hold, a leader's snapshot may have
-    // replaced its log, and during shutdown it learns of no more applied entries.
+    // Raft then keeps only the entries that it retains for followers. During a hold, a leader's snapshot may
+    // have replaced its log, and during shutdown it learns of no more applied entries.
     if (this.#holds === 0 && index <= node.appliedIndex)
       node.createSnapshot(index, node.confState, this.#keepBytes);
   }
 
-  /** Memory keeps the entries for absent followers only if the WAL may lose them. They would otherwise need a snapshot. */
+  /**
+   * Memory keeps the entries for absent followers only if the WAL may lose them. They would otherwise need a
+   * snapshot.
+   */
   get #keepBytes(): number {
     const { wal, diskSpace } = this.#options;
     const isWalAmple =

@@ -118,7 +118,10 @@ export class MemberChanges implements Reconfiguration {
     return this.#configure(ConfChangeType.updateNode, id, memberToJson(member));
   }
 
-  /** Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with the caller's `token`. */
+  /**
+   * Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with
+   * the caller's `token`.
+   */
   async promote(id: MemberId, token?: string): Promise<Member[]> {
     const { leaderCalls, cluster, peers } = this.#options;
     if (cluster.member(id)?.isLearner) cluster.checkNewVoter();
@@ -201,7 +204,10 @@ export class MemberChanges implements Reconfiguration {
     throw errors.learnerNotReady();
   }
 
-  /** Every rejection is etcd's `learnerNotReady`, on which clients and peers retry. The server log has the reason. */
+  /**
+   * Every rejection is etcd's `learnerNotReady`, on which clients and peers retry. The server log has the
+   * reason.
+   */
   async #checkData(id: MemberId): Promise<void> {
     const { cluster, peers, listener, logger, node } = this.#options;
     const learner = cluster.member(id);

@@ -1,6 +1,7 @@
 /**
- * Tracks the learners that have received all their data from this leader: they were added in its term, and are still on their first
- * connection. They hold no entries of another history, so their promotion need not wait for a comparison of all data.
+ * Tracks the learners that have received all their data from this leader: they were added in its term, and
+ * are still on their first connection. They hold no entries of another history, so their promotion need not
+ * wait for a comparison of all data.
  */
 import { type ConfChangeSingle, ConfChangeType } from "../../codec/conf-change.ts";
 import type { MemberId, Term } from "../../lib/ids.ts";
@@ -22,7 +23,10 @@ export class NewLearners {
     this.#options = options;
   }
 
-  /** Call when this member leads and has applied the entries of all earlier terms. Learners that those added are not new. */
+  /**
+   * Call when this member leads and has applied the entries of all earlier terms. Learners that those added
+   * are not new.
+   */
   leaderReady(): void {
     this.#leaderTerm = this.#options.node.term;
     this.#firstConnectedMs.clear();

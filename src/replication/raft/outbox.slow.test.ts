@@ -1,4 +1,6 @@
-/** Runs Raft loops on a virtual network and disk, and checks what each operation costs and how long it takes. */
+/**
+ * Runs Raft loops on a virtual network and disk, and checks what each operation costs and how long it takes.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";

@@ -1,8 +1,8 @@
 /**
- * Decides when Raft's messages are sent. A message costs a TLS record, two system calls and a wake-up of the receiver, and
- * an append also costs a WAL write. The outbox therefore drops redundant messages and, under sustained load, holds others
- * for up to `holdMs` so that they share one write. Raft tolerates both, so no rule here affects safety. DESIGN.md lists
- * the rules.
+ * Decides when Raft's messages are sent. A message costs a TLS record, two system calls and a wake-up of the
+ * receiver, and an append also costs a WAL write. The outbox therefore drops redundant messages and, under
+ * sustained load, holds others for up to `holdMs` so that they share one write. Raft tolerates both, so no
+ * rule here affects safety. DESIGN.md lists the rules.
  */
 
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
@@ -19,7 +19,10 @@ const heldBytesMax = 256 * 1024;
 /** Load counts as sustained once the rounds exceed one per `roundLeakMs` by this many. */
 export const sustainedRounds = 32;
 const roundLeakMs = 12;
-/** With this election timeout, every second heartbeat still gives five per timeout, the minimum that etcd accepts. */
+/**
+ * With this election timeout, every second heartbeat still gives five per timeout, the minimum that etcd
+ * accepts.
+ */
 const skippingElectionTicksMin = 10;
 /** The context of a MsgAppResp from a member without watchers. etcd neither sends nor reads it. */
 const noWatchers = Uint8Array.of(1);
@@ -37,7 +40,10 @@ export interface OutboxOptions {
   readonly onExpired: () => void;
 }
 
-/** A leaky bucket that detects sustained load. Without it, a held message would have nothing to share a write with. */
+/**
+ * A leaky bucket that detects sustained load. Without it, a held message would have nothing to share a write
+ * with.
+ */
 class Load {
   #rounds = 0;
   #lastMs = Number.NEGATIVE_INFINITY;
@@ -118,7 +124,10 @@ export class Outbox {
     else if (type === MessageType.heartbeatResp) this.#heartbeatAcknowledged(from);
   }
 
-  /** Takes the messages of a Ready, and sends those that are due. Call for every Ready, even one without messages. */
+  /**
+   * Takes the messages of a Ready, and sends those that are due. Call for every Ready, even one without
+   * messages.
+   */
   send(messages: readonly Message[]): void {
     const { node, clock } = this.#options;
     if (node.term !== this.#term) this.reset();
@@ -163,7 +172,10 @@ export class Outbox {
     return isHeld && this.#peersInQuorum > 0;
   }
 
-  /** Call before each Raft tick. Its heartbeats then reach every peer, and a lost acknowledgment can be repeated. */
+  /**
+   * Call before each Raft tick. Its heartbeats then reach every peer, and a lost acknowledgment can be
+   * repeated.
+   */
   tick(): void {
     this.#readQuorum = [];
     this.#lastAck = undefined;
@@ -176,7 +188,10 @@ export class Outbox {
     return !this.#isSkippingTick && !this.#hasFailedToSkip;
   }
 
-  /** Sends the held messages and discards all knowledge of the peers. Call when the role changes, and on shutdown. */
+  /**
+   * Sends the held messages and discards all knowledge of the peers. Call when the role changes, and on
+   * shutdown.
+   */
   reset(): void {
     for (const link of this.#links) this.#release(link);
     this.#links = [];
@@ -190,7 +205,9 @@ export class Outbox {
     this.#flush();
   }
 
-  /** The number of peers that form a quorum with the leader. All of them while the configuration is changing. */
+  /**
+   * The number of peers that form a quorum with the leader. All of them while the configuration is changing.
+   */
   get #peersInQuorum(): number {
     const { confState, id, isSolo } = this.#options.node;
     if (isSolo) return 0;
@@ -260,7 +277,10 @@ export class Outbox {
     else this.#addAfterHeld(ack);
   }
 
-  /** While a WAL write is in flight, proposals wait for its acknowledgment. The leader holds their entries until then. */
+  /**
+   * While a WAL write is in flight, proposals wait for its acknowledgment. The leader holds their entries
+   * until then.
+   */
   #addProposal(message: Message, nowMs: number): void {
     const { node } = this.#options;
     const link = this.#linkTo(message.to);
@@ -276,7 +296,10 @@ export class Outbox {
     this.#out.push(message);
   }
 
-  /** A heartbeat that confirms reads goes to a quorum first, and to the other peers if the reads remain unconfirmed. */
+  /**
+   * A heartbeat that confirms reads goes to a quorum first, and to the other peers if the reads remain
+   * unconfirmed.
+   */
   #addHeartbeat(message: Message, nowMs: number): void {
     const link = this.#linkTo(message.to);
     if (this.#skipsHeartbeat(link, message)) return;
@@ -291,7 +314,10 @@ export class Outbox {
     }
   }
 
-  /** Skips every second heartbeat while they carry nothing new and the peer responds. They are most of an idle cluster's traffic. */
+  /**
+   * Skips every second heartbeat while they carry nothing new and the peer responds. They are most of an idle
+   * cluster's traffic.
+   */
   #skipsHeartbeat(link: Link, message: Message): boolean {
     const last = link.lastHeartbeat;
     const isRepeated = last?.commit === message.commit && compareBytes(last.context, message.context) === 0;
@@ -314,7 +340,10 @@ export class Outbox {
     for (const entry of message.entries) link.heldBytes += entry.data.length;
   }
 
-  /** Releases entries to a peer without an append in flight, and a commit index to a peer whose clients wait for it. */
+  /**
+   * Releases entries to a peer without an append in flight, and a commit index to a peer whose clients wait
+   * for it.
+   */
   #releaseDueAppends(): void {
     const { hasPendingReads } = this.#options.node;
     for (const link of this.#links) {

@@ -57,7 +57,10 @@ export interface RaftLoopOptions {
 /** Received entries of this size are processed at once. */
 const receivedBytesMax = 512 * 1024;
 
-/** An idle follower waits for this many ticks. That spans a skipped heartbeat, so that each tick runs when a heartbeat arrives. */
+/**
+ * An idle follower waits for this many ticks. That spans a skipped heartbeat, so that each tick runs when a
+ * heartbeat arrives.
+ */
 const followerTicksMax = 4;
 /** An idle member without peers ticks at this interval. */
 const soleIntervalMsMax = 5_000;
@@ -76,7 +79,10 @@ export class RaftLoop {
   #processing = false;
   #needsRerun = false;
   readonly #ticker: Ticker;
-  /** The number of ticks in the latest plan. It doubles while the member is idle, so work that follows a request is not delayed for long. */
+  /**
+   * The number of ticks in the latest plan. It doubles while the member is idle, so work that follows a
+   * request is not delayed for long.
+   */
   #intervalTicks = 1;
   /** Set when Raft has run ticks that `onTick` has not reported. */
   #hasTicked = false;
@@ -91,7 +97,10 @@ export class RaftLoop {
   /** Proposals from followers that wait for the WAL to be trimmed, oldest first. */
   readonly #forwarded: Message[] = [];
   #forwardedBytes = 0;
-  /** The term of the latest fenced proposals. Later terms get none until their fate is known, which keeps the order. */
+  /**
+   * The term of the latest fenced proposals. Later terms get none until their fate is known, which keeps the
+   * order.
+   */
   #fencedTerm = Number.POSITIVE_INFINITY;
   #isStoreFull = false;
   #areAppendsPaused = false;
@@ -279,8 +288,8 @@ export class RaftLoop {
   }
 
   /**
-   * Makes the leader wait for this member's state machine. Only committed entries count, because committing or
-   * replacing uncommitted ones may take further appends.
+   * Makes the leader wait for this member's state machine. Only committed entries count, because committing
+   * or replacing uncommitted ones may take further appends.
    */
   #throttleAppends(): void {
     const { node, pauseAppends, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
@@ -326,8 +335,8 @@ export class RaftLoop {
   }
 
   /**
-   * Starts the WAL writes, in order. A leader writes its entries when it sends them to the first peer: they cannot commit
-   * earlier, and one write then covers all of them.
+   * Starts the WAL writes, in order. A leader writes its entries when it sends them to the first peer: they
+   * cannot commit earlier, and one write then covers all of them.
    */
   #saveReleased(): void {
     const unsaved = this.#unsaved;
@@ -444,7 +453,10 @@ export class RaftLoop {
     this.staleness.assumeCurrent(this.#isSole ? (ticks - 1) * this.#options.tickMs : 0);
   }
 
-  /** The number of ticks of which only the last can have an effect, unless there is input. DESIGN.md has the reasons. */
+  /**
+   * The number of ticks of which only the last can have an effect, unless there is input. DESIGN.md has the
+   * reasons.
+   */
   #deferrableTicks(): number {
     const { node, machine, needsEveryTick, tickMs, electionTicks } = this.#options;
     const isLogSettled = node.appliedIndex === node.lastIndex && node.stableIndex === node.lastIndex;

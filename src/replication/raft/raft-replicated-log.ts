@@ -1,4 +1,7 @@
-/** `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state machine. */
+/**
+ * `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state
+ * machine.
+ */
 
 import { asV2, type ConfChange, type ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -254,7 +257,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return others.some((id) => !isWitnessId(id));
   }
 
-  /** A follower without disk space cannot catch up. Its reads fail at once, so that the client retries elsewhere. */
+  /**
+   * A follower without disk space cannot catch up. Its reads fail at once, so that the client retries
+   * elsewhere.
+   */
   get isStuck(): boolean {
     const { diskSpace, settings } = this.#options;
     const timeoutMs = electionTimeoutMs(settings);
@@ -556,7 +562,9 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#listener.failed(error);
   }
 
-  /** Called once the snapshot record is durable. The receiver holds the old trimmer, so no trim is running. */
+  /**
+   * Called once the snapshot record is durable. The receiver holds the old trimmer, so no trim is running.
+   */
   #install(): Promise<void> {
     void this.#trimmer.stop();
     return this.#machine.commitRestore(() => {

@@ -1,6 +1,6 @@
 /**
- * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools alike.
- * src/server/datadir/DESIGN.md has the table of cases.
+ * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools
+ * alike. src/server/datadir/DESIGN.md has the table of cases.
  */
 
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -48,8 +48,8 @@ const afterCopy =
 const lastResort = "--force-new-cluster starts a single-member cluster with what is left";
 
 /**
- * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A WAL that does not
- * is replaced by what can be salvaged.
+ * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
+ * WAL that does not is replaced by what can be salvaged.
  * @throws LostDataError if an operator or the peers must supply the data. The WAL is then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
@@ -90,8 +90,8 @@ async function openIfReadable(
 }
 
 /**
- * Finishes or discards an interrupted snapshot installation, and returns whether the WAL continues the resulting store. A
- * snapshot counts as installed once its snapshot record is in the WAL.
+ * Finishes or discards an interrupted snapshot installation, and returns whether the WAL continues the
+ * resulting store. A snapshot counts as installed once its snapshot record is in the WAL.
  */
 async function selectStore(options: ReconcileOptions, contents: WalContents): Promise<boolean> {
   const { stores, logger } = options;
@@ -138,7 +138,8 @@ export interface Remains {
 }
 
 /**
- * "keep" loses nothing, "break" continues from the database, and "recover" gets the lost entries from the peers. Pure.
+ * "keep" loses nothing, "break" continues from the database, and "recover" gets the lost entries from the
+ * peers. Pure.
  * @throws LostDataError if an operator or the peers must supply the data.
  */
 export function planSalvage({ database, databaseName, walDir, log, isForced, memberName }: Remains) {
@@ -247,8 +248,8 @@ export function replacementOf(
 }
 
 /**
- * Returns WAL metadata for the only member in `backend`, or else for the one called `name`. The cluster ID is derived from the
- * members, so it changes if they have changed since the bootstrap.
+ * Returns WAL metadata for the only member in `backend`, or else for the one called `name`. The cluster ID is
+ * derived from the members, so it changes if they have changed since the bootstrap.
  */
 export function deriveMetadata(backend: Pick<Backend, "meta">, name?: string): Uint8Array | undefined {
   const rows = backend.meta(membershipBuckets.members, undefined, Number.MAX_SAFE_INTEGER);

@@ -1,4 +1,7 @@
-/** Reports a member's recovery from a lost WAL tail (raft/recovery.ts): in the server log, in metrics and as a health problem. */
+/**
+ * Reports a member's recovery from a lost WAL tail (raft/recovery.ts): in the server log, in metrics and as a
+ * health problem.
+ */
 
 import type { RawNode } from "../../raft/raw-node.ts";
 import { formatId } from "../../state/membership/member.ts";

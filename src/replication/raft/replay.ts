@@ -1,6 +1,6 @@
 /**
- * Feeds committed Raft entries to the state machine of an offline store. A restore uses this to roll a snapshot
- * forward to the recovery point. There are no clients or peers, and leases do not expire.
+ * Feeds committed Raft entries to the state machine of an offline store. A restore uses this to roll a
+ * snapshot forward to the recovery point. There are no clients or peers, and leases do not expire.
  */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
@@ -38,9 +38,15 @@ export interface ReplayOptions {
 }
 
 const mebibyte = 1024 * 1024;
-/** The replay waits for the backend at most once per this many bytes of entries, however often the log compacts. */
+/**
+ * The replay waits for the backend at most once per this many bytes of entries, however often the log
+ * compacts.
+ */
 const batchBytesMin = 64 * 1024;
-/** A transaction takes several times its size, in SQLite's WAL and in the database, so it gets only this part of the spare disk space. */
+/**
+ * A transaction takes several times its size, in SQLite's WAL and in the database, so it gets only this part
+ * of the spare disk space.
+ */
 const spareFraction = 1 / 8;
 
 const settings: StateMachineSettings = {
@@ -138,7 +144,8 @@ export class Replay implements EntrySource {
   }
 
   /**
-   * Applies the entries in memory only, ends the replay, and returns the resulting store. The backend remains unchanged.
+   * Applies the entries in memory only, ends the replay, and returns the resulting store. The backend remains
+   * unchanged.
    * @throws as `apply` does.
    */
   async preview(entries: readonly Entry[]): Promise<MvccStore> {
@@ -217,7 +224,10 @@ export class Replay implements EntrySource {
     return this.#wait.promise;
   }
 
-  /** Entries arrive much faster than they did at the server, whose database stayed small only because each compaction had time. */
+  /**
+   * Entries arrive much faster than they did at the server, whose database stayed small only because each
+   * compaction had time.
+   */
   #isAheadOfBackend(): boolean {
     if (this.#batchBytes < batchBytesMin) return false;
     const { backend, store } = this.#machine.storage;
@@ -252,7 +262,10 @@ export function withoutRejected(backend: Backend, entries: readonly Entry[]): En
   return entries.map((entry) => (rejected.has(entry.index) ? { ...entry, data: new Uint8Array(0) } : entry));
 }
 
-/** Applies the rest of a member's own WAL, except for the entries that it has rejected. @throws as `Replay.apply` does. */
+/**
+ * Applies the rest of a member's own WAL, except for the entries that it has rejected. @throws as
+ * `Replay.apply` does.
+ */
 export async function replayAll(options: ReplayOptions, entries: readonly Entry[]): Promise<void> {
   const replay = new Replay({ ...options, skipsCorruptCompaction: true });
   await replay.run(async () => {

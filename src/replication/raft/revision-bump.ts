@@ -1,6 +1,7 @@
 /**
- * A revision bump, as in `etcdutl snapshot restore --bump-revision`, is the one operation by which a member continues from data that may
- * lack acknowledged writes: after a forced start, a lost WAL tail or a repair, and when an operator prefers the data to a later backup.
+ * A revision bump, as in `etcdutl snapshot restore --bump-revision`, is the one operation by which a member
+ * continues from data that may lack acknowledged writes: after a forced start, a lost WAL tail or a repair,
+ * and when an operator prefers the data to a later backup.
  */
 
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
@@ -44,8 +45,9 @@ export const isFarAbove = (revision: number, issuedRevision: number): boolean =>
   revision > issuedRevision + jumpRevisions / 2;
 
 /**
- * Durably moves the revision, the term and the index of a sole voter's database far ahead, so that none is used twice, and records where
- * the old history ended. Learners and the backup then start again from a snapshot.
+ * Durably moves the revision, the term and the index of a sole voter's database far ahead, so that none is
+ * used twice, and records where the old history ended. Learners and the backup then start again from a
+ * snapshot.
  * @param endIndex The last entry of the old history that the database contains.
  */
 export async function bumpRevision(

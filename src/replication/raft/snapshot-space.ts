@@ -1,4 +1,6 @@
-/** Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred. */
+/**
+ * Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred.
+ */
 
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -6,7 +8,10 @@ import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import type { RaftEnvironment } from "./options.ts";
 
 const logIntervalMs = 10 * 60_000;
-/** How long a failed attempt overrides the estimate. The time doubles with each failure, because each costs a transfer. */
+/**
+ * How long a failed attempt overrides the estimate. The time doubles with each failure, because each costs a
+ * transfer.
+ */
 const distrustMsMin = 60_000;
 const distrustMsMax = 6 * 3_600_000;
 
@@ -33,7 +38,10 @@ export class SnapshotSpace {
     return this.#shortage?.message;
   }
 
-  /** Resolves to whether a snapshot that needs about `bytes` fits, if necessary after freeing unneeded space. Never rejects. */
+  /**
+   * Resolves to whether a snapshot that needs about `bytes` fits, if necessary after freeing unneeded space.
+   * Never rejects.
+   */
   async admit(bytes: number): Promise<boolean> {
     const { diskSpace, clock } = this.#options;
     const distrust = this.#distrust;

@@ -52,7 +52,10 @@ export class Staleness {
     return this.#options.node.term !== this.#caughtUpTerm || this.lagMs >= staleMs;
   }
 
-  /** Keeps the lag from growing for `durationMs`, in which nothing can be committed without this member. Replaces an earlier call. */
+  /**
+   * Keeps the lag from growing for `durationMs`, in which nothing can be committed without this member.
+   * Replaces an earlier call.
+   */
   assumeCurrent(durationMs: number): void {
     if (this.#assumedMs > 0) this.#caughtUpMs = this.#caughtUpAt(this.#options.clock.wallMs());
     this.#assumedMs = durationMs;

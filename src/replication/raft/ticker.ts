@@ -1,6 +1,7 @@
 /**
- * Times Raft's ticks. A wake-up costs far more CPU than a tick, so an idle member lets several ticks accumulate and runs
- * them together: before its next input, or at a deadline. Raft still sees every tick, in the same order with its inputs.
+ * Times Raft's ticks. A wake-up costs far more CPU than a tick, so an idle member lets several ticks
+ * accumulate and runs them together: before its next input, or at a deadline. Raft still sees every tick, in
+ * the same order with its inputs.
  */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -55,8 +56,8 @@ export class Ticker {
   /**
    * Returns the number of ticks to run now. Call `plan` afterwards, unless it is 0.
    *
-   * The tick of the deadline is left to the timer, which runs after pending input. The time after the deadline is dropped: a
-   * member that was paused must not blame its peers for it.
+   * The tick of the deadline is left to the timer, which runs after pending input. The time after the
+   * deadline is dropped: a member that was paused must not blame its peers for it.
    */
   takeDue(): number {
     if (this.#isOverdue) {

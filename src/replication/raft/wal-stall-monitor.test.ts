@@ -25,7 +25,10 @@ function setUp() {
 /** The duration of a write that starts at `nowMs`. */
 type Disk = (nowMs: number) => number;
 
-/** Appends ten entries a second. Each disk writes all waiting entries together. Returns the times of the transfers. */
+/**
+ * Appends ten entries a second. Each disk writes all waiting entries together. Returns the times of the
+ * transfers.
+ */
 function transfersWith(leader: Disk, followers: Disk, durationMs: number): number[] {
   const { node, transfers, until } = setUp();
   const disks = [leader, followers, followers].map((disk) => ({ disk, stable: 1, writing: 1, doneMs: 0 }));

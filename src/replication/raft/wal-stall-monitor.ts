@@ -1,16 +1,20 @@
 /**
- * Detects a leader whose WAL is much slower than its followers'. Such a leader keeps its leadership, because its followers
- * commit without it. But it applies entries late, and leader-only work (renewing and expiring leases) depends on them. It
- * therefore transfers leadership. etcd's leader sends no heartbeats during a WAL write, and so is replaced by an election.
+ * Detects a leader whose WAL is much slower than its followers'. Such a leader keeps its leadership, because
+ * its followers commit without it. But it applies entries late, and leader-only work (renewing and expiring
+ * leases) depends on them. It therefore transfers leadership. etcd's leader sends no heartbeats during a WAL
+ * write, and so is replaced by an election.
  *
- * The followers are timed by their acknowledgments, which etcd members send too. That time includes the network, so a slow
- * link can prevent a transfer but never cause one.
+ * The followers are timed by their acknowledgments, which etcd members send too. That time includes the
+ * network, so a slow link can prevent a transfer but never cause one.
  */
 import type { RawNode } from "../../raft/raw-node.ts";
 
 /** Interval between attempts to transfer leadership. */
 const retryAfterMs = 5_000;
-/** An entry is late after this multiple of the followers' time. Equal disks differ by up to 2: an entry may wait for an earlier write. */
+/**
+ * An entry is late after this multiple of the followers' time. Equal disks differ by up to 2: an entry may
+ * wait for an earlier write.
+ */
 const lateFactor = 3;
 /** A shorter delay does less harm than a leader change. */
 const lateMinMs = 300;
@@ -18,7 +22,10 @@ const lateMinMs = 300;
 const lateTotalMs = 1_000;
 /** Time without a late entry reduces that total at this rate. */
 const recoveryRate = 0.1;
-/** The followers' slowest write is remembered with this half-life, so that disks that stall in turn do not trade leadership. */
+/**
+ * The followers' slowest write is remembered with this half-life, so that disks that stall in turn do not
+ * trade leadership.
+ */
 const halfLifeMs = 20_000;
 
 export interface WalStallMonitorOptions {
@@ -34,7 +41,10 @@ class EntryTimer {
   #index = 0;
   #sinceMs = 0;
 
-  /** Returns how long the timed entry has been waiting. Once it is durable, the timer restarts with the last entry. */
+  /**
+   * Returns how long the timed entry has been waiting. Once it is durable, the timer restarts with the last
+   * entry.
+   */
   waitedMs(durableIndex: number, lastIndex: number, nowMs: number): number {
     if (durableIndex >= this.#index || lastIndex < this.#index) {
       this.#index = lastIndex;
@@ -49,7 +59,10 @@ export class WalStallMonitor {
   readonly #own = new EntryTimer();
   readonly #followers = new EntryTimer();
   #stable = -1;
-  /** When the WAL last completed a write or had nothing to write. Undefined while it had nothing at the last tick. */
+  /**
+   * When the WAL last completed a write or had nothing to write. Undefined while it had nothing at the last
+   * tick.
+   */
   #lastProgressMs: number | undefined;
   /** Decaying maximum of the time in which a quorum of followers acknowledged an entry. */
   #followersMs = 0;

@@ -1,6 +1,7 @@
 /**
- * The steps between a member's start and its first client request: it joins the member list and, if the log has lost entries
- * that it had applied, moves the term and the revision past the lost ones. Afterwards, watches for the end of its membership.
+ * The steps between a member's start and its first client request: it joins the member list and, if the log
+ * has lost entries that it had applied, moves the term and the revision past the lost ones. Afterwards,
+ * watches for the end of its membership.
  */
 
 import type { ConfChange } from "../../codec/conf-change.ts";
@@ -77,7 +78,10 @@ export class SharedLogAdmission {
     proposals.sent([entry], node.last.term);
   }
 
-  /** Call for each membership change that is applied, with the current revision. A rejected change has the node ID `noMember`. */
+  /**
+   * Call for each membership change that is applied, with the current revision. A rejected change has the
+   * node ID `noMember`.
+   */
   changeApplied(change: ConfChange, revision: Revision): void {
     const { plan } = this.#options;
     if (change.nodeId === everyMember) this.#restoreMarkApplied(revision);

@@ -1,4 +1,7 @@
-/** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
+/**
+ * Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a
+ * member ID.
+ */
 
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
@@ -18,7 +21,10 @@ import { SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log
 import { progressReporter } from "./snapshots.ts";
 import { checkCluster } from "./store-caller.ts";
 
-/** The response to a read is decoded in one event-loop iteration, which takes more than 10 ms for 1 MiB of small entries. */
+/**
+ * The response to a read is decoded in one event-loop iteration, which takes more than 10 ms for 1 MiB of
+ * small entries.
+ */
 const readBytesMax = 256 * 1024;
 /** An idle member checks the store at this interval. */
 const idleMs = 10_000;
@@ -28,8 +34,8 @@ const firstConnectMs = 15_000;
 const witnessMs = 1.5 * idleMs;
 
 /**
- * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a member without
- * data creates the log if there is none and `mayCreate` is set.
+ * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a
+ * member without data creates the log if there is none and `mayCreate` is set.
  * @throws LogStoreError, also if the log does not belong to `known`; the signal's abort reason.
  */
 export function findCluster(
@@ -78,7 +84,8 @@ export interface PreparedMember {
 }
 
 /**
- * Brings the store close to the end of the log, and chooses the member's ID. Waits for as long as the store is unavailable.
+ * Brings the store close to the end of the log, and chooses the member's ID. Waits for as long as the store
+ * is unavailable.
  * @throws LogStoreError, permanent; an error of the disk; the signal's abort reason.
  */
 export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
@@ -95,8 +102,8 @@ export async function prepareMember(options: PrepareOptions): Promise<PreparedMe
 }
 
 /**
- * Only a member with data can check whether a promotion or a rewrite has lost entries. One without data gives its peers time to do so, and
- * otherwise assumes a restore.
+ * Only a member with data can check whether a promotion or a rewrite has lost entries. One without data gives
+ * its peers time to do so, and otherwise assumes a restore.
  */
 async function settleAtStart(options: PrepareOptions): Promise<void> {
   const { store, settings, clock, logger, signal } = options;
@@ -176,8 +183,8 @@ export async function openSharedMember(options: SharedMemberOptions): Promise<Sh
 }
 
 /**
- * Returns the members at the end of the log. Imports a snapshot if the store is empty, or if the entries that follow it are
- * trimmed or corrupt. Whether the log matches the store is left to the node.
+ * Returns the members at the end of the log. Imports a snapshot if the store is empty, or if the entries that
+ * follow it are trimmed or corrupt. Whether the log matches the store is left to the node.
  */
 async function catchUp(options: PrepareOptions, loader: SnapshotLoader): Promise<ListedMembers> {
   const { store, stores, clusterId } = options;
@@ -215,7 +222,10 @@ interface ListedMembers {
   readonly endIndex: RaftIndex;
 }
 
-/** Adds the changes in the rest of the log to the store's members. Resolves to undefined if that rest has been trimmed. */
+/**
+ * Adds the changes in the rest of the log to the store's members. Resolves to undefined if that rest has been
+ * trimmed.
+ */
 async function readMembers(options: PrepareOptions): Promise<ListedMembers | undefined> {
   const { store, stores } = options;
   const report = progressReporter(options);
@@ -236,7 +246,10 @@ async function readMembers(options: PrepareOptions): Promise<ListedMembers | und
   }
 }
 
-/** Switches to the next store if it is complete. It holds committed state, so nothing else needs to record the switch. */
+/**
+ * Switches to the next store if it is complete. It holds committed state, so nothing else needs to record the
+ * switch.
+ */
 async function useNextStore(stores: BackendPair): Promise<void> {
   if (stores.next === undefined) return stores.dropNext();
   await stores.useNext().close();

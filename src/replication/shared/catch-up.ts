@@ -1,4 +1,7 @@
-/** Brings the store of a starting member close to the end of the log, from the snapshots and the records that are intact. */
+/**
+ * Brings the store of a starting member close to the end of the log, from the snapshots and the records that
+ * are intact.
+ */
 
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -18,9 +21,9 @@ export interface CatchUpOptions extends DownloadOptions {
 }
 
 /**
- * Applies most of the log to the store. A member needs the end of the log to choose its ID, and would otherwise download all
- * of it twice. Stops without an error at anything unusual, which the running member then meets and has a remedy for.
- * `check` throws if a read comes from another log.
+ * Applies most of the log to the store. A member needs the end of the log to choose its ID, and would
+ * otherwise download all of it twice. Stops without an error at anything unusual, which the running member
+ * then meets and has a remedy for. `check` throws if a read comes from another log.
  * @throws LogStoreError, or the signal's abort reason. The progress is kept.
  */
 export async function applyBacklog(options: CatchUpOptions, check: (read: LogRead) => void): Promise<void> {
@@ -93,14 +96,20 @@ function withoutTail(records: LogRead["records"], bytes: number): LogRead["recor
 /** Imports snapshots, and has the leader replace those that are corrupt. */
 export class SnapshotLoader {
   readonly #options: CatchUpOptions;
-  /** The uploads that this process has found corrupt. Another process's verdict may be wrong, so it only changes the order. */
+  /**
+   * The uploads that this process has found corrupt. Another process's verdict may be wrong, so it only
+   * changes the order.
+   */
   readonly #rejected = new Set<string>();
 
   constructor(options: CatchUpOptions) {
     this.#options = options;
   }
 
-  /** Fills the next store from the first intact snapshot that includes `index`. Resolves to false if there is none. */
+  /**
+   * Fills the next store from the first intact snapshot that includes `index`. Resolves to false if there is
+   * none.
+   */
   async load(snapshots: readonly StoredSnapshot[], index: number): Promise<boolean> {
     for (const snapshot of snapshots) {
       if (snapshot.position.index < index || this.#rejected.has(snapshot.id)) continue;

@@ -1,4 +1,7 @@
-/** The linearizable reads and leadership checks that wait for a call to the store, and then for the state machine. */
+/**
+ * The linearizable reads and leadership checks that wait for a call to the store, and then for the state
+ * machine.
+ */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";

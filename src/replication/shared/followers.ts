@@ -30,12 +30,18 @@ export class Followers {
     this.#followers = new Map(ids.map((id) => [id, follower(id)]));
   }
 
-  /** Discards the responses of an earlier term. Silence keeps counting, or frequent elections would keep a dead member listed. */
+  /**
+   * Discards the responses of an earlier term. Silence keeps counting, or frequent elections would keep a
+   * dead member listed.
+   */
   startTerm(): void {
     for (const follower of this.#followers.values()) follower.index = undefined;
   }
 
-  /** Returns the context of a heartbeat. A periodic one continues with the ID and the ticks of each silent member. */
+  /**
+   * Returns the context of a heartbeat. A periodic one continues with the ID and the ticks of each silent
+   * member.
+   */
   context(kind: HeartbeatKind): Uint8Array {
     if (kind !== HeartbeatKind.periodic) return Uint8Array.of(kind);
     const silent = this.where((silentTicks) => silentTicks > responsiveTicks);
@@ -48,7 +54,10 @@ export class Followers {
     return new Uint8Array(view.buffer);
   }
 
-  /** On a follower: takes over the leader's counts from a heartbeat's context, to continue them as the next leader. */
+  /**
+   * On a follower: takes over the leader's counts from a heartbeat's context, to continue them as the next
+   * leader.
+   */
   inherit(context: Uint8Array): void {
     if (context[0] !== HeartbeatKind.periodic) return;
     for (const follower of this.#followers.values()) follower.silentTicks = 0;

@@ -1,6 +1,6 @@
 /**
- * Validates the entries that peers forward. The log is the only copy of the data and every new member replays it, so an entry
- * whose apply throws would stop all members, and keep them from starting again.
+ * Validates the entries that peers forward. The log is the only copy of the data and every new member replays
+ * it, so an entry whose apply throws would stop all members, and keep them from starting again.
  */
 
 import { decodeConfChange } from "../../codec/conf-change-wire.ts";
@@ -37,7 +37,10 @@ export function problemOf({ type, data }: Entry): string | undefined {
   }
 }
 
-/** Repeats the checks of the RPC handlers on which apply relies. Limits are left out: they may differ between members. */
+/**
+ * Repeats the checks of the RPC handlers on which apply relies. Limits are left out: they may differ between
+ * members.
+ */
 function checkRequest(data: Uint8Array): void {
   const { body } = decodeRaftRequest(data);
   if (body.kind !== "request") throw new Error("no v3 request");

@@ -1,7 +1,8 @@
 /**
- * The protocol of a member on a shared log, without I/O, clocks or randomness of its own. Its inputs are ticks, messages,
- * proposals and the results of calls to the store. `ready` returns its outputs, which include the next call; only one call
- * is in flight at a time. DESIGN.md states the rules. Each is a protected method, so that the simulation can remove it.
+ * The protocol of a member on a shared log, without I/O, clocks or randomness of its own. Its inputs are
+ * ticks, messages, proposals and the results of calls to the store. `ready` returns its outputs, which
+ * include the next call; only one call is in flight at a time. DESIGN.md states the rules. Each is a
+ * protected method, so that the simulation can remove it.
  */
 
 import type { Entry, LogPosition } from "../../codec/raftpb/entry.ts";
@@ -14,12 +15,18 @@ import { decodeRecord, emptyEntry, encodeRecord } from "./record.ts";
 import { RecordHistory } from "./record-history.ts";
 
 const recordBytesMax = 1024 * 1024;
-/** A claim raises the term by a random amount up to this, so that a term that the store has lost is not used again. */
+/**
+ * A claim raises the term by a random amount up to this, so that a term that the store has lost is not used
+ * again.
+ */
 export const termStepMax = 2 ** 24;
 /** A follower polls the log once it has missed this many heartbeats. */
 const pollAfterTicks = 2;
 
-/** The delay doubles at first, and then stays near a tenth of the outage so far, so that a waiting write is not held up for long. */
+/**
+ * The delay doubles at first, and then stays near a tenth of the outage so far, so that a waiting write is
+ * not held up for long.
+ */
 const backoffTicks = (failures: number): number =>
   Math.ceil(Math.min(2 ** failures, 3 * 1.1 ** failures, 50));
 
@@ -48,7 +55,10 @@ export type StoreCall =
       readonly previousTerm: Term;
     };
 
-/** Why a member cannot continue with its data: the log no longer has the entries that follow it, or has different ones. */
+/**
+ * Why a member cannot continue with its data: the log no longer has the entries that follow it, or has
+ * different ones.
+ */
 export type Mismatch = "trimmed" | "diverged";
 
 export interface LogReady {
@@ -177,7 +187,9 @@ export class LogNode {
       : [];
   }
 
-  /** On a leader: whether `id` is this member, or a listed one that has responded within an election timeout. */
+  /**
+   * On a leader: whether `id` is this member, or a listed one that has responded within an election timeout.
+   */
   isAlive(id: MemberId): boolean {
     const responsive = this.#followers.where((silentTicks) => silentTicks < this.config.electionTicks);
     return this.#isLeader && (id === this.config.id || responsive.includes(id));
@@ -210,7 +222,10 @@ export class LogNode {
     this.#isPaused = isPaused;
   }
 
-  /** Queues or forwards entries. They are appended in the current term or never. Returns false unless `acceptsProposals`. */
+  /**
+   * Queues or forwards entries. They are appended in the current term or never. Returns false unless
+   * `acceptsProposals`.
+   */
   propose(entries: readonly Entry[]): boolean {
     if (!this.acceptsProposals) return false;
     if (this.#isLeader) this.#enqueue(entries);
@@ -224,7 +239,10 @@ export class LogNode {
     return this.#wantedRound;
   }
 
-  /** On a leader: stops appending, and requests `to` to claim the log. Gives up unless `to` can within an election timeout. */
+  /**
+   * On a leader: stops appending, and requests `to` to claim the log. Gives up unless `to` can within an
+   * election timeout.
+   */
   transferLeadership(to: MemberId): void {
     if (!this.#isLeader || this.#transfer !== undefined || !this.#others.includes(to)) return;
     this.#transfer = { to, ticks: 0 };
@@ -266,7 +284,8 @@ export class LogNode {
     if (!this.isConnected) {
       this.#restartClaimTimer();
       if (--this.#ticksUntilPing > 0) return;
-      // Without a leader there are no heartbeats, and the peers could not tell a common outage from a partition.
+      // Without a leader there are no heartbeats, and the peers could not tell a common outage from a
+      // partition.
       this.#ticksUntilPing = this.config.electionTicks;
       for (const to of this.#others) this.#send({ type: MessageType.heartbeatResp, to, reject: true });
       return;
@@ -289,17 +308,22 @@ export class LogNode {
     } else if (!this.#isLeader) return;
     else if (type === MessageType.heartbeatResp) {
       this.#followers.responded(message);
-      // The follower may have found a later term or a loss of entries, which an idle leader would notice too late.
+      // The follower may have found a later term or a loss of entries, which an idle leader would notice too
+      // late.
       this.#wantsRead ||= message.reject && this.#callTicks >= this.config.electionTicks / 2;
     } else if (type === MessageType.transferLeader && term === this.#last.term) this.transferLeadership(from);
   }
 
-  /** A joining member knows no leader, so it sends its entries to all members, with its ID in `vote`. They forward them once. */
+  /**
+   * A joining member knows no leader, so it sends its entries to all members, with its ID in `vote`. They
+   * forward them once.
+   */
   #receiveProposal(message: Message): void {
     const { from, term, index, vote: joiner, entries } = message;
     if (!this.#isLeader) {
       if (joiner === from && this.acceptsProposals) this.#send({ ...message, to: this.leader });
-      // The join came back, so this process has the leader's ID and address. No member can reach that leader any more.
+      // The join came back, so this process has the leader's ID and address. No member can reach that leader
+      // any more.
       else if (joiner === this.config.id && !this.#hasJoined) this.#ownTerms = [term];
       return;
     }
@@ -426,7 +450,9 @@ export class LogNode {
     this.#rollback = { end, canRepair, ticks: isBeingRepaired ? 0 : (before?.ticks ?? 0) };
   }
 
-  /** A repair confirms no read: the log may have gone on beyond this member's history before it lost its end. */
+  /**
+   * A repair confirms no read: the log may have gone on beyond this member's history before it lost its end.
+   */
   #repaired({ lastIndex: index, term }: LogRecord): void {
     this.#rollback =
       index < this.#last.index ? { end: { index, term }, ticks: 0, canRepair: true } : undefined;
@@ -489,7 +515,10 @@ export class LogNode {
     return { kind: "read", after: this.#last.index };
   }
 
-  /** A claim includes the join, so that a process that it replaces sees that before it can claim the log again. */
+  /**
+   * A claim includes the join, so that a process that it replaces sees that before it can claim the log
+   * again.
+   */
   #claim(): StoreCall {
     const { join, lostTerm } = this.config;
     const term = this.termAfter(Math.max(this.#last.term, lostTerm) as Term);
@@ -518,7 +547,8 @@ export class LogNode {
 
   #completeTransfer(): void {
     if (!this.#isYielding || this.#call !== undefined) return;
-    // An entry that is not applied yet may remove the successor. A leader whose state machine is stalled cannot wait for it.
+    // An entry that is not applied yet may remove the successor. A leader whose state machine is stalled
+    // cannot wait for it.
     if (this.#appliedIndex < this.#last.index && !this.#isPaused) return;
     const { to } = this.#transfer!;
     this.#stepDown();
@@ -608,7 +638,9 @@ export class LogNode {
     return (term + 1 + this.config.randomBelow(termStepMax)) as Term;
   }
 
-  /** Rule 2: this member no longer knows where the log ends. That ends its term, and its next call is a read. */
+  /**
+   * Rule 2: this member no longer knows where the log ends. That ends its term, and its next call is a read.
+   */
   protected lostTrack(): void {
     this.#stepDown();
     this.#isAtEnd = false;
@@ -617,12 +649,18 @@ export class LogNode {
     this.#wantsRead = true;
   }
 
-  /** Rule 2: a proposal is appended only in the term for which it was sent, so that its proposer can tell when it is lost. */
+  /**
+   * Rule 2: a proposal is appended only in the term for which it was sent, so that its proposer can tell when
+   * it is lost.
+   */
   protected acceptsProposalOf(term: Term): boolean {
     return term === this.#last.term;
   }
 
-  /** Rule 2: a leader whose call is overdue keeps its term, but lets a member that reaches the store take over. */
+  /**
+   * Rule 2: a leader whose call is overdue keeps its term, but lets a member that reaches the store take
+   * over.
+   */
   protected sendsHeartbeats(): boolean {
     return !this.#isOverdue;
   }
@@ -643,7 +681,10 @@ export class LogNode {
     return this.#ticksUntilClaim <= 0 && !this.mayMissIdleLeader();
   }
 
-  /** Rule 5: rule 4 does not cover a process that is not listed yet. An idle leader shows only its periodic reads to it. */
+  /**
+   * Rule 5: rule 4 does not cover a process that is not listed yet. An idle leader shows only its periodic
+   * reads to it.
+   */
   protected mayMissIdleLeader(): boolean {
     const { id, idleTicks, electionTicks } = this.config;
     return !this.#members.includes(id) && this.#quietTicks < idleTicks + 3 * electionTicks;
@@ -659,7 +700,9 @@ export class LogNode {
     return round + 1;
   }
 
-  /** Returns the next record to append to a log that has lost everything after `end`, if this member has it. */
+  /**
+   * Returns the next record to append to a log that has lost everything after `end`, if this member has it.
+   */
   protected recordToRepair(end: LogPosition): LogRecord | undefined {
     return this.history.after(end.index, end.term);
   }

@@ -1,4 +1,7 @@
-/** Reads the committed entries of a shared log for a backup: from this member's history or, failing that, from the store. */
+/**
+ * Reads the committed entries of a shared log for a backup: from this member's history or, failing that, from
+ * the store.
+ */
 import { type EntryRun, scanEntries } from "../../codec/entry-record.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -48,7 +51,10 @@ export class SharedLogReader implements LogReader {
     this.#records = [];
   }
 
-  /** Returns the next records, at least one. A store that has lost `to` may hold other entries than this member applied. */
+  /**
+   * Returns the next records, at least one. A store that has lost `to` may hold other entries than this
+   * member applied.
+   */
   async #fetch(to: LogPosition): Promise<LogRecord[]> {
     const recent = this.#history.after(this.index);
     if (recent) return [recent];

@@ -1,4 +1,7 @@
-/** The external storage of a shared log. postgres/ implements it, and the simulation has another implementation. See DESIGN.md. */
+/**
+ * The external storage of a shared log. postgres/ implements it, and the simulation has another
+ * implementation. See DESIGN.md.
+ */
 
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
@@ -13,9 +16,9 @@ export interface LogRecord {
 }
 
 /**
- * What has happened to the log since it was last settled. A "restore" has put back an earlier copy. After a "promotion",
- * another server holds the log, with or without its latest entries. A "rewrite" has stored the rows again, either for
- * maintenance or from an earlier copy.
+ * What has happened to the log since it was last settled. A "restore" has put back an earlier copy. After a
+ * "promotion", another server holds the log, with or without its latest entries. A "rewrite" has stored the
+ * rows again, either for maintenance or from an earlier copy.
  */
 export type Move = "restore" | "promotion" | "rewrite";
 
@@ -30,13 +33,16 @@ export interface LogRead {
   /** The cluster to which the log belongs now. It differs if someone has replaced the log. */
   readonly clusterId: ClusterId;
   /**
-   * Consecutive durable records. The first one holds the requested index; if the log ends before that index, it is the last
-   * record. Empty only if the requested index has been trimmed.
+   * Consecutive durable records. The first one holds the requested index; if the log ends before that index,
+   * it is the last record. Empty only if the requested index has been trimmed.
    */
   readonly records: readonly LogRecord[];
   /** The log's last entry. It covers every append that was acknowledged before the call. */
   readonly end: LogPosition;
-  /** Changes with each read by a leader. It shows a process that the leader cannot reach that the leader is alive. */
+  /**
+   * Changes with each read by a leader. It shows a process that the leader cannot reach that the leader is
+   * alive.
+   */
   readonly pulse: string;
   /** Set as far as the store can recognize a move. */
   readonly move: Move | undefined;
@@ -45,7 +51,9 @@ export interface LogRead {
 /** A snapshot to store: the state at `position`. */
 export interface NewSnapshot {
   readonly position: LogPosition;
-  /** At least one part, each opaque to the store and about 1 MiB at most. An error from it is passed through. */
+  /**
+   * At least one part, each opaque to the store and about 1 MiB at most. An error from it is passed through.
+   */
   readonly parts: AsyncIterable<Uint8Array>;
 }
 
@@ -67,14 +75,17 @@ export interface LogSummary {
   readonly clusterId: ClusterId;
   /** Newest first, and the suspect ones last. */
   readonly snapshots: readonly StoredSnapshot[];
-  /** Approximate storage of the records that follow the newest snapshot, or of all records if there is none. */
+  /**
+   * Approximate storage of the records that follow the newest snapshot, or of all records if there is none.
+   */
   readonly bytesAfterSnapshot: number;
 }
 
 /**
- * One connection to the store. Calls may overlap; the store then runs their statements one at a time, in order. Every method
- * fails once the store has been silent for a bounded time, and rejects with LogStoreError. After a rejection the outcome of a write is
- * unknown: it may even take effect later. The next call reconnects.
+ * One connection to the store. Calls may overlap; the store then runs their statements one at a time, in
+ * order. Every method fails once the store has been silent for a bounded time, and rejects with
+ * LogStoreError. After a rejection the outcome of a write is unknown: it may even take effect later. The next
+ * call reconnects.
  */
 export interface LogStore {
   /** Identifies the store in messages. Contains no password. */
@@ -84,40 +95,46 @@ export interface LogStore {
 
   /**
    * Resolves to undefined if no log exists. Changes nothing.
-   * @throws LogStoreError, permanent, if the location holds foreign data or another format, or if privileges are missing.
+   * @throws LogStoreError, permanent, if the location holds foreign data or another format, or if privileges
+   * are missing.
    */
   inspect(): Promise<LogSummary | undefined>;
 
   /**
-   * Atomically creates the log with its first record and, optionally, a snapshot at that record's last index. Resolves to
-   * false, and changes nothing, if a log exists already. Several processes may try at the same time.
+   * Atomically creates the log with its first record and, optionally, a snapshot at that record's last index.
+   * Resolves to false, and changes nothing, if a log exists already. Several processes may try at the same
+   * time.
    */
   create(clusterId: ClusterId, first: LogRecord, snapshot?: NewSnapshot): Promise<boolean>;
 
   /**
-   * Appends `record` if the log ends at `record.firstIndex - 1` in `previousTerm`. True: the record is durable. False: this
-   * call did not append it.
+   * Appends `record` if the log ends at `record.firstIndex - 1` in `previousTerm`. True: the record is
+   * durable. False: this call did not append it.
    */
   append(record: LogRecord, previousTerm: Term): Promise<boolean>;
 
   /**
-   * Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after 1,000 records or
-   * more. With `omitsKnown`, a record that ends at or before `index` has empty data and does not count towards `bytesMax`.
+   * Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after
+   * 1,000 records or more. With `omitsKnown`, a record that ends at or before `index` has empty data and does
+   * not count towards `bytesMax`.
    */
   read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean, isLeader?: boolean): Promise<LogRead>;
 
-  /** Atomically clears the log's move and appends the record that the last call of `decide` returns, if any. */
+  /**
+   * Atomically clears the log's move and appends the record that the last call of `decide` returns, if any.
+   */
   settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void>;
 
   /**
-   * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that
-   * term at that index, and it has no snapshot at that index or a suspect one.
+   * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored,
+   * the log has that term at that index, and it has no snapshot at that index or a suspect one.
    */
   putSnapshot(snapshot: NewSnapshot): Promise<boolean>;
 
   /**
-   * Deletes the records before the one that holds the index of the second-newest snapshot, oldest first, and then the
-   * snapshots and unpublished parts below that index. Suspect snapshots do not count, and are deleted once two newer ones exist.
+   * Deletes the records before the one that holds the index of the second-newest snapshot, oldest first, and
+   * then the snapshots and unpublished parts below that index. Suspect snapshots do not count, and are
+   * deleted once two newer ones exist.
    */
   trim(): Promise<void>;
 
@@ -132,8 +149,8 @@ export interface LogStore {
 }
 
 /**
- * How many times the usual silence is tolerated after a request of this size. Socket buffers hide the progress of an upload,
- * and a link of 1 Mbit/s carries 128 KiB in the default election timeout.
+ * How many times the usual silence is tolerated after a request of this size. Socket buffers hide the
+ * progress of an upload, and a link of 1 Mbit/s carries 128 KiB in the default election timeout.
  */
 export const silenceFactor = (requestBytes: number): number => 1 + Math.floor(requestBytes / (128 * 1024));
 
@@ -156,7 +173,9 @@ export class LogStoreError extends Error {
   }
 }
 
-/** A record or a part of a snapshot is missing or corrupt. `index` is the record's first or the snapshot's. */
+/**
+ * A record or a part of a snapshot is missing or corrupt. `index` is the record's first or the snapshot's.
+ */
 export class CorruptLogError extends LogStoreError {
   readonly index: RaftIndex;
 

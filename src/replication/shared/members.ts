@@ -1,4 +1,6 @@
-/** Membership on a shared log. The member list only holds the addresses of peers, so no change needs a quorum. */
+/**
+ * Membership on a shared log. The member list only holds the addresses of peers, so no change needs a quorum.
+ */
 
 import type { ConfChange } from "../../codec/conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
@@ -24,7 +26,10 @@ import { emptyEntry } from "./record.ts";
 export interface JoinPlan {
   readonly id: MemberId;
   readonly peerUrls: readonly string[];
-  /** The ID of the change that lists this process. It distinguishes the process from others with the same member ID. */
+  /**
+   * The ID of the change that lists this process. It distinguishes the process from others with the same
+   * member ID.
+   */
   readonly changeId: bigint;
   readonly entries: readonly Entry[];
 }
@@ -47,8 +52,9 @@ export const sharesUrl = (member: Pick<Member, "peerUrls">, peerUrls: readonly s
   member.peerUrls.some((url) => peerUrls.includes(url));
 
 /**
- * Keeps `previousId`, with which this data directory was last used, if it is still listed at one of `peerUrls`. Otherwise draws
- * an ID. Other members at those URLs are removed. They may be running on other hosts, so the join waits until they are silent.
+ * Keeps `previousId`, with which this data directory was last used, if it is still listed at one of
+ * `peerUrls`. Otherwise draws an ID. Other members at those URLs are removed. They may be running on other
+ * hosts, so the join waits until they are silent.
  */
 export function planJoin(
   listed: readonly Member[],

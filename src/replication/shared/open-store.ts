@@ -8,7 +8,10 @@ export interface OpenLogStoreOptions {
   readonly url: string;
   /** Empty if there is none. */
   readonly passwordFile: string;
-  /** Limit for silence while connecting and during a statement. Statements other than `append` and `read` get ten times as long. */
+  /**
+   * Limit for silence while connecting and during a statement. Statements other than `append` and `read` get
+   * ten times as long.
+   */
   readonly timeoutMs: number;
   readonly logger: Logger;
 }

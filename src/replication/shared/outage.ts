@@ -1,8 +1,9 @@
 /**
- * Decides whether an outage affects only this member. Its clients should then move on to another member. Otherwise they have
- * nowhere to go, and should wait. The verdict never affects safety.
+ * Decides whether an outage affects only this member. Its clients should then move on to another member.
+ * Otherwise they have nowhere to go, and should wait. The verdict never affects safety.
  *
- * The outage is local if a leader keeps using the store while this member has no leader, or if this member reaches nothing at all.
+ * The outage is local if a leader keeps using the store while this member has no leader, or if this member
+ * reaches nothing at all.
  */
 
 export interface OutageConfig {
@@ -14,7 +15,10 @@ export interface OutageConfig {
 export class Outage {
   readonly #config: OutageConfig;
   #ticks = 0;
-  /** The period in which `leaderProgressed` was called at least once per election timeout, while this member had no leader. */
+  /**
+   * The period in which `leaderProgressed` was called at least once per election timeout, while this member
+   * had no leader.
+   */
   #leaderProgress: { readonly firstTick: number; readonly latestTick: number } | undefined;
   /** For how long neither the store nor any peer has responded. */
   #silentTicks = 0;
@@ -27,7 +31,8 @@ export class Outage {
     const { electionTicks, requestTicks } = this.#config;
     const { firstTick = 0, latestTick = 0 } = this.#leaderProgress ?? {};
 
-    // The progress must last, because the members do not all notice the end of a common outage at the same time.
+    // The progress must last, because the members do not all notice the end of a common outage at the same
+    // time.
     const othersHaveLeader = latestTick - firstTick >= electionTicks;
     const isIsolated = this.#silentTicks >= requestTicks;
     return othersHaveLeader || isIsolated;
@@ -49,8 +54,8 @@ export class Outage {
   }
 
   /**
-   * Call when a new record or a heartbeat shows that another member has completed a call to the store as the leader.
-   * Returns true if that starts a period of progress.
+   * Call when a new record or a heartbeat shows that another member has completed a call to the store as the
+   * leader. Returns true if that starts a period of progress.
    */
   leaderProgressed(): boolean {
     const earlier = this.#leaderProgress;

@@ -30,7 +30,9 @@ export class RecordHistory {
     }
   }
 
-  /** Returns the record that starts after `index`. With `term`, only if the entry at `index` has that term. */
+  /**
+   * Returns the record that starts after `index`. With `term`, only if the entry at `index` has that term.
+   */
   after(index: RaftIndex, term?: Term): LogRecord | undefined {
     const found = this.#records.get(index);
     return term === undefined || found?.previousTerm === term ? found?.record : undefined;

@@ -1,4 +1,7 @@
-/** The encoding of log records and snapshot parts. Each starts with a CRC-32C, because the store may have no checksums. */
+/**
+ * The encoding of log records and snapshot parts. Each starts with a CRC-32C, because the store may have no
+ * checksums.
+ */
 
 import { decodeEntries, entryOverheadBytes, writeEntry } from "../../codec/entry-record.ts";
 import { type Entry, EntryType, type LogPosition } from "../../codec/raftpb/entry.ts";

@@ -7,7 +7,10 @@ export interface LostPosition {
   readonly term: Term;
 }
 
-/** The member must start again, and may keep its data: it then joins again, and imports a snapshot if it needs one. */
+/**
+ * The member must start again, and may keep its data: it then joins again, and imports a snapshot if it needs
+ * one.
+ */
 export class RestartError extends Error {
   /** Set while the cluster has yet to move past a loss of entries. */
   readonly lostPosition: LostPosition | undefined;

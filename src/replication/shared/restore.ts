@@ -1,4 +1,7 @@
-/** Keeps a log that was restored from a backup of its store from issuing revisions a second time. See DESIGN.md. */
+/**
+ * Keeps a log that was restored from a backup of its store from issuing revisions a second time. See
+ * DESIGN.md.
+ */
 
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -12,7 +15,10 @@ import type { LogRecord, LogStore, LogTail } from "./log-store.ts";
 import { departure } from "./members.ts";
 import { emptyEntry, encodeRecord } from "./record.ts";
 
-/** A mark counts 100 revisions per millisecond from this time. Lua's JSON encoder rounds numbers of more than 14 digits. */
+/**
+ * A mark counts 100 revisions per millisecond from this time. Lua's JSON encoder rounds numbers of more than
+ * 14 digits.
+ */
 const epochMs = Date.UTC(2020, 0);
 const isPlausible = (timeMs: number): boolean => timeMs > Date.UTC(2025, 0) && timeMs < Date.UTC(2100, 0);
 
@@ -51,9 +57,9 @@ export async function settleMove(
 }
 
 /**
- * A claim without a leader, which raises the revision and empties the member list. A fixed step would repeat itself when the
- * same backup is restored twice, so the revision and the term come from the clock. The revision does not outrun it; the term
- * does only for some seconds after each election.
+ * A claim without a leader, which raises the revision and empties the member list. A fixed step would repeat
+ * itself when the same backup is restored twice, so the revision and the term come from the clock. The
+ * revision does not outrun it; the term does only for some seconds after each election.
  */
 function restoreMark({ end, nowMs }: LogTail, termStep: number): LogRecord {
   const term = (Math.max(end.term, Math.floor(nowMs * 1000)) + 1 + termStep) as Term;

@@ -1,19 +1,23 @@
 /**
- * `ReplicatedLog` for `--shared-log`, which keeps the log in an external database, the *store*. An entry is committed once the store has
- * it, so there is no quorum. The leader appends, and the other members forward their proposals to it and read the store.
+ * `ReplicatedLog` for `--shared-log`, which keeps the log in an external database, the *store*. An entry is
+ * committed once the store has it, so there is no quorum. The leader appends, and the other members forward
+ * their proposals to it and read the store.
  *
- * The protocol is in `LogNode`, the *node*, which does no I/O. This class drives it as etcd drives Raft's `RawNode`: every event is an
- * input to the node, after which `#handleReady` takes the node's outputs and carries them out.
+ * The protocol is in `LogNode`, the *node*, which does no I/O. This class drives it as etcd drives Raft's
+ * `RawNode`: every event is an input to the node, after which `#handleReady` takes the node's outputs and
+ * carries them out.
  *
  *     proposals, reads, peer messages ──►           ──► a call to the store (`StoreCaller`)
  *     ticks, results of calls ──────────►  LogNode  ──► messages to peers
  *     progress of the state machine ────►           ──► committed entries, and confirmed reads
  *
- * One call to the store runs at a time: a read, or an append. It fails if the store is silent for three election timeouts, or longer for
- * a large payload. `StoreCaller` times calls and logs their failures, and the node decides whether to repeat them.
+ * One call to the store runs at a time: a read, or an append. It fails if the store is silent for three
+ * election timeouts, or longer for a large payload. `StoreCaller` times calls and logs their failures, and
+ * the node decides whether to repeat them.
  *
- * A proposal waits in `#queue` until there is a leader, and then in `#submitted` until it is applied. It is appended in the term in
- * which it was submitted, or never. So when a later term starts, the remaining ones can safely go back into the queue.
+ * A proposal waits in `#queue` until there is a leader, and then in `#submitted` until it is applied. It is
+ * appended in the term in which it was submitted, or never. So when a later term starts, the remaining ones
+ * can safely go back into the queue.
  */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
@@ -105,13 +109,18 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   readonly #admission: SharedLogAdmission;
   readonly #snapshots: SnapshotPublisher;
   readonly #peerSet: PeerSet;
-  /** The pending leadership transfers. Each checks whether it has ended when the leader or the members change. */
+  /**
+   * The pending leadership transfers. Each checks whether it has ended when the leader or the members change.
+   */
   readonly #transfers = new Set<() => void>();
   /** The leader and term that the listener was last notified of. */
   #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
   /** The latest term whose first entry is applied. */
   #appliedTerm = 0 as Term;
-  /** All entries that were committed at this time are applied. Wall-clock time, which continues while the host is suspended. */
+  /**
+   * All entries that were committed at this time are applied. Wall-clock time, which continues while the host
+   * is suspended.
+   */
   #caughtUpMs = Number.NEGATIVE_INFINITY;
   /** The queue's entries that were submitted in `term`. Completed ones are removed on each tick. */
   #submitted = { term: 0 as Term, entries: [] as Entry[] };
@@ -119,7 +128,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #pausedSinceMs: number | undefined;
   #leaderlessTicks = 0;
   #tickTimer: Timer | undefined;
-  /** Handling the node's outputs can cause new inputs, for example when an entry is applied. `#run` must then go round again. */
+  /**
+   * Handling the node's outputs can cause new inputs, for example when an entry is applied. `#run` must then
+   * go round again.
+   */
   #loop: "idle" | "running" | "must rerun" = "idle";
   #isRunScheduled = false;
   #isStopped = false;
@@ -203,7 +215,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return true;
   }
 
-  /** There is no WAL, so this is the time for which the backend or, on the leader, the store has held up new entries. */
+  /**
+   * There is no WAL, so this is the time for which the backend or, on the leader, the store has held up new
+   * entries.
+   */
   get stalledMs(): number {
     const { clock, settings } = this.#options;
     if (this.#pausedSinceMs !== undefined) return clock.monotonicMs() - this.#pausedSinceMs;
@@ -265,13 +280,16 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (!hasTransferred) throw errors.timeoutLeaderTransfer();
   }
 
-  /** Removes this member from the list before a shutdown. If that fails, the leader removes it after `silentMemberMs`. */
+  /**
+   * Removes this member from the list before a shutdown. If that fails, the leader removes it after
+   * `silentMemberMs`.
+   */
   async leave(): Promise<void> {
     if (!this.#admission.isComplete || !this.#node.isConnected) return;
     this.#admission.isLeaving = true;
 
-    // If the database has just failed over, this read records that nothing was lost. A later member without data could not tell,
-    // and would have to assume a restore.
+    // If the database has just failed over, this read records that nothing was lost. A later member without
+    // data could not tell, and would have to assume a restore.
     await linearize(this).catch(() => {});
     await this.reconfiguration.remove(this.#machine.cluster.localId, departureContext).catch(() => {});
     await this.transferLeadership();
@@ -301,7 +319,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #hasTransferEnded(target: MemberId): boolean {
     const { cluster } = this.#machine;
 
-    // A member that has left gets no heartbeat from its successor, so it would never see the transfer succeed.
+    // A member that has left gets no heartbeat from its successor, so it would never see the transfer
+    // succeed.
     const hasLeft = cluster.isRemoved(cluster.localId) && !this.isLeader;
     return this.leader === target || this.#isStopped || cluster.isRemoved(target) || hasLeft;
   }
@@ -351,7 +370,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (this.#isStopped || message.to !== this.#machine.cluster.localId) return;
     const valid = message.type === MessageType.prop ? this.#withValidEntries(message) : message;
 
-    // A process that joins puts its ID in `vote`, and proposes to remove any member with its peer URL. That one may still be running.
+    // A process that joins puts its ID in `vote`, and proposes to remove any member with its peer URL. That
+    // one may still be running.
     const isJoin = valid.vote !== noMember;
     const displacesLiveMember = isJoin && removedBy(valid.entries).some((id) => this.#node.isAlive(id));
     if (displacesLiveMember) return;
@@ -450,7 +470,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       return true;
     }
 
-    // Entries of an earlier term may have to be submitted again. Later ones wait for them, so that the order is kept.
+    // Entries of an earlier term may have to be submitted again. Later ones wait for them, so that the order
+    // is kept.
     const submitted = this.#submitted;
     const awaitsEarlierTerm = submitted.term !== this.term && submitted.entries.length > 0;
     if (awaitsEarlierTerm) return false;
@@ -470,7 +491,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return this.#submitted.entries.splice(0).filter(isUnapplied);
   }
 
-  /** Whether this member cannot use the store, although its peers may. Its requests fail at once, so that clients try a peer. */
+  /**
+   * Whether this member cannot use the store, although its peers may. Its requests fail at once, so that
+   * clients try a peer.
+   */
   get #isCutOff(): boolean {
     return !this.#node.isConnected && this.#node.outage === "member";
   }
@@ -549,7 +573,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#reads.confirm(round, index);
   }
 
-  /** The log no longer continues this member's data. Either error restarts the member, which then loads a snapshot. */
+  /**
+   * The log no longer continues this member's data. Either error restarts the member, which then loads a
+   * snapshot.
+   */
   #errorFor(mismatch: Mismatch): RestartError {
     const { index, term } = this.#node.last;
     const { lostPosition } = this.#admission;
@@ -557,7 +584,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       return new RestartError(`the shared log has been trimmed past entry ${index}`, lostPosition);
     }
 
-    // Clients may have seen this revision and term, so the restarted member first moves the cluster past them.
+    // Clients may have seen this revision and term, so the restarted member first moves the cluster past
+    // them.
     const { revision } = this.#machine.storage.store;
     const lost = {
       revision: Math.max(revision, lostPosition?.revision ?? 0) as Revision,
@@ -643,7 +671,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
   }
 
-  /** With a working store, this member would have become the leader by now, if it were not for a leader that it cannot reach. */
+  /**
+   * With a working store, this member would have become the leader by now, if it were not for a leader that
+   * it cannot reach.
+   */
   #reportMissingLeader(): void {
     const { settings, logger, plan } = this.#options;
     const { cluster, appliedIndex } = this.#machine;

@@ -1,4 +1,7 @@
-/** The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts from the newest. */
+/**
+ * The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts
+ * from the newest.
+ */
 
 import { AlarmType } from "../../codec/gen/services.ts";
 import { noBytes } from "../../lib/bytes.ts";
@@ -48,7 +51,10 @@ export interface SnapshotPublisherOptions {
   readonly logBytesMin: number;
 }
 
-/** Uploads a snapshot when the log has grown by the size of the previous one, so that uploads at most double the writes. */
+/**
+ * Uploads a snapshot when the log has grown by the size of the previous one, so that uploads at most double
+ * the writes.
+ */
 export class SnapshotPublisher {
   readonly #options: SnapshotPublisherOptions;
   /** Undefined until this leader has inspected the log. */
@@ -118,7 +124,8 @@ export class SnapshotPublisher {
   async #upload(): Promise<void> {
     const { store, machine, clock, logger } = this.#options;
     this.#due = undefined;
-    // The leader's data may be the wrong copy. After two snapshots of it, the log could no longer rebuild the right one.
+    // The leader's data may be the wrong copy. After two snapshots of it, the log could no longer rebuild the
+    // right one.
     if (machine.alarms.has(AlarmType.CORRUPT)) throw new Error("the CORRUPT alarm is active");
     const startMs = clock.monotonicMs();
     const reader = { isCancelled: () => this.#isStopped, onAborted: () => {}, keepsLeaseTimes: true };
@@ -148,8 +155,10 @@ export interface DownloadOptions extends Pick<NextStoreOptions, "stores">, Retry
 }
 
 /**
- * Fills the next store from a snapshot, and logs the progress. After an outage, it continues with the next part.
- * @throws CorruptLogError, another permanent LogStoreError, an error of the disk, or the signal's abort reason.
+ * Fills the next store from a snapshot, and logs the progress. After an outage, it continues with the next
+ * part.
+ * @throws CorruptLogError, another permanent LogStoreError, an error of the disk, or the signal's abort
+ * reason.
  */
 export async function downloadSnapshot(snapshot: StoredSnapshot, options: DownloadOptions): Promise<void> {
   const { createFile, clock, logger, signal } = options;
@@ -189,7 +198,10 @@ export async function downloadSnapshot(snapshot: StoredSnapshot, options: Downlo
   signal?.throwIfAborted();
 }
 
-/** Returns a function that logs at most one message per second, and throws the signal's reason once it is aborted. */
+/**
+ * Returns a function that logs at most one message per second, and throws the signal's reason once it is
+ * aborted.
+ */
 export function progressReporter({
   clock,
   logger,

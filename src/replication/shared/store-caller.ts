@@ -1,4 +1,7 @@
-/** Performs the calls to the store that a `LogNode` requests, one at a time, and passes their results back to it. */
+/**
+ * Performs the calls to the store that a `LogNode` requests, one at a time, and passes their results back to
+ * it.
+ */
 
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -23,7 +26,10 @@ export interface StoreCallerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random64: () => bigint;
-  /** Runs `input` unless the member has stopped, and then handles the node's outputs. An error from `input` stops the member. */
+  /**
+   * Runs `input` unless the member has stopped, and then handles the node's outputs. An error from `input`
+   * stops the member.
+   */
   readonly run: (input: () => void) => void;
 }
 
@@ -40,7 +46,10 @@ export class StoreCaller {
     this.#options = options;
   }
 
-  /** When the latest successful call started, on the wall clock. Its result covers every entry that was committed by then. */
+  /**
+   * When the latest successful call started, on the wall clock. Its result covers every entry that was
+   * committed by then.
+   */
   get completedCallStartMs(): number {
     return this.#completedCallStartMs;
   }
@@ -93,12 +102,13 @@ export class StoreCaller {
     const { node, store, readBytesMax, cluster } = this.#options;
     const read = await readAfter(store, after, readBytesMax, node.isLeader);
 
-    // Another cluster's log counts as an outage: it may have been created by accident, and this member may hold the only data.
+    // Another cluster's log counts as an outage: it may have been created by accident, and this member may
+    // hold the only data.
     checkCluster(store, read.clusterId, cluster.id);
     if (read.move === undefined) return read;
 
-    // The database has failed over or was restored. A restore must be marked in the log before the node sees it (restore.ts).
-    // After a failover, the node itself compares the log with what this member has applied.
+    // The database has failed over or was restored. A restore must be marked in the log before the node sees
+    // it (restore.ts). After a failover, the node itself compares the log with what this member has applied.
     await settleMove(this.#options, (tail) => showsRestore(tail, after));
     return this.#read(after);
   }
@@ -109,7 +119,10 @@ export class StoreCaller {
     this.#hasWarned = false;
   }
 
-  /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
+  /**
+   * Even a permanent error is retried: an operator may fix a password or a privilege while the member serves
+   * stale reads.
+   */
   #failed(error: Error): void {
     const isOutage = error instanceof LogStoreError && !(error instanceof CorruptLogError);
     if (!isOutage) throw error;
@@ -133,7 +146,10 @@ export class StoreCaller {
   }
 }
 
-/** @throws LogStoreError, permanent, unless the log that was found in `store` belongs to the same cluster as this member's data. */
+/**
+ * @throws LogStoreError, permanent, unless the log that was found in `store` belongs to the same cluster as
+ * this member's data.
+ */
 export function checkCluster(store: LogStore, found: bigint | undefined, expected: bigint): void {
   if (found === expected) return;
   const contents = found === undefined ? "no log" : `the log of cluster ${formatId(found)}`;

@@ -69,7 +69,10 @@ export class AuditLog {
     if (username !== undefined) this.#callers.set(call, username);
   }
 
-  /** Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See segments.ts. */
+  /**
+   * Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See
+   * segments.ts.
+   */
   segmentStarts(revision: number, bumpedTo = revision): void {
     const bump = bumpedTo > revision ? `"bumped_to":${bumpedTo},` : "";
     const needsMarker = this.#options.startFile?.(revision);
@@ -77,7 +80,8 @@ export class AuditLog {
   }
 
   /**
-   * Starts a segment if the log is ahead of the data directory, which was then replaced by an earlier copy. Never rejects.
+   * Starts a segment if the log is ahead of the data directory, which was then replaced by an earlier copy.
+   * Never rejects.
    * @param revisionMax An upper bound of the revision that the data directory's own entries reach.
    */
   async segmentResumes(revisionMax: number): Promise<void> {
@@ -194,7 +198,8 @@ function callerJson(
 }
 
 /**
- * Returns `,"request":{…}`, `,"changes":[…]` or both, or undefined if the request made no change worth recording.
+ * Returns `,"request":{…}`, `,"changes":[…]` or both, or undefined if the request made no change worth
+ * recording.
  */
 function changeJson({ kind, request, bytes }: ProposedRequest, result: unknown): string | undefined {
   const { audit } = kind;

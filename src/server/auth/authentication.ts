@@ -38,15 +38,18 @@ export interface LocalTrust {
   refresh(): Promise<void>;
   /** Whether the key of a token that was valid earlier is still trusted. */
   trustsKeyOf(token: string): boolean;
-  /** Whether the remote end has proved that it holds the member's current secret, as `etclite ctl` on a host does. */
+  /**
+   * Whether the remote end has proved that it holds the member's current secret, as `etclite ctl` on a host
+   * does.
+   */
   holdsSecret(remote: RemoteEnd): boolean;
   /** Resolves when the host's record has everything that the member knows. Never rejects. */
   record(): Promise<void>;
 }
 
 /**
- * Returns the URL of a peer that may be etcd, which would exit on a change of the trust state. etcd cannot connect with a
- * certificate from the secret, but it can without TLS.
+ * Returns the URL of a peer that may be etcd, which would exit on a change of the trust state. etcd cannot
+ * connect with a certificate from the secret, but it can without TLS.
  */
 export function possibleEtcdUrl(cluster: Cluster, { allowsEtcdPeers }: LocalTrust): string | undefined {
   if (!allowsEtcdPeers) return undefined;
@@ -72,7 +75,10 @@ export interface AuthenticationOptions {
   readonly fingerprint: (token: string) => string;
   /** `enable-authorization`: serve no client until authentication has been enabled for the first time. */
   readonly startsEnabled?: boolean;
-  /** `cluster-secret-file`: nothing else keeps out a client without a certificate, so AuthDisable is rejected, and no call is served after one through another member. */
+  /**
+   * `cluster-secret-file`: nothing else keeps out a client without a certificate, so AuthDisable is rejected,
+   * and no call is served after one through another member.
+   */
   readonly isMandatory?: boolean;
   readonly trust?: LocalTrust | undefined;
   /**
@@ -118,7 +124,10 @@ export class Authentication {
   readonly #options: AuthenticationOptions;
   readonly #host: AuthenticationHost;
   readonly #clock: Clock;
-  /** False until `enable-authorization` has done its work. Replayed entries may enable and disable authentication before that. */
+  /**
+   * False until `enable-authorization` has done its work. Replayed entries may enable and disable
+   * authentication before that.
+   */
   isStarted: boolean;
 
   constructor(dependencies: AuthenticationDependencies, host: AuthenticationHost) {
@@ -199,7 +208,10 @@ export class Authentication {
     if (this.state.enabled) this.tokens.enable();
   }
 
-  /** Called when `enable-authorization` has found authentication enabled in the latest state, or has enabled it. */
+  /**
+   * Called when `enable-authorization` has found authentication enabled in the latest state, or has enabled
+   * it.
+   */
   started(): void {
     this.isStarted = true;
     this.#host.statusChanged();
@@ -225,7 +237,8 @@ export class Authentication {
 
   #identifyByName(commonName: string | undefined): Caller | undefined {
     if (commonName === undefined || !this.#options.trustCertificates) return undefined;
-    // etcd accepts any name for calls that need no permission. Here, deleting the user must revoke the certificate.
+    // etcd accepts any name for calls that need no permission. Here, deleting the user must revoke the
+    // certificate.
     if (this.isMandatory && !this.state.user(commonName)) return undefined;
     return { username: commonName, authRevision: this.state.revision };
   }

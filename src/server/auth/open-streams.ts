@@ -22,7 +22,10 @@ export class OpenStreams {
     this.#state = state;
   }
 
-  /** Calls `recheck` whenever the permissions of `username` may have changed. Returns the function that unregisters it. */
+  /**
+   * Calls `recheck` whenever the permissions of `username` may have changed. Returns the function that
+   * unregisters it.
+   */
   add(username: string | undefined, recheck: () => void): () => void {
     const streams = this.#byUser.get(username) ?? { grants: this.#grantsOf(username), rechecks: new Set() };
     this.#byUser.set(username, streams);
@@ -32,7 +35,10 @@ export class OpenStreams {
     };
   }
 
-  /** Runs synchronously after a change of the auth store, so no later entry is applied before the streams are checked. */
+  /**
+   * Runs synchronously after a change of the auth store, so no later entry is applied before the streams are
+   * checked.
+   */
   recheck(): void {
     for (const [username, streams] of [...this.#byUser]) {
       const before = streams.grants;

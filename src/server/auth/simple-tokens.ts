@@ -35,7 +35,9 @@ export interface SimpleTokensOptions {
   readonly randomU32: () => number;
   /** `--auth-token-ttl`; 0 selects the default. */
   readonly ttlSeconds: number;
-  /** If set, the log holds only this digest of each token's secret part. etcd members need the secret itself. */
+  /**
+   * If set, the log holds only this digest of each token's secret part. etcd members need the secret itself.
+   */
   readonly digest?: ((prefix: string) => string) | undefined;
   readonly host: Pick<TokenHost, "appliedIndex" | "lagMs" | "linearizable">;
 }
@@ -60,7 +62,10 @@ export class SimpleTokens implements TokenProvider {
   readonly #ttlMs: number;
   readonly #tokens = new Map<string, Token>();
   readonly #byUser = new Map<string, Map<string, Token>>();
-  /** The user of each stream that has presented a valid token. It counts while `#streamUsers` has the same object. */
+  /**
+   * The user of each stream that has presented a valid token. It counts while `#streamUsers` has the same
+   * object.
+   */
   readonly #streams = new WeakMap<TokenStream, { readonly username: string }>();
   readonly #streamUsers = new Map<string, { readonly username: string }>();
   /** Keyed by token. */
@@ -113,7 +118,10 @@ export class SimpleTokens implements TokenProvider {
     return this.#options.digest?.(prefix) ?? prefix;
   }
 
-  /** The lifetime starts when the entry may have been committed, so that replaying it does not revive an expired token. */
+  /**
+   * The lifetime starts when the entry may have been committed, so that replaying it does not revive an
+   * expired token.
+   */
   assign(grant: TokenGrant): void {
     const lagMs = this.#options.host.lagMs();
     this.#store(grant, this.#ttlMs - (lagMs > normalLagMs ? lagMs : 0));

@@ -1,6 +1,7 @@
 /**
- * While a cluster secret is rotated, the previous key signs a token, because some members have no other. The current key endorses it in
- * the header, so that it outlasts the retirement of the previous one. All keys are for HS256.
+ * While a cluster secret is rotated, the previous key signs a token, because some members have no other. The
+ * current key endorses it in the header, so that it outlasts the retirement of the previous one. All keys are
+ * for HS256.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 

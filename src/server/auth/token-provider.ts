@@ -27,8 +27,8 @@ export interface TokenProvider {
   /** Called on every member when the grant is applied. */
   assign(grant: TokenGrant): void;
   /**
-   * Returns the token for the client. Called after apply, on the member that received the call, with the prefix from
-   * `newPrefix`. Rejects with etcd's errors.
+   * Returns the token for the client. Called after apply, on the member that received the call, with the
+   * prefix from `newPrefix`. Rejects with etcd's errors.
    */
   issue(grant: TokenGrant): string | Promise<string>;
   /**

@@ -1,6 +1,7 @@
 /**
- * Keeps one site from filling a witness hub's quota, which would stop the failover of all others. A site is a user whose
- * permissions are all below `/witness/`. It needs one small record, and writes it a few times per election.
+ * Keeps one site from filling a witness hub's quota, which would stop the failover of all others. A site is a
+ * user whose permissions are all below `/witness/`. It needs one small record, and writes it a few times per
+ * election.
  */
 
 import type { KeyPermission, UserRow } from "../../codec/auth-row.ts";
@@ -25,7 +26,10 @@ const burstWrites = 100;
 export class WitnessSites {
   readonly #state: AuthState;
   readonly #monotonicMs: () => number;
-  /** When each site will have earned all the writes that it has made. A deleted user's entry goes with its row. */
+  /**
+   * When each site will have earned all the writes that it has made. A deleted user's entry goes with its
+   * row.
+   */
   readonly #earnedAtMs = new WeakMap<UserRow, number>();
 
   constructor(state: AuthState, monotonicMs: () => number) {

@@ -1,8 +1,8 @@
 /**
- * Monitors the store as it approaches its quota. Every member logs a warning, and defragments if that helps. With
- * `--auto-compaction-near-quota` the leader also compacts the older half of the history, repeating until the
- * store is well below the quota or has no history left, and disarms the NOSPACE alarm once there is space. If
- * the disk would fill before the quota is reached, the disk is the limit.
+ * Monitors the store as it approaches its quota. Every member logs a warning, and defragments if that helps.
+ * With `--auto-compaction-near-quota` the leader also compacts the older half of the history, repeating until
+ * the store is well below the quota or has no history left, and disarms the NOSPACE alarm once there is
+ * space. If the disk would fill before the quota is reached, the disk is the limit.
  *
  * History is compacted by halves because a synced watcher needs none, and one that reconnects quickly needs
  * only the most recent part.

@@ -161,7 +161,10 @@ describe("periodic corruption check", () => {
 });
 
 describe("a cluster that was compacted at its current revision", () => {
-  /** For that revision, the peers respond with the hash of the compaction, and with `hashes` for their current data. */
+  /**
+   * For that revision, the peers respond with the hash of the compaction, and with `hashes` for their current
+   * data.
+   */
   function idleWith(...hashes: number[]): CheckDependencies {
     state.now = [hashOf(1, 10, 10)];
     const fetchPeerHashes = async (revision: number) =>

@@ -1,4 +1,7 @@
-/** The one comparison of this member's current keys with its peers', while all keep applying entries. Every check of them uses it. */
+/**
+ * The one comparison of this member's current keys with its peers', while all keep applying entries. Every
+ * check of them uses it.
+ */
 import { messageOf } from "../../lib/caught.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { RevisionHash } from "../../state/mvcc/types.ts";
@@ -11,7 +14,10 @@ import {
   type PeerHashResult,
 } from "./peer-hashes.ts";
 
-/** "unknown" proves nothing: the peer is unreachable or lags, a compaction has intervened, or a disk is unreadable. */
+/**
+ * "unknown" proves nothing: the peer is unreachable or lags, a compaction has intervened, or a disk is
+ * unreadable.
+ */
 export type PeerComparison =
   | { readonly result: "equal" }
   | { readonly result: "differs" | "unknown"; readonly reason: string };
@@ -32,8 +38,8 @@ export async function compareWithPeers(
   effort: Effort,
 ): Promise<Comparison> {
   const { revision, compactRevision } = deps.revisions();
-  // For the revision of a compaction, a member responds with that compaction's hash, which covers other versions. An idle cluster
-  // stays at that revision for good.
+  // For the revision of a compaction, a member responds with that compaction's hash, which covers other
+  // versions. An idle cluster stays at that revision for good.
   const requested = revision > compactRevision ? revision : 0;
 
   const [own, results] = await Promise.all([deps.hashAt(requested), deps.fetchPeerHashes(requested, effort)]);

@@ -32,7 +32,10 @@ export interface CorruptionSettings {
 }
 
 const scrubIntervalMs = 86_400_000;
-/** Delay before the first scrub. It is shorter than the interval, so that hosts that restart daily are scrubbed too. */
+/**
+ * Delay before the first scrub. It is shorter than the interval, so that hosts that restart daily are
+ * scrubbed too.
+ */
 const firstScrubDelayMs = 3_600_000;
 /** A check that could not compare a responding peer is repeated after at most this time. */
 const repeatCheckMs = 600_000;
@@ -40,7 +43,10 @@ const repeatCheckMs = 600_000;
 const healIntervalMs = 2_000;
 /** A corrupt member that has to stay polls its peers less and less often, down to this interval. */
 const stayIntervalMaxMs = 60_000;
-/** A learner that has not been promoted this long after its start compares itself with the voters, and again at the interval. */
+/**
+ * A learner that has not been promoted this long after its start compares itself with the voters, and again
+ * at the interval.
+ */
 const firstLearnerCheckMs = 10_000;
 const learnerCheckIntervalMs = 600_000;
 
@@ -185,7 +191,9 @@ export class CorruptionChecks {
     });
   }
 
-  /** Only data from before this start is replaced. If a fresh copy differs too, another one would not help. */
+  /**
+   * Only data from before this start is replaced. If a fresh copy differs too, another one would not help.
+   */
   #scheduleLearnerCheck(): void {
     const { machine, replayIndex } = this.#options;
     if (!this.#replacesData || replayIndex === 0) return;
@@ -227,7 +235,10 @@ export class CorruptionChecks {
     return this.#stay === undefined || clock.monotonicMs() >= this.#stay.nextMs;
   }
 
-  /** Disarms a replicated alarm once all hashes agree, and stops this member if it is corrupt and the cluster can spare it. */
+  /**
+   * Disarms a replicated alarm once all hashes agree, and stops this member if it is corrupt and the cluster
+   * can spare it.
+   */
   async #heal(): Promise<void> {
     const { log, server, onFatal } = this.#options;
     const { corruption } = server;
@@ -267,7 +278,9 @@ export class CorruptionChecks {
     };
   }
 
-  /** Logs a new reason, and delays the next attempt by a quarter of the time for which the reason has held. */
+  /**
+   * Logs a new reason, and delays the next attempt by a quarter of the time for which the reason has held.
+   */
   #stayFor(reason: string): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (reason !== this.#stay?.reason) {

@@ -1,11 +1,14 @@
 /**
- * Decides what a member does about corruption in its own backend. docs/operations/disaster-recovery.md states the policy for operators.
+ * Decides what a member does about corruption in its own backend. docs/operations/disaster-recovery.md states
+ * the policy for operators.
  *
- * An error is a finding that lasts only while the failed operation keeps failing, so that operation is repeated with backoff.
+ * An error is a finding that lasts only while the failed operation keeps failing, so that operation is
+ * repeated with backoff.
  *
- * Reads need no decision: they fail with the backend's error. Applying an entry does, because every replica, and every replay of
- * the log, must reach the same outcome. Only a single member may reject an entry, and only after it has recorded that durably.
- * A member with peers waits, and `leave.ts` decides whether it leaves.
+ * Reads need no decision: they fail with the backend's error. Applying an entry does, because every replica,
+ * and every replay of the log, must reach the same outcome. Only a single member may reject an entry, and
+ * only after it has recorded that durably. A member with peers waits, and `leave.ts` decides whether it
+ * leaves.
  */
 
 import { CorruptionError, EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
@@ -27,7 +30,9 @@ import { BackendCorruptError } from "../../storage/backend/errors.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
-/** Bounds the journal and its copy in memory. Beyond it, all writes are rejected before they reach the log. */
+/**
+ * Bounds the journal and its copy in memory. Beyond it, all writes are rejected before they reach the log.
+ */
 const rejectedEntriesMax = 1_000_000;
 /** Further failed reads share the outcome of the oldest finding. */
 const findingsMax = 16;
@@ -47,8 +52,8 @@ export interface CorruptionPolicyOptions {
 interface Finding {
   readonly error: CorruptionError;
   /**
-   * `confirmed`: the disk has returned the same wrong data again, or the finding is `lasting`. Requests fail with `DataLoss`.
-   * `lasting`: the operation has failed for `transientMsMax`. The member may stop serving.
+   * `confirmed`: the disk has returned the same wrong data again, or the finding is `lasting`. Requests fail
+   * with `DataLoss`. `lasting`: the operation has failed for `transientMsMax`. The member may stop serving.
    */
   state: "new" | "confirmed" | "lasting";
   timer?: Timer;
@@ -77,7 +82,10 @@ export class CorruptionPolicy implements EntryRejections {
     this.#options = options;
   }
 
-  /** The error of the oldest finding, or undefined if there is none. Unlike a replicated CORRUPT alarm, it blocks no request. */
+  /**
+   * The error of the oldest finding, or undefined if there is none. Unlike a replicated CORRUPT alarm, it
+   * blocks no request.
+   */
   get alarm(): string | undefined {
     return this.#findings.values().next().value?.error.message;
   }
@@ -197,7 +205,10 @@ export class CorruptionPolicy implements EntryRejections {
     this.#waiting = undefined;
   }
 
-  /** Clears the alarm until corruption is detected again. Has no effect while entries cannot be applied or stored. */
+  /**
+   * Clears the alarm until corruption is detected again. Has no effect while entries cannot be applied or
+   * stored.
+   */
   disarm(): void {
     if (this.blocking !== undefined) return;
     for (const { timer } of this.#findings.values()) timer?.cancel();
@@ -225,9 +236,9 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   /**
-   * A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If the row had
-   * already caused a rejection, the entry cannot have succeeded: the previous process was killed before it rejected it.
-   * This does not hold for errors from SQLite, which name no row and need not recur.
+   * A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If
+   * the row had already caused a rejection, the entry cannot have succeeded: the previous process was killed
+   * before it rejected it. This does not hold for errors from SQLite, which name no row and need not recur.
    */
   #mayBeAcknowledged(index: RaftIndex, error: BackendCorruptError): boolean {
     const wasKnown = !error.mayBeIoError && (this.#causes.get(error.location) ?? index) < index;
@@ -244,8 +255,8 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   /**
-   * The error for new writes once a corrupt member has no capacity left for them, otherwise undefined. Until then, a member whose
-   * backend is unwritable keeps its changes in memory and in the WAL.
+   * The error for new writes once a corrupt member has no capacity left for them, otherwise undefined. Until
+   * then, a member whose backend is unwritable keeps its changes in memory and in the WAL.
    */
   writeError(hasOverlayCapacity: boolean): EtcdError | undefined {
     const failed = hasOverlayCapacity ? undefined : this.#findings.get("write");

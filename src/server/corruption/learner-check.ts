@@ -1,6 +1,7 @@
 /**
- * Compares a learner's hash with the leader's for a promotion. Raft cannot detect a difference: after the voters were reverted to a
- * disk image, they reuse terms and indexes that the learner holds with other entries.
+ * Compares a learner's hash with the leader's for a promotion. Raft cannot detect a difference: after the
+ * voters were reverted to a disk image, they reuse terms and indexes that the learner holds with other
+ * entries.
  *
  * A difference raises no CORRUPT alarm, which would block all writes for a member that serves none.
  */
@@ -41,8 +42,8 @@ export class LearnerCheck {
   }
 
   /**
-   * On the leader: resolves with whether the learner is known to have the same keys. A comparison that takes longer than a client
-   * waits continues: the result is undefined, and a later call gets the outcome.
+   * On the leader: resolves with whether the learner is known to have the same keys. A comparison that takes
+   * longer than a client waits continues: the result is undefined, and a later call gets the outcome.
    * @param connectedSinceMs Identifies the connection. After a reconnection, the learner may have other data.
    */
   async matches(learner: Member, connectedSinceMs: number): Promise<boolean | undefined> {
@@ -52,7 +53,10 @@ export class LearnerCheck {
     return Promise.race([isEqual, timeout.promise]).finally(() => timer.cancel());
   }
 
-  /** On a learner: returns an error if its keys differ from those of a quorum of the voters, so that one corrupt voter cannot cause it. */
+  /**
+   * On a learner: returns an error if its keys differ from those of a quorum of the voters, so that one
+   * corrupt voter cannot cause it.
+   */
   async findDivergence(voters: readonly Member[]): Promise<LostDataError | undefined> {
     const comparisons = await Promise.all(voters.map((voter) => this.#options.compare(voter)));
     const reasons = comparisons.flatMap((one) => (one.result === "differs" ? [one.reason] : []));

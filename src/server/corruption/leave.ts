@@ -1,9 +1,9 @@
 /**
- * Decides when a corrupt member leaves its cluster, to replace its data or to halt. It stays, and keeps voting, for as long as the
- * quorum depends on it.
+ * Decides when a corrupt member leaves its cluster, to replace its data or to halt. It stays, and keeps
+ * voting, for as long as the quorum depends on it.
  *
- * A member reports its problem to its peers for seconds before it polls them, so two members that want to leave see each other.
- * The one with the lower ID goes first. The other then waits for a complete cluster.
+ * A member reports its problem to its peers for seconds before it polls them, so two members that want to
+ * leave see each other. The one with the lower ID goes first. The other then waits for a complete cluster.
  */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
@@ -16,7 +16,10 @@ import type { PeerQueries } from "../peers.ts";
 export interface LeaveDependencies {
   readonly cluster: Cluster;
   readonly peers: Pick<PeerQueries, "report" | "hashKv">;
-  /** Undefined if the member halts instead of replacing its data. Rejects if there is no disk space for a copy. */
+  /**
+   * Undefined if the member halts instead of replacing its data. Rejects if there is no disk space for a
+   * copy.
+   */
   readonly prepareReplacement: (() => Promise<void>) | undefined;
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "witness">;
   readonly moveLeader: (to: MemberId) => Promise<void>;
@@ -51,7 +54,8 @@ export async function reasonToStay(deps: LeaveDependencies): Promise<string | un
 
   await deps.prepareReplacement();
 
-  // The leader supplies the copy. A hash reads all of its data, so the next poll shows corruption that it has not noticed yet.
+  // The leader supplies the copy. A hash reads all of its data, so the next poll shows corruption that it has
+  // not noticed yet.
   const { member } = peers.find(({ isLeader }) => isLeader)!;
   await deps.peers.hashKv(member, member.peerUrls[0]!, 0).catch(() => {});
   return reasonAmong(await pollPeers(deps), deps);

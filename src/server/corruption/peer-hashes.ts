@@ -26,7 +26,10 @@ export interface PeerHashesOptions {
   readonly timeoutMs: number;
 }
 
-/** A "quick" request has the usual timeout. A "thorough" one waits for a peer that lags, or that has much data to hash. */
+/**
+ * A "quick" request has the usual timeout. A "thorough" one waits for a peer that lags, or that has much data
+ * to hash.
+ */
 export type Effort = "quick" | "thorough";
 
 /** A hash reads all data. With the usual timeout, a large store on a slow disk could never be compared. */

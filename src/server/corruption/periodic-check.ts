@@ -6,7 +6,10 @@ import { findMajority } from "./compare-hashes.ts";
 import { type ComparedPeer, type Comparison, compareWithPeers } from "./compare-with-peer.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
-/** Raises at most one alarm, and returns the comparison. Rejects if the local data cannot be read or no quorum responds. */
+/**
+ * Raises at most one alarm, and returns the comparison. Rejects if the local data cannot be read or no quorum
+ * responds.
+ */
 export async function periodicCheck(deps: CheckDependencies): Promise<Comparison> {
   const { logger } = deps;
   const comparison = await compareWithPeers(deps, "thorough");

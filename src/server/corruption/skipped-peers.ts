@@ -1,4 +1,7 @@
-/** Keeps track of the peers that a check could not compare, so that checks that prove nothing do not go unnoticed. */
+/**
+ * Keeps track of the peers that a check could not compare, so that checks that prove nothing do not go
+ * unnoticed.
+ */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Fault } from "../../lib/problems.ts";
 import { formatId } from "../../state/membership/member.ts";
@@ -10,7 +13,10 @@ const problemAfterChecks = 3;
 
 export class SkippedPeers {
   readonly #onSkipped: () => void;
-  /** The peers that have responded to the latest checks, without a comparable hash. An unreachable peer is a problem of its own. */
+  /**
+   * The peers that have responded to the latest checks, without a comparable hash. An unreachable peer is a
+   * problem of its own.
+   */
   #streaks = new Map<MemberId, { readonly checks: number; readonly reason: string }>();
 
   constructor(onSkipped: () => void) {

@@ -47,7 +47,8 @@ export class StoreHashes {
   }
 
   /**
-   * Hashes the keys up to `revision`; 0 means the current revision. The result's `revision` is the current one.
+   * Hashes the keys up to `revision`; 0 means the current revision. The result's `revision` is the current
+   * one.
    * @throws EtcdError `compacted` or `futureRev`.
    */
   *keys(revision: number): DiskSteps<PeerHash> {

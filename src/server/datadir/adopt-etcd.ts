@@ -154,7 +154,8 @@ async function removeLeftovers({ from: { member }, stores, log }: Takeover): Pro
     const isUsedWal = path === log && (await exists(join(log, names.walId)));
     if (isUsedWal) continue;
 
-    // The removal must be durable before that of the marker, without which leftovers would be mistaken for valid etclite data.
+    // The removal must be durable before that of the marker, without which leftovers would be mistaken for
+    // valid etclite data.
     await rm(path, { recursive: true, force: true });
     await nodeDisk.syncDir(dirname(path));
   }

@@ -1,4 +1,7 @@
-/** The disk space for a new database: in a restore, a repair, an import and a rejoin. See docs/operations/sizing.md. */
+/**
+ * The disk space for a new database: in a restore, a repair, an import and a rejoin. See
+ * docs/operations/sizing.md.
+ */
 
 import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -56,9 +59,11 @@ export interface Copy {
 }
 
 /**
- * Runs `build`, which creates a database. Its argument is the backend's `quotaBytes`, which keeps the free space inside the files from
- * filling the disk. The stopped member's reserve is released if space is short; a server creates it again.
- * @throws CopyTooLargeError with the figures and a remedy if the database does not fit, before `build` if `bytesMin` shows that.
+ * Runs `build`, which creates a database. Its argument is the backend's `quotaBytes`, which keeps the free
+ * space inside the files from filling the disk. The stopped member's reserve is released if space is short; a
+ * server creates it again.
+ * @throws CopyTooLargeError with the figures and a remedy if the database does not fit, before `build` if
+ * `bytesMin` shows that.
  */
 export async function withSpaceFor<T>(
   { purpose, dir, bytesMin = 0, bytes, beside }: Copy,

@@ -13,8 +13,8 @@ const warnRatio = 1.2;
 const warnBytesMin = 1024 * 1024;
 
 /**
- * Creates `dir` and imports `file`. The result is durable when this resolves. Warns through `logger` if the data
- * takes more of the quota than it did in etcd.
+ * Creates `dir` and imports `file`. The result is durable when this resolves. Warns through `logger` if the
+ * data takes more of the quota than it did in etcd.
  */
 export async function createBackendFromFile(
   dir: string,
@@ -52,8 +52,9 @@ export async function createBackendFromFile(
 }
 
 /**
- * Completes the last compaction after a replay, and releases the free space if it is over a fifth of the database. Defragmentations are not in
- * the log, so the database would otherwise return to the largest size that it ever had.
+ * Completes the last compaction after a replay, and releases the free space if it is over a fifth of the
+ * database. Defragmentations are not in the log, so the database would otherwise return to the largest size
+ * that it ever had.
  */
 export async function shrinkBackend(backend: Backend): Promise<void> {
   const { compactRevision, compactedRevision } = backend.position;

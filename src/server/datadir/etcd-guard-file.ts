@@ -1,8 +1,9 @@
 /**
- * The guard at `member/snap/db`, where etcd expects its database. etcd fails to start on it and leaves it unchanged. Without it, etcd
- * would treat the directory as new and silently serve an empty store.
+ * The guard at `member/snap/db`, where etcd expects its database. etcd fails to start on it and leaves it
+ * unchanged. Without it, etcd would treat the directory as new and silently serve an empty store.
  *
- * It is a regular file, because entry points test for that file, and remove a member that lacks it from the cluster.
+ * It is a regular file, because entry points test for that file, and remove a member that lacks it from the
+ * cluster.
  */
 import { stat } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -43,8 +44,8 @@ export const walDirIn = (member: string): string => join(member, "wal");
 export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
 
 /**
- * Returns true if this `member` directory contains an etcd database. With `hasOwnData`, a file that is too small for one is the guard
- * file, even if it is empty or zeroed.
+ * Returns true if this `member` directory contains an etcd database. With `hasOwnData`, a file that is too
+ * small for one is the guard file, even if it is empty or zeroed.
  */
 export async function isEtcdMember(member: string, hasOwnData = false): Promise<boolean> {
   const path = databaseIn(member);

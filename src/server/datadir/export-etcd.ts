@@ -1,6 +1,6 @@
 /**
- * Converts a data directory to etcd's format: the backend becomes the bbolt database, and the entries that it has not applied
- * become etcd's WAL. The member keeps its identity.
+ * Converts a data directory to etcd's format: the backend becomes the bbolt database, and the entries that it
+ * has not applied become etcd's WAL. The member keeps its identity.
  */
 
 import { chmod } from "node:fs/promises";
@@ -55,7 +55,9 @@ const incompleteNotice = new TextEncoder().encode(
   "`etclite utl export` was interrupted, has failed or is still running, so this data directory is incomplete. Repeat the export.\n",
 );
 
-/** @throws Error if `to` has a `member` directory, unless that is only the notice of an interrupted export. */
+/**
+ * @throws Error if `to` has a `member` directory, unless that is only the notice of an interrupted export.
+ */
 async function rejectExistingMember(to: string): Promise<void> {
   const member = memberDirOf(to);
 
@@ -68,7 +70,10 @@ async function rejectExistingMember(to: string): Promise<void> {
   if (await exists(member)) throw new Error(`${member} exists already`);
 }
 
-/** Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's data. */
+/**
+ * Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's
+ * data.
+ */
 export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logger: Logger): Promise<void> {
   const member = memberDirOf(to);
   const staging = stagingDirOf(to, "export");

@@ -26,8 +26,8 @@ interface NamedBackend {
 }
 
 /**
- * Opens a backend. `isBulkLoad` denotes a new backend that is discarded unless it is filled completely, and is
- * read only after it has been synced.
+ * Opens a backend. `isBulkLoad` denotes a new backend that is discarded unless it is filled completely, and
+ * is read only after it has been synced.
  */
 export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
 

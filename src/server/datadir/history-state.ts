@@ -1,6 +1,6 @@
 /**
- * How a member's data relates to its backup. The state is stored in a file, which exists only from a revision bump, or from a
- * start without a comparison, until the next upload. recovery/DESIGN.md has the transitions.
+ * How a member's data relates to its backup. The state is stored in a file, which exists only from a revision
+ * bump, or from a start without a comparison, until the next upload. recovery/DESIGN.md has the transitions.
  */
 
 import { join } from "node:path";
@@ -26,13 +26,19 @@ export interface Staleness {
 /** A generation that a bump has started. The backup does not know yet which histories it replaces. */
 interface PendingGeneration {
   readonly id: string;
-  /** Whether the data is meant to replace whatever the backup has. Only a history of this same generation can then prove it stale. */
+  /**
+   * Whether the data is meant to replace whatever the backup has. Only a history of this same generation can
+   * then prove it stale.
+   */
   readonly isChosen: boolean;
   /** A revision that the backup is known to have, and which the member must rise above; otherwise 0. */
   readonly backupRevision: number;
 }
 
-/** Where the data ended when the member first ran, or bumped its revision, without a comparison with the backup. */
+/**
+ * Where the data ended when the member first ran, or bumped its revision, without a comparison with the
+ * backup.
+ */
 export interface UncomparedEnd {
   readonly index: number;
   /** An upper bound. */
@@ -60,7 +66,9 @@ export type HistoryState =
       readonly staleness: Staleness;
       readonly isSoleVoter: boolean;
     }
-  /** The member and the backup each have writes of their own. The next start must rise above `backupRevision`. */
+  /**
+   * The member and the backup each have writes of their own. The next start must rise above `backupRevision`.
+   */
   | {
       readonly kind: "forked";
       readonly since?: undefined;
@@ -77,7 +85,9 @@ export function newGeneration(id: string, backupRevision = 0): HistoryState {
   return { kind: "new generation", generation: { id, isChosen: true, backupRevision } };
 }
 
-/** The state after a bump that no comparison has preceded. The data up to the bump is still to be compared. */
+/**
+ * The state after a bump that no comparison has preceded. The data up to the bump is still to be compared.
+ */
 export function afterBump(state: HistoryState, made: RevisionBump, generationId: string): HistoryState {
   const { index, revision, raisedTo } = made;
   const end = state.since ?? { index, revision, idleRevision: revision };

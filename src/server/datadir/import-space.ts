@@ -75,7 +75,10 @@ export async function storeBytes(file: DatabaseFile): Promise<number> {
   return Math.ceil(1.03 * estimate.bytes);
 }
 
-/** Adds up what etcd's rows take in the backend. Rows that keep their size are assumed to fill pages as they do in bbolt. */
+/**
+ * Adds up what etcd's rows take in the backend. Rows that keep their size are assumed to fill pages as they
+ * do in bbolt.
+ */
 class SizeEstimate {
   readonly #pageBytes: number;
   /** The rows of the current bbolt leaf that keep their size. */

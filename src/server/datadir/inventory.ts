@@ -1,4 +1,7 @@
-/** Finds out what a data directory contains, without changing it. The server and the offline tools decide from the result. */
+/**
+ * Finds out what a data directory contains, without changing it. The server and the offline tools decide from
+ * the result.
+ */
 import { readdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
@@ -58,7 +61,9 @@ export interface Inventory extends DataPaths, WalBinding {
   readonly operations: readonly Operation[];
   /** The complete databases. There are two for a short time after a leader's snapshot has arrived. */
   readonly databases: readonly Database[];
-  /** Set if one of two databases is a copy, and the other is not. No snapshot installation leaves such a pair. */
+  /**
+   * Set if one of two databases is a copy, and the other is not. No snapshot installation leaves such a pair.
+   */
   readonly mixedDatabases?: { readonly copy: string; readonly original: string } | undefined;
   readonly hasWal: boolean;
   /** Whether the WAL's directory is inside `member`, so that it cannot be another member's. */
@@ -150,7 +155,10 @@ async function describeDatabase(dir: string): Promise<Database> {
   return { dir, bytes, hasFile, leftoverWal: isLeftover ? `${file}-wal` : undefined };
 }
 
-/** A copy that was put back may have the leftover marker of an incomplete database, so it counts even with one. */
+/**
+ * A copy that was put back may have the leftover marker of an incomplete database, so it counts even with
+ * one.
+ */
 async function findMixedDatabases(
   present: readonly string[],
   complete: readonly string[],

@@ -31,8 +31,8 @@ export interface MemberDirs {
 }
 
 /**
- * An "identity" file describes the database and the WAL, and must not outlive them. Only "derived" entries may be deleted. Whatever
- * the layout does not list is "foreign".
+ * An "identity" file describes the database and the WAL, and must not outlive them. Only "derived" entries
+ * may be deleted. Whatever the layout does not list is "foreign".
  */
 export type EntryKind = "database" | "WAL" | "identity" | "derived" | "quarantine" | "foreign";
 
@@ -170,7 +170,10 @@ async function rejectOtherLayout(member: string): Promise<void> {
   );
 }
 
-/** Whether `dir` has segments, and no sign that etclite wrote them. Both servers give their segments the same names. */
+/**
+ * Whether `dir` has segments, and no sign that etclite wrote them. Both servers give their segments the same
+ * names.
+ */
 export async function hasEtcdWal(dir: string): Promise<boolean> {
   const files = await readdir(dir).catch((): string[] => []);
   const segments = files.filter((name) => parseSegmentName(name) !== undefined);

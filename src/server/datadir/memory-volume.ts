@@ -1,6 +1,6 @@
 /**
- * The stores and the WAL of an in-memory member, kept across its restarts within one process. A member without a volume
- * retains no WAL entries.
+ * The stores and the WAL of an in-memory member, kept across its restarts within one process. A member
+ * without a volume retains no WAL entries.
  */
 
 import type { Entry } from "../../codec/raftpb/entry.ts";

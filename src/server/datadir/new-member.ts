@@ -1,4 +1,7 @@
-/** Creates the data directory of a member of a new cluster: the caller fills the database, and this adds the WAL. */
+/**
+ * Creates the data directory of a member of a new cluster: the caller fills the database, and this adds the
+ * WAL.
+ */
 
 import { dirname } from "node:path";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -70,8 +73,8 @@ export function createMemberDir(
       makeCluster();
       const filled = await fillStore(store, makeCluster);
       announceMembers(filled.cluster, logger);
-      // A forgotten --force-new-cluster would remove the other restored members, with the writes that they have accepted since.
-      // It acts only if none of them responds: see recovery/decide-force.ts.
+      // A forgotten --force-new-cluster would remove the other restored members, with the writes that they
+      // have accepted since. It acts only if none of them responds: see recovery/decide-force.ts.
       if (filled.cluster.members.length > 1) await recordForcedStart(dirname(store), "forced");
       const dirs = await prepareWal();
       if (dirs.length > 0) logger.warn("quarantined the old data", { dirs });

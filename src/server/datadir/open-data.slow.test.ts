@@ -106,7 +106,9 @@ describe("a data directory", () => {
     assert.equal(await openWithWal(copy), true);
   });
 
-  /** Returns a directory whose database has the second name, as after a leader's snapshot, and a copy of it. */
+  /**
+   * Returns a directory whose database has the second name, as after a leader's snapshot, and a copy of it.
+   */
   async function afterSnapshot(name: string) {
     const dir = join(root, name);
     const data = await open(dir);

@@ -89,10 +89,10 @@ export interface OpenDataOptions {
 
 /**
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
- * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With `--shared-log`, a new
- * directory is marked as a cache of the cluster `cacheOf`.
- * @throws Error if the directory is unmounted, inaccessible, in use or incomplete, or if the WAL belongs to another data
- *   directory.
+ * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With
+ * `--shared-log`, a new directory is marked as a cache of the cluster `cacheOf`.
+ * @throws Error if the directory is unmounted, inaccessible, in use or incomplete, or if the WAL belongs to
+ *   another data directory.
  */
 export async function openData(
   config: Config,
@@ -230,7 +230,8 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
 async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): Promise<DataDir> {
   logger.warn("data is not persisted: with --storage-backend memory all data is lost when the server stops");
   const { MemoryBackend } = await import("../../storage/backend/memory/memory-backend.ts");
-  // Created by the first component that needs it, so that a server which needs no file starts without a writable directory.
+  // Created by the first component that needs it, so that a server which needs no file starts without a
+  // writable directory.
   const snapshotDir = await temporaryPath("etclite-");
   const stores = volume?.openStores() ?? new MemoryBackendPair(() => new MemoryBackend());
   const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
@@ -271,7 +272,10 @@ interface LockedDir extends DirLock {
   lockWal(): Promise<void>;
 }
 
-/** Creates and locks the data and WAL directories, and performs the steps of `planStart` until they can be opened. */
+/**
+ * Creates and locks the data and WAL directories, and performs the steps of `planStart` until they can be
+ * opened.
+ */
 async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   const dirs = dirsOf(config);
   const member = memberDirOf(dirs.dataDir);
@@ -336,7 +340,8 @@ function needsWalLock({ action }: StartStep, found: Inventory): boolean {
   // These steps take their own locks, and a conversion may choose another WAL directory.
   if (action === "discard restore" || action === "convert") return false;
 
-  // Scripts take `member/wal` as proof that the member has bootstrapped or joined, so it appears only with the WAL, as in etcd.
+  // Scripts take `member/wal` as proof that the member has bootstrapped or joined, so it appears only with
+  // the WAL, as in etcd.
   const isDefaultDir = found.log === walDirIn(found.member);
   if (action === "create" && isDefaultDir) return found.entries.some(({ path }) => path === found.log);
 
@@ -371,14 +376,20 @@ async function performStep(
   }
 }
 
-/** Durably records that a forced start has begun or is complete. The files are empty, so that they cannot become corrupt. */
+/**
+ * Durably records that a forced start has begun or is complete. The files are empty, so that they cannot
+ * become corrupt.
+ */
 export async function recordForcedStart(storesDir: string, state: "forcing" | "forced"): Promise<void> {
   await writeTextFile(nodeDisk, join(storesDir, names[state]), "");
   if (state === "forced") await rm(join(storesDir, names.forcing), { force: true });
   await nodeDisk.syncDir(storesDir);
 }
 
-/** `--force-new-cluster` can act again after a start without it, even a refused one, whose message may advise the setting. */
+/**
+ * `--force-new-cluster` can act again after a start without it, even a refused one, whose message may advise
+ * the setting.
+ */
 async function reviewForcedMarker(
   storesDir: string,
   { forceNewCluster }: Config,
@@ -392,7 +403,10 @@ async function reviewForcedMarker(
   });
 }
 
-/** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
+/**
+ * A member whose disk is full must still start, so that an operator can compact it. The next start binds its
+ * WAL.
+ */
 async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promise<void> {
   await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
@@ -419,7 +433,10 @@ async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logge
   }
 }
 
-/** Creates `member/wal`, which scripts test for, also if the WAL is elsewhere or in a shared log. The server does not need it then. */
+/**
+ * Creates `member/wal`, which scripts test for, also if the WAL is elsewhere or in a shared log. The server
+ * does not need it then.
+ */
 const markAsMember = (member: string): Promise<void> => nodeDisk.makeDir(walDirIn(member)).catch(() => {});
 
 /**

@@ -119,7 +119,9 @@ export async function storeOf(dataDir: string): Promise<string> {
   );
 }
 
-/** @throws Error unless the WAL directory is that of this data directory. The WAL itself may have been lost. */
+/**
+ * @throws Error unless the WAL directory is that of this data directory. The WAL itself may have been lost.
+ */
 export function requireOwnWal({ store, found }: LockedDataDir): void {
   const error = bindingError(found);
   if (error) throw error;

@@ -1,6 +1,7 @@
 /**
- * Decides how the files of a data directory are brought into a state in which they can be opened. Every function here is pure;
- * open-data.ts performs the result, and `utl check` prints it. What to do with the data is decided in recovery/.
+ * Decides how the files of a data directory are brought into a state in which they can be opened. Every
+ * function here is pure; open-data.ts performs the result, and `utl check` prints it. What to do with the
+ * data is decided in recovery/.
  */
 import { createHash } from "node:crypto";
 import { join, resolve } from "node:path";
@@ -143,7 +144,10 @@ export function logKindError(
   );
 }
 
-/** Set if the WAL directory is missing or belongs to another data directory. wal-binding.ts explains the IDs and `user`. */
+/**
+ * Set if the WAL directory is missing or belongs to another data directory. wal-binding.ts explains the IDs
+ * and `user`.
+ */
 export function bindingError(found: Inventory, user?: string, acceptsMissingWal = false): Error | undefined {
   const { stores, log, storeId, walId, isBound } = found;
   if (!found.hasWal) {

@@ -1,4 +1,6 @@
-/** Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again. */
+/**
+ * Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again.
+ */
 
 import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
@@ -20,8 +22,8 @@ import {
 } from "./layout.ts";
 
 /**
- * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those directories. Their parents may
- * be mount points, which cannot be renamed.
+ * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those
+ * directories. Their parents may be mount points, which cannot be renamed.
  */
 export async function setAside(entries: readonly Movable[], now = new Date()): Promise<string[]> {
   const parentOf = ({ path, quarantineIn }: Movable) => quarantineIn ?? dirname(path);
@@ -39,8 +41,8 @@ export async function setAside(entries: readonly Movable[], now = new Date()): P
 }
 
 /**
- * Makes way for a copy of the cluster's data. The WAL moves first, starting with its ID: an interruption then leaves a database without
- * a WAL, which no server accepts as valid.
+ * Makes way for a copy of the cluster's data. The WAL moves first, starting with its ID: an interruption then
+ * leaves a database without a WAL, which no server accepts as valid.
  */
 export async function quarantineDataDir(config: Config, now: Date): Promise<string[]> {
   const found = await takeInventory(dirsOf(config));
@@ -53,7 +55,10 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
   return setAside(inOrder, now);
 }
 
-/** The WAL's entries, last segment first. An interrupted move then leaves a shorter WAL, not one that lacks its beginning. */
+/**
+ * The WAL's entries, last segment first. An interrupted move then leaves a shorter WAL, not one that lacks
+ * its beginning.
+ */
 const walFromEnd = (found: Inventory): Entry[] => entriesOfKind(found, "WAL").reverse();
 
 /**
@@ -138,14 +143,15 @@ export async function freeQuarantineName(dirs: readonly string[], now: Date): Pr
 }
 
 /**
- * The `inUseBytes` of each member's latest check, kept for the next check that has none. A member checks once while it runs, and again
- * after it has stopped. Its files include free space, so by their size the second check could fail although the first has passed.
+ * The `inUseBytes` of each member's latest check, kept for the next check that has none. A member checks once
+ * while it runs, and again after it has stopped. Its files include free space, so by their size the second
+ * check could fail although the first has passed.
  */
 const measuredBytes = new WeakMap<Config, number>();
 
 /**
- * Checks that a copy of the current backend fits beside it. A disk that keeps corrupting data would otherwise fill up. The reserve
- * does not count as free, because the member creates it again before the copy arrives.
+ * Checks that a copy of the current backend fits beside it. A disk that keeps corrupting data would otherwise
+ * fill up. The reserve does not count as free, because the member creates it again before the copy arrives.
  * @param inUseBytes The size of the open database without its free space. Default: the size of its files.
  * @throws Error if there is not enough disk space. The message suggests what to remove.
  */

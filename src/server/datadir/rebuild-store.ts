@@ -1,4 +1,6 @@
-/** Builds an intact database for a single member from its WAL and from what is left of its corrupt database. */
+/**
+ * Builds an intact database for a single member from its WAL and from what is left of its corrupt database.
+ */
 
 import type { PutRequest } from "../../codec/kv.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
@@ -190,7 +192,10 @@ function describe({ index, data }: Entry): string {
   return `entry ${index}: ${kind.name} ${kind.describe(kind.decode(body.bytes))}`;
 }
 
-/** Grants the leases that keys are attached to and that no longer exist. Otherwise those keys would never expire. */
+/**
+ * Grants the leases that keys are attached to and that no longer exist. Otherwise those keys would never
+ * expire.
+ */
 async function recreateLeases(backend: Backend): Promise<LeaseId[]> {
   const lessor = new Lessor({ minTtlSeconds: 1 });
   finish(lessor.load(finish(new MvccStore({ backend, leases: lessor }).readMeta(leaseBucket))));

@@ -1,4 +1,7 @@
-/** Replaces the corrupt database of a stopped single member, for `utl repair` and for a member that heals itself. */
+/**
+ * Replaces the corrupt database of a stopped single member, for `utl repair` and for a member that heals
+ * itself.
+ */
 
 import { join } from "node:path";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -79,10 +82,12 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
     if (!options.accepts(report)) return report;
 
     if (made !== undefined) await recordBump(found.stores, made);
-    // This commits the repair. The next start completes it, and continues from the database if the WAL is still the old one.
+    // This commits the repair. The next start completes it, and continues from the database if the WAL is
+    // still the old one.
     await rename(staging, join(found.stores, names.repaired), found.stores);
 
-    // The old entries must not reach a new member or a backup: without the corruption journal, rejected entries would succeed there.
+    // The old entries must not reach a new member or a backup: without the corruption journal, rejected
+    // entries would succeed there.
     const oldSegments = await replaceWal(files, replacement);
     const quarantine = await finishRepair(found);
 
@@ -95,7 +100,10 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
   }
 }
 
-/** Puts a repaired database in the place of the old one, and returns the new path of that. It can be repeated after an interruption. */
+/**
+ * Puts a repaired database in the place of the old one, and returns the new path of that. It can be repeated
+ * after an interruption.
+ */
 export async function finishRepair({ stores, databases: [old] }: Inventory): Promise<string> {
   const quarantine = join(stores, await freeQuarantineName([stores], new Date()));
 
@@ -109,7 +117,10 @@ async function rename(from: string, to: string, parent: string): Promise<void> {
   await nodeDisk.syncDir(parent);
 }
 
-/** Selects the WAL alone if it has every entry of the old database, and otherwise that database and the entries after it. */
+/**
+ * Selects the WAL alone if it has every entry of the old database, and otherwise that database and the
+ * entries after it.
+ */
 async function selectSource(store: string, files: WalFiles) {
   const whole = await salvageWal(files, { index: 0 as RaftIndex, term: 0 as Term });
   const old = await confirmRead(() => Salvage.open(store)).catch((error: Error) => {

@@ -1,6 +1,6 @@
 /**
- * Marks a data directory as the cache of a shared log. Such a directory has no WAL and may lag behind the log, so it must
- * not be mistaken for a Raft member's, or the other way round.
+ * Marks a data directory as the cache of a shared log. Such a directory has no WAL and may lag behind the
+ * log, so it must not be mistaken for a Raft member's, or the other way round.
  */
 
 import { join } from "node:path";
@@ -65,7 +65,8 @@ export async function writeMarker(
 }
 
 /**
- * Checks that the data directory suits the kind of log that the flags select, and returns its marker. Changes nothing.
+ * Checks that the data directory suits the kind of log that the flags select, and returns its marker. Changes
+ * nothing.
  * @throws Error if it does not.
  */
 export async function checkLogKind(config: Config): Promise<SharedLogMarker | undefined> {
@@ -76,8 +77,9 @@ export async function checkLogKind(config: Config): Promise<SharedLogMarker | un
 }
 
 /**
- * Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. It gets a new
- * cluster ID: the shared log may still list this member, and the heartbeats of its leader would depose the Raft leader.
+ * Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's
+ * position. It gets a new cluster ID: the shared log may still list this member, and the heartbeats of its
+ * leader would depose the Raft leader.
  */
 export async function convertToRaft(
   { stores: storesDir, log: walDir }: DataPaths,

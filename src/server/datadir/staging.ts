@@ -1,7 +1,8 @@
 /**
- * Restore, import and export build their output in a staging directory, `<data-dir>/member.<operation>`, and publish it when it
- * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
- * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
+ * Restore, import and export build their output in a staging directory, `<data-dir>/member.<operation>`, and
+ * publish it when it is complete. The staging directory is created before any slow step and removed only on
+ * success, so it also marks the data directory as incomplete: the server and the offline tools reject it, and
+ * repeating the command starts over.
  *
  * If `member` or one of its parts is a link or a mount point, it cannot be replaced. The output is then
  * staged *in place*: the database in `member/snap/member.<operation>`, which becomes `member/snap/etclite`,
@@ -35,7 +36,9 @@ import { incompleteError } from "./plan-start.ts";
 import { checkStopped, isMemberReplaceable, setMemberAside } from "./quarantine.ts";
 import { bindWal, readBinding } from "./wal-binding.ts";
 
-/** @throws Error if another operation than `except` is running in `dataDir`, has failed or was interrupted. */
+/**
+ * @throws Error if another operation than `except` is running in `dataDir`, has failed or was interrupted.
+ */
 export async function rejectIncomplete(dataDir: string, except: Operation): Promise<void> {
   const error = incompleteError({ dataDir, operations: await findOperations(dataDir) }, except);
   if (error) throw error;
@@ -59,7 +62,8 @@ export async function clearStagingDir(dir: string): Promise<void> {
 }
 
 /**
- * Removes what an automatic restore has left. Unlike an operator's restore, it need not block the server, which decides again.
+ * Removes what an automatic restore has left. Unlike an operator's restore, it need not block the server,
+ * which decides again.
  * @throws DirInUseError if that restore is still running.
  */
 export async function abandonAutomaticRestore(dirs: MemberDirs): Promise<void> {
@@ -99,14 +103,19 @@ async function outputOf(dirs: MemberDirs, operation: Operation): Promise<Output>
 export interface StagedMember {
   readonly store: string;
   readonly log: string;
-  /** Must be called before the WAL is written. With `replaces`, it sets the old data aside and returns where it is. */
+  /**
+   * Must be called before the WAL is written. With `replaces`, it sets the old data aside and returns where
+   * it is.
+   */
   prepareWal(): Promise<string[]>;
 }
 
 /**
- * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files. If `build` rejects,
- * its output is removed and the data directory stays marked as incomplete. When root runs it, the output belongs to the owner of the data directory.
- * @throws Error with etcdutl's text if either directory already holds a member's data, unless it `replaces` that.
+ * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files.
+ * If `build` rejects, its output is removed and the data directory stays marked as incomplete. When root runs
+ * it, the output belongs to the owner of the data directory.
+ * @throws Error with etcdutl's text if either directory already holds a member's data, unless it `replaces`
+ * that.
  */
 export async function stageMember<T>(
   { dataDir, walDir, replaces = false }: MemberDirs & { readonly replaces?: boolean | undefined },

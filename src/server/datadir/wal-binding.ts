@@ -1,12 +1,14 @@
 /**
- * Binds a WAL to its data directory with a random ID that both store. Member and cluster IDs cannot do that: they are derived
- * from URLs and the cluster token, so a restored or re-created member has the same ones.
+ * Binds a WAL to its data directory with a random ID that both store. Member and cluster IDs cannot do that:
+ * they are derived from URLs and the cluster token, so a restored or re-created member has the same ones.
  *
- * The ID is written after the WAL's first segment, to the data directory first. A data directory with an ID has therefore had a
- * WAL, and a WAL with an ID has had a data directory with the same ID. Directories without an ID are bound at the next start.
+ * The ID is written after the WAL's first segment, to the data directory first. A data directory with an ID
+ * has therefore had a WAL, and a WAL with an ID has had a data directory with the same ID. Directories
+ * without an ID are bound at the next start.
  *
- * A server also records its `user` label in the WAL directory. When the data directory is empty, only that label distinguishes a
- * member that has lost its disk, and may discard the WAL, from one that was given another member's WAL.
+ * A server also records its `user` label in the WAL directory. When the data directory is empty, only that
+ * label distinguishes a member that has lost its disk, and may discard the WAL, from one that was given
+ * another member's WAL.
  */
 
 import { randomBytes } from "node:crypto";

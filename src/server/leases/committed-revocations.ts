@@ -1,6 +1,7 @@
 /**
- * Finds the revocations that are committed but not yet applied on the leader. A follower with a faster disk may have acknowledged
- * them already. Only renewals of those leases wait for apply, so that a slow disk or a long entry endangers no other lease.
+ * Finds the revocations that are committed but not yet applied on the leader. A follower with a faster disk
+ * may have acknowledged them already. Only renewals of those leases wait for apply, so that a slow disk or a
+ * long entry endangers no other lease.
  */
 
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";

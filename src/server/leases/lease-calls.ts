@@ -1,4 +1,7 @@
-/** Lease requests that only the leader can serve: forwards them to the leader, and serves those that peers forward. */
+/**
+ * Lease requests that only the leader can serve: forwards them to the leader, and serves those that peers
+ * forward.
+ */
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -70,8 +73,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Waits until this member has applied every acknowledged grant and revocation, but for at most `catchUpMsMax`. Never rejects,
-   * because etcd lists its leases even without a quorum.
+   * Waits until this member has applied every acknowledged grant and revocation, but for at most
+   * `catchUpMsMax`. Never rejects, because etcd lists its leases even without a quorum.
    */
   async catchUp(): Promise<void> {
     const { log, clock } = this.#options;
@@ -98,7 +101,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Renews leases on this member and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist.
+   * Renews leases on this member and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that
+   * does not exist.
    * @throws EtcdError `notLeader`, or the first error of any renewal.
    */
   renewHere(ids: readonly LeaseId[]): Promise<number[]> {

@@ -1,14 +1,17 @@
 /**
- * The clock for lease expiry. It pauses while no client could renew a lease: while the process does not run for seconds (host
- * suspended, process stopped), and while a shared log does not respond. A slow disk or a starved CPU only delays renewals, so that
- * time counts.
+ * The clock for lease expiry. It pauses while no client could renew a lease: while the process does not run
+ * for seconds (host suspended, process stopped), and while a shared log does not respond. A slow disk or a
+ * starved CPU only delays renewals, so that time counts.
  *
  * If the cluster elects another leader in the meantime, that leader's clock applies and this one is
  * irrelevant.
  */
 import type { Clock } from "../../lib/clock.ts";
 
-/** A process is considered to have been paused if it has not run for this long, and has missed more than `ticksMissedMax` ticks. */
+/**
+ * A process is considered to have been paused if it has not run for this long, and has missed more than
+ * `ticksMissedMax` ticks.
+ */
 const pauseMsMin = 2000;
 const ticksMissedMax = 3;
 

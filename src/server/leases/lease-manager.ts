@@ -1,7 +1,8 @@
 /**
- * Lease timing on the leader: revokes expired leases, checkpoints remaining TTLs and renews leases. These proposals are never
- * forwarded to another leader, because this member's deadlines are valid only while it is the leader. A leader that was paused
- * would otherwise revoke leases that its successor keeps alive (etcd issue 15247).
+ * Lease timing on the leader: revokes expired leases, checkpoints remaining TTLs and renews leases. These
+ * proposals are never forwarded to another leader, because this member's deadlines are valid only while it is
+ * the leader. A leader that was paused would otherwise revoke leases that its successor keeps alive (etcd
+ * issue 15247).
  */
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -26,7 +27,10 @@ import { LeaseClock } from "./lease-clock.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
 const pollIntervalMs = 500;
-/** No further expired leases are fetched while this many revocations are in flight. The lessor also limits the rate. */
+/**
+ * No further expired leases are fetched while this many revocations are in flight. The lessor also limits the
+ * rate.
+ */
 const revocationsMax = 512;
 /** Checkpoints in one log entry, as in etcd. */
 const checkpointsPerEntry = 1000;
@@ -86,7 +90,10 @@ export class LeaseManager {
     return this.#clock.nowMs();
   }
 
-  /** Returns an unused positive lease ID. It is hard to guess, because anyone who knows it can revoke the lease. */
+  /**
+   * Returns an unused positive lease ID. It is hard to guess, because anyone who knows it can revoke the
+   * lease.
+   */
   newId(): LeaseId {
     const { lessor, random64 } = this.#options;
     for (;;) {
@@ -113,7 +120,10 @@ export class LeaseManager {
     forEachYielding(this.#takeWaiters(), clock, ({ id, done }) => forwardRenewal(id, done));
   }
 
-  /** Whether a lease can expire here. `LeaseClock` would take a skipped tick for a pause, and extend the lease. */
+  /**
+   * Whether a lease can expire here. `LeaseClock` would take a skipped tick for a pause, and extend the
+   * lease.
+   */
   get needsEveryTick(): boolean {
     const { lessor } = this.#options;
     return lessor.isPrimary && lessor.size > 0;
@@ -211,9 +221,9 @@ export class LeaseManager {
   }
 
   /**
-   * The log records a shorter remaining TTL than this renewal promises, so a reset must be applied before the response. The resets
-   * of one event-loop iteration share a log entry. A renewal may join a reset that is already in flight, because the lessor
-   * issues no checkpoint for the lease until that reset is applied.
+   * The log records a shorter remaining TTL than this renewal promises, so a reset must be applied before the
+   * response. The resets of one event-loop iteration share a log entry. A renewal may join a reset that is
+   * already in flight, because the lessor issues no checkpoint for the lease until that reset is applied.
    */
   #resetCheckpoint(id: LeaseId, ttlSeconds: number, done: KeepAliveDone): void {
     const pending = this.#resets.get(id);
@@ -228,7 +238,10 @@ export class LeaseManager {
     else if (count === 1) this.#options.clock.nextIteration(() => this.#proposeResets());
   }
 
-  /** A renewal that waits for a slow log keeps its lease alive, because its client counts the TTL from the response. */
+  /**
+   * A renewal that waits for a slow log keeps its lease alive, because its client counts the TTL from the
+   * response.
+   */
   #renewWaiting(): void {
     const { lessor, clock } = this.#options;
     if (this.#resets.size === 0) return;
@@ -252,8 +265,8 @@ export class LeaseManager {
   }
 
   /**
-   * The lease is revoked at once instead of at the lessor's rate limit. After a mass expiry it could otherwise wait for minutes,
-   * and delay the responses for all live leases on the same stream.
+   * The lease is revoked at once instead of at the lessor's rate limit. After a mass expiry it could
+   * otherwise wait for minutes, and delay the responses for all live leases on the same stream.
    */
   #awaitRevocation(id: LeaseId, done: KeepAliveDone): void {
     if (this.#revocationWaiterCount >= revocationWaitersMax) {
@@ -286,7 +299,10 @@ export class LeaseManager {
     this.#startRevocations(leases);
   }
 
-  /** If a revocation fails, the lessor returns the lease again later, provided that this member is still the leader. */
+  /**
+   * If a revocation fails, the lessor returns the lease again later, provided that this member is still the
+   * leader.
+   */
   #startRevocations(expired: readonly LeaseId[]): void {
     const { log, logger } = this.#options;
     const ids = expired.filter((id) => !this.#revoking.has(id));

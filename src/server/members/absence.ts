@@ -1,6 +1,6 @@
 /**
- * A member that cannot serve closes its client ports, but only while a peer serves instead. This file has both ends of the query that
- * establishes that. See api/grpc/redirect/DESIGN.md.
+ * A member that cannot serve closes its client ports, but only while a peer serves instead. This file has
+ * both ends of the query that establishes that. See api/grpc/redirect/DESIGN.md.
  */
 
 import type { Clock } from "../../lib/clock.ts";
@@ -50,11 +50,17 @@ export interface ServingPeersOptions {
   /** The other voters. */
   readonly peers: () => readonly Member[];
   readonly report: (peer: Member) => Promise<MemberReport>;
-  /** Called when the verdict has become `serving`. Each call that arrives before the ports close may fail, so they should close at once. */
+  /**
+   * Called when the verdict has become `serving`. Each call that arrives before the ports close may fail, so
+   * they should close at once.
+   */
   readonly onServing?: () => void;
 }
 
-/** Finds out whether any peer serves clients. It sends nothing unless it is polled, and one instance covers one fault. */
+/**
+ * Finds out whether any peer serves clients. It sends nothing unless it is polled, and one instance covers
+ * one fault.
+ */
 export class ServingPeers {
   readonly #options: ServingPeersOptions;
   readonly #startMs: number;
@@ -73,8 +79,8 @@ export class ServingPeers {
   }
 
   /**
-   * `unknown` lasts for at most one election timeout. The other two replace each other only after `lastingMs`, so that neither an election
-   * nor disks that recover one after another move the ports.
+   * `unknown` lasts for at most one election timeout. The other two replace each other only after
+   * `lastingMs`, so that neither an election nor disks that recover one after another move the ports.
    */
   get verdict(): "unknown" | "serving" | "none" {
     return this.#verdict;
@@ -132,7 +138,10 @@ export class ServingPeers {
   }
 }
 
-/** etcd reports only its version. It exits if it cannot store or apply entries, so its response has to suffice. */
+/**
+ * etcd reports only its version. It exits if it cannot store or apply entries, so its response has to
+ * suffice.
+ */
 function showsService({ isServing, status }: MemberReport): boolean {
   const isEtcd = status?.header === undefined;
   return isEtcd || isServing === true;
@@ -144,7 +153,10 @@ export interface AbsentPeersOptions {
   readonly cluster: Pick<Cluster, "members">;
 }
 
-/** The peers that have closed their client ports. This member lists their problem, because they may have no port left on which to report it. */
+/**
+ * The peers that have closed their client ports. This member lists their problem, because they may have no
+ * port left on which to report it.
+ */
 export class AbsentPeers {
   readonly #options: AbsentPeersOptions;
   /** By member ID. */

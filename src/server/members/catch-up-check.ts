@@ -1,6 +1,7 @@
 /**
- * Detects a follower that receives heartbeats but no entries, for example over a link that drops large packets. A heartbeat's commit
- * index is limited to the entries that the follower has, so the cluster appears idle to it. A linearizable read shows the difference.
+ * Detects a follower that receives heartbeats but no entries, for example over a link that drops large
+ * packets. A heartbeat's commit index is limited to the entries that the follower has, so the cluster appears
+ * idle to it. A linearizable read shows the difference.
  */
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";

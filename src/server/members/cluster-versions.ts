@@ -1,6 +1,7 @@
 /**
  * The cluster version is the lowest server version of any member. The leader determines and proposes it, and
- * only a downgrade lowers it. A new cluster uses the minimum supported version until all members have reported theirs.
+ * only a downgrade lowers it. A new cluster uses the minimum supported version until all members have
+ * reported theirs.
  */
 
 import type { Clock } from "../../lib/clock.ts";

@@ -1,6 +1,7 @@
 /**
- * Compaction, snapshots and leadership transfers on this member. It also runs maintenance on any member for an operator who can
- * reach only this one, as a browser behind a tunnel can: etcd's Defragment and MoveLeader must be sent to the member that does the work.
+ * Compaction, snapshots and leadership transfers on this member. It also runs maintenance on any member for
+ * an operator who can reach only this one, as a browser behind a tunnel can: etcd's Defragment and MoveLeader
+ * must be sent to the member that does the work.
  */
 
 import { encodeCompactionRequest } from "../../codec/compaction.ts";
@@ -69,9 +70,10 @@ export class MemberMaintenance {
   }
 
   /**
-   * Runs `task` on the member that must do it: the member to defragment, or the leader. The caller is already authorized.
-   * @throws EtcdError `memberNotFound`, `noLeader`, the member's own error, `Unimplemented` if the member runs etcd, or
-   *   `Unavailable` if it does not respond.
+   * Runs `task` on the member that must do it: the member to defragment, or the leader. The caller is already
+   * authorized.
+   * @throws EtcdError `memberNotFound`, `noLeader`, the member's own error, `Unimplemented` if the member
+   *   runs etcd, or `Unavailable` if it does not respond.
    */
   async run(task: MaintenanceTask): Promise<void> {
     const { machine, log, peers } = this.#options;

@@ -7,8 +7,8 @@ import type { Problem } from "../../lib/problems.ts";
 export type StatusFields = MessageInit<"StatusResponse">;
 
 /**
- * A member with corrupt data keeps voting, so a peer that leaves to replace its own data may count it toward the quorum. No other
- * problem allows that. Peers compare the text, so it must not change.
+ * A member with corrupt data keeps voting, so a peer that leaves to replace its own data may count it toward
+ * the quorum. No other problem allows that. Peers compare the text, so it must not change.
  */
 export const corruptDataProblem = "its data is corrupt or unreadable";
 

@@ -79,7 +79,10 @@ function commitIndexOf(states: readonly MemberState[]): bigint {
 const isVoterBehind = ({ member, status }: MemberState, index: bigint): boolean =>
   !member.isLearner && status?.header !== undefined && (status.raftAppliedIndex ?? 0n) < index;
 
-/** Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to keep. */
+/**
+ * Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to
+ * keep.
+ */
 export function riskOf(
   states: ReturnType<typeof withAllProblems>,
   quorum: "majority" | "witness" | "shared log",
@@ -132,12 +135,16 @@ export class MemberStates {
       .map((member) => (member.id === cluster.localId ? { member, ...own() } : { member, problem: "" }));
   }
 
-  /** Waits briefly for the voters to apply `index`. New connections prove that the members still accept each other's certificates. */
+  /**
+   * Waits briefly for the voters to apply `index`. New connections prove that the members still accept each
+   * other's certificates.
+   */
   async check(clock: Pick<Clock, "after">): Promise<{ states: MemberState[]; index: bigint }> {
     let states = await this.all(true);
     const index = commitIndexOf(states);
     const isBehind = (state: MemberState) => isVoterBehind(state, index);
-    // Only those voters are queried again, because a member that is down would add its timeout to every round.
+    // Only those voters are queried again, because a member that is down would add its timeout to every
+    // round.
     const refresh = async ({ member }: MemberState) => ({ member, ...(await this.#reportOf(member, false)) });
 
     for (let round = 0; round < catchUpRounds && states.some(isBehind); round++) {

@@ -35,12 +35,18 @@ export class MemberStatus {
     };
   }
 
-  /** Whether the log has stored nothing for longer than the request timeout. No write can complete in that state. */
+  /**
+   * Whether the log has stored nothing for longer than the request timeout. No write can complete in that
+   * state.
+   */
   get isWalStalled(): boolean {
     return this.#options.log.stalledMs > requestTimeoutMs(this.#options.settings);
   }
 
-  /** The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt backend. */
+  /**
+   * The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt
+   * backend.
+   */
   alarms(): AlarmMember[] {
     const { machine, diskSpace, corruption } = this.#options;
     const alarms = machine.alarms.list();

@@ -12,7 +12,10 @@ export interface Publisher {
   propose(request: ProposedRequest, done: ProposalDone<unknown>): void;
 }
 
-/** Resolves when the attributes are applied; never resolves if the server stops first. `through` names the log. */
+/**
+ * Resolves when the attributes are applied; never resolves if the server stops first. `through` names the
+ * log.
+ */
 export function publish(
   { settings, state: { cluster }, clock, logger }: EtcdServerOptions,
   server: Publisher,

@@ -114,7 +114,10 @@ export class ReadTimes {
     this.#warn("read-only txn ", txnText(request), tookMs, response, ok ? undefined : outcome);
   }
 
-  /** Returns whether a warning is due. An overloaded member must not describe every request for a log that discards it. */
+  /**
+   * Returns whether a warning is due. An overloaded member must not describe every request for a log that
+   * discards it.
+   */
   #countIfSlow(tookMs: number): boolean {
     const { metrics, logger, warnAfterMs } = this.#options;
     if (tookMs <= warnAfterMs) return false;

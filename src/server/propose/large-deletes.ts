@@ -1,6 +1,7 @@
 /**
- * Rejects a deletion whose tombstones the disk cannot take, because it would block the compaction that frees the space. This happens
- * only if other files, or the writes of a leader with a larger disk, have used the space that the backend keeps for deletions.
+ * Rejects a deletion whose tombstones the disk cannot take, because it would block the compaction that frees
+ * the space. This happens only if other files, or the writes of a leader with a larger disk, have used the
+ * space that the backend keeps for deletions.
  */
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
@@ -15,7 +16,10 @@ import type { Proposer } from "./proposer.ts";
 /** Left for the WAL and for the compaction. */
 const keptBytes = 384 * 1024;
 
-/** Whether a request needs `proposeDeletion`. One without permission does not, because the error would reveal the number of keys. */
+/**
+ * Whether a request needs `proposeDeletion`. One without permission does not, because the error would reveal
+ * the number of keys.
+ */
 export function mayDeleteTooMuch(proposed: ProposedRequest, machine: StateMachine): boolean {
   const { spareBytes } = machine.storage.backend.sizes();
   if (spareBytes === undefined) return false;
@@ -38,7 +42,10 @@ export async function proposeDeletion<Request, Result>(
   else proposer.propose(request, done);
 }
 
-/** Resolves with the error for the client, if the request's keys cannot be deleted at once. Rejects if they cannot be counted. */
+/**
+ * Resolves with the error for the client, if the request's keys cannot be deleted at once. Rejects if they
+ * cannot be counted.
+ */
 async function checkDeletion(
   { kind, request }: ProposedRequest,
   { storage: { backend, store }, scheduler }: StateMachine,
@@ -67,7 +74,8 @@ async function checkDeletion(
   }
   if (keys <= keysMax) return undefined;
 
-  // After ResourceExhausted, the circuit breaker of npm's etcd3 would also fail the smaller deletions that this error asks for.
+  // After ResourceExhausted, the circuit breaker of npm's etcd3 would also fail the smaller deletions that
+  // this error asks for.
   return new EtcdError(
     GrpcCode.failedPrecondition,
     `etclite: the disk is too full to delete ${keys} keys at once; it has space for ${keysMax}; compact or free disk space for more`,

@@ -1,6 +1,7 @@
 /**
- * Admission control for large client writes. Only a few are proposed at a time. The request timeout of a waiting write has not
- * started, so a burst takes longer instead of failing, and small writes do not queue behind it.
+ * Admission control for large client writes. Only a few are proposed at a time. The request timeout of a
+ * waiting write has not started, so a burst takes longer instead of failing, and small writes do not queue
+ * behind it.
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -13,7 +14,10 @@ export const smallWriteBytesMax = 16 * 1024;
 const expiriesPerTick = 500;
 
 export interface LargeWriteLimits {
-  /** The size of the proposal window. Large writes use half of it, which leaves capacity for small ones. Default: 32 MiB. */
+  /**
+   * The size of the proposal window. Large writes use half of it, which leaves capacity for small ones.
+   * Default: 32 MiB.
+   */
   readonly proposalBytesMax?: number | undefined;
 }
 
@@ -35,7 +39,10 @@ export interface LargeWrite {
 export class LargeWrites {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #proposedBytesMax: number;
-  /** In arrival order, with the time of arrival. They keep their reservations, so flow control blocks further senders. */
+  /**
+   * In arrival order, with the time of arrival. They keep their reservations, so flow control blocks further
+   * senders.
+   */
   readonly #waiting = new Map<LargeWrite, number>();
   #proposedBytes = 0;
   #lastSuccessMs = Number.NEGATIVE_INFINITY;

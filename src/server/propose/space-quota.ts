@@ -2,8 +2,8 @@
  * Enforces `--quota-backend-bytes`. A member rejects requests that would exceed the quota and raises the
  * NOSPACE alarm through the log. No member then accepts new data until the alarm is disarmed.
  *
- * Usage is the size of the store without its free pages and blocks, plus the changes buffered in memory. The backend
- * reuses or releases free space before its files exceed the quota, so that space is available without
+ * Usage is the size of the store without its free pages and blocks, plus the changes buffered in memory. The
+ * backend reuses or releases free space before its files exceed the quota, so that space is available without
  * defragmentation. Request costs are estimated as in etcd.
  */
 
@@ -65,8 +65,8 @@ export class SpaceQuota {
   }
 
   /**
-   * Raises NOSPACE if accepted data took more space than estimated, and the store exceeds the quota. Call periodically.
-   * Deletions also add to the store until they are compacted, but do not cause the alarm.
+   * Raises NOSPACE if accepted data took more space than estimated, and the store exceeds the quota. Call
+   * periodically. Deletions also add to the store until they are compacted, but do not cause the alarm.
    */
   checkOverrun(): void {
     const { quotaBytes, sizes, bufferedBytes } = this.#options;

@@ -4,8 +4,9 @@ import type { MemberId } from "../../lib/ids.ts";
 import { evictedAmong, intrudersAmong } from "./eviction.ts";
 
 /**
- * Each member is NAME:SECRET. The secret is empty if it does not respond, and "never" if it has never started. With "relayed", the first
- * member responds at its URL. With "later", it is in a rotation from the new secret to another.
+ * Each member is NAME:SECRET. The secret is empty if it does not respond, and "never" if it has never
+ * started. With "relayed", the first member responds at its URL. With "later", it is in a rotation from the
+ * new secret to another.
  */
 function reportsOf(members: string) {
   return members.split(" ").map((text, at) => {

@@ -8,7 +8,10 @@ import type { EtcdServer } from "../etcd-server.ts";
 import type { MemberState } from "../members/member-states.ts";
 import type { MemberTrust } from "./member-trust.ts";
 
-/** The time in which the connections of the old secret close, and the peers of a restored leader pass on their records. */
+/**
+ * The time in which the connections of the old secret close, and the peers of a restored leader pass on their
+ * records.
+ */
 const settleMs = 1_000;
 
 type Report = Pick<MemberState, "member" | "secret" | "status">;
@@ -85,8 +88,8 @@ function holdsSecret({ member, secret, status }: Report, secretId: string): bool
 }
 
 /**
- * A member that has a name, but has never started, was listed by an operator: in a restore or a rebuild, which may be later than the
- * eviction. `member add` gives no name.
+ * A member that has a name, but has never started, was listed by an operator: in a restore or a rebuild,
+ * which may be later than the eviction. `member add` gives no name.
  */
 const isNewlyListed = ({ name, clientUrls, isLearner }: Member): boolean =>
   name !== "" && clientUrls.length === 0 && !isLearner;
@@ -105,8 +108,9 @@ export function evictedAmong(
 }
 
 /**
- * Returns the members that the evicted host may have added: those that lack the secret `secretId`, unless `keptNames` has their
- * name and no member with the secret has that name. Returns undefined if too few voters have responded to decide.
+ * Returns the members that the evicted host may have added: those that lack the secret `secretId`, unless
+ * `keptNames` has their name and no member with the secret has that name. Returns undefined if too few voters
+ * have responded to decide.
  */
 export function intrudersAmong(
   reports: readonly Report[],

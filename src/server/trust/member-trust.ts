@@ -1,6 +1,6 @@
 /**
- * What one member trusts: the merge of the replicated trust state, its secret file, its host's record and the backup's. It enforces
- * that at once, and passes what it knows on to the other three. See DESIGN.md.
+ * What one member trusts: the merge of the replicated trust state, its secret file, its host's record and the
+ * backup's. It enforces that at once, and passes what it knows on to the other three. See DESIGN.md.
  */
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
@@ -116,7 +116,10 @@ export class MemberTrust implements LocalTrust {
     this.#changed();
   }
 
-  /** Like `learnFrom`, but never rejects, and resolves when a start has waited long enough. The backup's writer reads again. */
+  /**
+   * Like `learnFrom`, but never rejects, and resolves when a start has waited long enough. The backup's
+   * writer reads again.
+   */
   learnAtStart(backup: TrustRecords): Promise<void> {
     const learned = this.learnFrom(backup).catch(() => {});
     return waitAtMost(this.#options.clock, backupWaitMs, learned);
@@ -158,8 +161,9 @@ export class MemberTrust implements LocalTrust {
   }
 
   /**
-   * Everything that the member knows, in a stable order. Of the retirements, it has only those that concern the secret file: a thief
-   * can add any number of others, and two full lists would displace each other's entries forever.
+   * Everything that the member knows, in a stable order. Of the retirements, it has only those that concern
+   * the secret file: a thief can add any number of others, and two full lists would displace each other's
+   * entries forever.
    */
   facts(): TrustFacts {
     this.#absorbState();
@@ -211,7 +215,8 @@ export class MemberTrust implements LocalTrust {
     if (state.version === this.#stateVersion) return;
     this.#stateVersion = state.version;
 
-    // An eviction completes with a retirement. Until then, the evicted host may have received entries from other members.
+    // An eviction completes with a retirement. Until then, the evicted host may have received entries from
+    // other members.
     const lastRetiredId = state.retired().at(-1)?.id;
     const hasNewRetirement = lastRetiredId !== this.#lastRetiredId;
     const isEviction = hasNewRetirement && this.secretIds.length === 1;
@@ -288,7 +293,10 @@ export class MemberTrust implements LocalTrust {
     this.#host?.recheckStreams();
   }
 
-  /** Applies a change of the secrets or of their retirement to tokens and calls. Returns false if there was none. */
+  /**
+   * Applies a change of the secrets or of their retirement to tokens and calls. Returns false if there was
+   * none.
+   */
   #updateSecrets(): boolean {
     const version = `${this.secretIds} ${this.retiredIds}`;
     if (version === this.#secretsVersion) return false;

@@ -1,6 +1,7 @@
 /**
- * A copy of the trust state outside the data directory, which a restore does not roll back. Each host has one, and so has the backup.
- * A record is sealed with the secret of its writer, so another cluster's record, a forged one and a corrupt one all fail to open.
+ * A copy of the trust state outside the data directory, which a restore does not roll back. Each host has
+ * one, and so has the backup. A record is sealed with the secret of its writer, so another cluster's record,
+ * a forged one and a corrupt one all fail to open.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -71,7 +72,10 @@ function openWith(secret: Uint8Array, bytes: Buffer): TrustFacts | undefined {
   }
 }
 
-/** Merges into `state` the retirements that a host's secret file implies, and the `records` that its secrets have sealed. */
+/**
+ * Merges into `state` the retirements that a host's secret file implies, and the `records` that its secrets
+ * have sealed.
+ */
 export function mergeRecords(state: TrustState, file: SecretFile, records: readonly TrustRecord[]): void {
   const currentId = currentIdOf(file);
   const retired = file.retiredIds.map((id) => ({ id, successor: currentId })).reverse();
@@ -84,8 +88,8 @@ export function mergeRecords(state: TrustState, file: SecretFile, records: reado
 }
 
 /**
- * The previous secret may be retired, and in a thief's hands, without this host knowing. So it vouches only for the facts that end
- * with it: its certificates, and its own retirement.
+ * The previous secret may be retired, and in a thief's hands, without this host knowing. So it vouches only
+ * for the facts that end with it: its certificates, and its own retirement.
  */
 const ownFactsOf = ({ retired, certificates, secretId }: TrustRecord): TrustFacts => ({
   retired: retired.filter(({ id }) => id === secretId),
@@ -111,7 +115,8 @@ export function hostRecords(secretFile: string): TrustRecords {
 }
 
 /**
- * Returns what a host knows without a running server: for commands, and for the listeners of a member that is starting.
+ * Returns what a host knows without a running server: for commands, and for the listeners of a member that is
+ * starting.
  * @throws Error as `readSecretFile` does.
  */
 export async function readHostTrust(secretFile: string): Promise<TrustState> {

@@ -5,7 +5,10 @@ import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { TrustState } from "../../state/auth/trust-state.ts";
 import { TrustSync, type TrustSyncOptions } from "./trust-sync.ts";
 
-/** Resolves with the number of entries from a member that knows of a retirement, and learns of its peer only when it catches up. */
+/**
+ * Resolves with the number of entries from a member that knows of a retirement, and learns of its peer only
+ * when it catches up.
+ */
 async function proposalsBeside(peerUrl: string): Promise<number> {
   const members: object[] = [];
   let proposals = 0;

@@ -121,8 +121,9 @@ export class TrustSync {
   }
 
   /**
-   * A rebuild from an outdated token cannot open the record that has its secret's retirement. The record's name proves nothing, so this
-   * only reports it. It lists the target once, and then only while the problem lasts.
+   * A rebuild from an outdated token cannot open the record that has its secret's retirement. The record's
+   * name proves nothing, so this only reports it. It lists the target once, and then only while the problem
+   * lasts.
    */
   async #compare(backup: BackupRecords): Promise<void> {
     const { server, trust } = this.#options;

@@ -106,7 +106,10 @@ export class Applier {
     }
   }
 
-  /** The store has rolled the entry back. No later entry is applied, and no client is notified, until the rejection is durable. */
+  /**
+   * The store has rolled the entry back. No later entry is applied, and no client is notified, until the
+   * rejection is durable.
+   */
   *#rejectIfCorrupt(error: unknown, applying: Applying): DiskSteps<void> {
     const { rejections, store } = this.#context;
     if (!(error instanceof BackendCorruptError) || rejections === undefined) throw error;
@@ -213,7 +216,10 @@ export class Applier {
   }
 }
 
-/** Whether the caller of a request passes the immediate permission checks in the current state. Changes nothing. */
+/**
+ * Whether the caller of a request passes the immediate permission checks in the current state. Changes
+ * nothing.
+ */
 export function isPermitted(context: ApplyContext, { kind, request, caller }: ProposedRequest): boolean {
   try {
     if (context.auth.state.enabled) kind.authorize(context, request, caller);

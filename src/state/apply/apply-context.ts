@@ -21,12 +21,13 @@ export interface EntryRejections {
   readonly alarm?: string | undefined;
   isRejected(index: RaftIndex): boolean;
   /**
-   * Returns a promise after which the entry must be applied again, or undefined if `error` is final. `mayFail` is false if the
-   * entry can only be applied in full, as on the peers.
+   * Returns a promise after which the entry must be applied again, or undefined if `error` is final.
+   * `mayFail` is false if the entry can only be applied in full, as on the peers.
    */
   beforeRetry?(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Promise<void> | undefined;
   /**
-   * Rejects an entry. If that must be recorded, returns a promise that resolves when every later replay will reject it too.
+   * Rejects an entry. If that must be recorded, returns a promise that resolves when every later replay will
+   * reject it too.
    * @throws `error` if the entry must not be rejected.
    */
   reject(index: RaftIndex, error: BackendCorruptError): Promise<void> | undefined;

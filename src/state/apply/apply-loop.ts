@@ -185,7 +185,9 @@ export class ApplyLoop {
     this.#next++;
   }
 
-  /** Continues the current entry. Returns false if it is blocked, or if the time budget ends before it does. */
+  /**
+   * Continues the current entry. Returns false if it is blocked, or if the time budget ends before it does.
+   */
   #runSteps(steps: DiskSteps<void>): boolean {
     const { clock, timer } = this.#options;
     for (let step = steps.next(); !step.done; step = steps.next()) {

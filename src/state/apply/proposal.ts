@@ -27,7 +27,9 @@ export class Proposal {
    * until then.
    */
   sentTerm = Number.POSITIVE_INFINITY;
-  /** Its entry, if that can be appended only in `sentTerm`, and this member will apply it if it is committed. */
+  /**
+   * Its entry, if that can be appended only in `sentTerm`, and this member will apply it if it is committed.
+   */
   fenced: Entry | undefined = undefined;
   /** Set once the entry has been applied, whatever its result. */
   isApplied = false;
@@ -180,7 +182,10 @@ export class Proposals {
     }
   }
 
-  /** Call after applying an entry of `term`. Returns new entries for the awaited proposals that can never be committed, oldest first. */
+  /**
+   * Call after applying an entry of `term`. Returns new entries for the awaited proposals that can never be
+   * committed, oldest first.
+   */
   lostBefore(term: Term): Entry[] {
     return [...this.#pending.values()]
       .filter(

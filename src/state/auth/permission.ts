@@ -46,7 +46,10 @@ export function checkRange(
   checkAccess(state, caller, "read", key, rangeEnd);
 }
 
-/** Whether the user's current roles permit reading the range. Unlike `checkRange`, it ignores the caller's auth revision. */
+/**
+ * Whether the user's current roles permit reading the range. Unlike `checkRange`, it ignores the caller's
+ * auth revision.
+ */
 export function mayRead(state: AuthState, caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): boolean {
   return isAdmin(state, caller) || allowedTo(state, caller.username)?.read.covers(key, rangeEnd) === true;
 }

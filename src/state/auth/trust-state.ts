@@ -1,7 +1,7 @@
 /**
- * What a cluster with a cluster secret trusts: its client certificates, and the secrets that it has retired. The replicated state, each
- * host and the backup hold a copy, and `merge` combines any two. The rows are in the "auth" bucket, in which etcd reads only its own
- * two keys. See DESIGN.md.
+ * What a cluster with a cluster secret trusts: its client certificates, and the secrets that it has retired.
+ * The replicated state, each host and the backup hold a copy, and `merge` combines any two. The rows are in
+ * the "auth" bucket, in which etcd reads only its own two keys. See DESIGN.md.
  */
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
@@ -9,8 +9,8 @@ import { decodeUtf8, encodeUtf8 } from "../../lib/utf8.ts";
 import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
 
 /**
- * A certificate's status only moves to the right. A "restored" one is accepted, but has come back from a snapshot file, which cannot
- * know of a later revocation.
+ * A certificate's status only moves to the right. A "restored" one is accepted, but has come back from a
+ * snapshot file, which cannot know of a later revocation.
  */
 const statuses = ["restored", "valid", "revoked"] as const;
 export type CertificateStatus = (typeof statuses)[number];
@@ -47,7 +47,10 @@ interface StoredRetirement extends Retirement {
 }
 
 export const certificatesMax = 4096;
-/** Beyond these two limits, an entry is dropped: a full list must prevent neither a revocation nor an eviction. */
+/**
+ * Beyond these two limits, an entry is dropped: a full list must prevent neither a revocation nor an
+ * eviction.
+ */
 export const revokedMax = 4096;
 export const retiredMax = 1024;
 const idsPerRequestMax = 64;
@@ -69,7 +72,9 @@ export const asRevoked = (certificate: KnownCertificate): KnownCertificate => ({
   status: "revoked",
 });
 
-/** Returns the certificate that a row of a snapshot file lists, as "restored". Undefined for any other row. */
+/**
+ * Returns the certificate that a row of a snapshot file lists, as "restored". Undefined for any other row.
+ */
 export function restoredCertificateOf(row: MetaChange): KnownCertificate | undefined {
   if (row.bucket !== bucket || row.value === undefined) return undefined;
 
@@ -91,7 +96,9 @@ export class TrustState {
   /** Keyed by ID, oldest first. */
   #retired = new Map<string, StoredRetirement>();
 
-  /** Replaces the state with the rows of the "auth" bucket. A certificate whose row is malformed is not valid. */
+  /**
+   * Replaces the state with the rows of the "auth" bucket. A certificate whose row is malformed is not valid.
+   */
   load(rows: ReadonlyMap<BinaryKey, Uint8Array>): void {
     this.version++;
     this.#listed.clear();
@@ -156,7 +163,10 @@ export class TrustState {
     return this.retired().findLast(({ successor }) => !this.isRetired(successor))?.successor;
   }
 
-  /** Adds what this state lacks of `facts`, and skips what is malformed. Below the limits, the order of merges does not matter. */
+  /**
+   * Adds what this state lacks of `facts`, and skips what is malformed. Below the limits, the order of merges
+   * does not matter.
+   */
   merge({ retired, certificates }: TrustFacts): MetaChange[] {
     const changes = this.#retire(retired);
     for (const certificate of certificates) {
@@ -174,8 +184,8 @@ export class TrustState {
   }
 
   /**
-   * Whether a holder of the secret `secretId` may add `facts`. The two conditions leave a usable secret, even if two members try to
-   * retire each other's.
+   * Whether a holder of the secret `secretId` may add `facts`. The two conditions leave a usable secret, even
+   * if two members try to retire each other's.
    */
   accepts({ retired }: TrustFacts, secretId: string): boolean {
     return !this.isRetired(secretId) && retired.every(({ id }) => id !== secretId);

@@ -31,7 +31,10 @@ export interface MemberChange {
   readonly context: string;
 }
 
-/** The context of a removal from a shared log's member list that no operator requested. That list may become empty. */
+/**
+ * The context of a removal from a shared log's member list that no operator requested. That list may become
+ * empty.
+ */
 export const departureContext = "silent";
 
 /** As the ID in such a removal: empties the list. */

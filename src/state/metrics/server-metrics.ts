@@ -318,7 +318,10 @@ export function registerGauges(metrics: Metrics, source: GaugeSource): void {
   registerAlarms(metrics, source);
 }
 
-/** Read from the alarm state, so that the gauge is also correct after a restart. A disarmed alarm keeps its series, with 0. */
+/**
+ * Read from the alarm state, so that the gauge is also correct after a restart. A disarmed alarm keeps its
+ * series, with 0.
+ */
 function registerAlarms(metrics: Metrics, source: GaugeSource): void {
   const series = new Map<string, [Labels, number]>();
   const help = "1 while the member `server_id` has an alarm of type `alarm_type`, 0 after it was disarmed.";

@@ -51,7 +51,10 @@ class Subject {
     return finish(this.store.applyTxn(txnRequest({ success }), this.next(), term));
   }
 
-  /** Writes revision 2 to the backend and revision 3 to the overlay. The lease's keys are adjacent at first, and then have gaps. */
+  /**
+   * Writes revision 2 to the backend and revision 3 to the overlay. The lease's keys are adjacent at first,
+   * and then have gaps.
+   */
   async fill(): Promise<this> {
     const leaseOf = (i: number) => (i > 1000 && i % 10 === 0 ? noLease : lease);
     this.txn(...Array.from({ length: keyCount }, (_, i) => ops.put(name(i), "v", { lease: leaseOf(i) })));

@@ -1,6 +1,7 @@
 /**
  * Compares the store with the naive etcd model on random histories, with randomly timed seals, backend
- * writes, compactions and crashes, and with long reads that overlap them. A failure prints its seed; reproduce it with `MVCC_SEED=… MVCC_RUNS=1`.
+ * writes, compactions and crashes, and with long reads that overlap them. A failure prints its seed;
+ * reproduce it with `MVCC_SEED=… MVCC_RUNS=1`.
  */
 
 import assert from "node:assert/strict";
@@ -150,7 +151,10 @@ class Run {
     }
   }
 
-  /** Compacts in the overlay, and then flushes and removes versions under reads from before and after the compaction. */
+  /**
+   * Compacts in the overlay, and then flushes and removes versions under reads from before and after the
+   * compaction.
+   */
   async #overlapCompaction(): Promise<void> {
     const random = this.#random;
     const model = this.#model;
@@ -165,7 +169,8 @@ class Run {
     tested.seal();
     await tested.write();
     if (random.chance(0.7)) this.#expireReads();
-    // A transaction that writes has no pin. On the plain backend, the compaction completes within its first pause.
+    // A transaction that writes has no pin. On the plain backend, the compaction completes within its first
+    // pause.
     let compaction: Promise<void> | undefined;
     const put: RequestOp = { kind: "put", put: this.#generator.put(model) };
     const compact = () => {
@@ -178,7 +183,10 @@ class Run {
     await compaction;
   }
 
-  /** As the server does when a compaction has waited too long. Only a hash may hold the compaction back after that. */
+  /**
+   * As the server does when a compaction has waited too long. Only a hash may hold the compaction back after
+   * that.
+   */
   #expireReads(): void {
     const { compactRevision } = this.#model;
     const { store } = this.#tested;

@@ -1,6 +1,6 @@
 /**
- * The MVCC store, built from the modules in overlay/, read/ and write/. DESIGN.md explains the overlay, memtables and
- * watchers.
+ * The MVCC store, built from the modules in overlay/, read/ and write/. DESIGN.md explains the overlay,
+ * memtables and watchers.
  *
  * The module uses no clocks, files or promises. Operations that may touch many keys return `Steps` (see
  * lib/steps.ts); single-key operations are plain calls.
@@ -161,7 +161,10 @@ export class MvccStore {
     return this.#pins;
   }
 
-  /** Unpins reads below revision `before`. Each fails with ErrCompacted if it still needs a compacted revision. */
+  /**
+   * Unpins reads below revision `before`. Each fails with ErrCompacted if it still needs a compacted
+   * revision.
+   */
   expireReads(before: Revision): void {
     this.#pins.expire(before);
   }
@@ -182,7 +185,8 @@ export class MvccStore {
 
   /**
    * Returns a key's state at `revision`. Undefined if the key was not live then, or if that revision is
-   * compacted or in the future. `next` saves the search: a version of the key at `revision + 1`, from `changes`.
+   * compacted or in the future. `next` saves the search: a version of the key at `revision + 1`, from
+   * `changes`.
    */
   keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined {
     const layers = this.#layers;
@@ -193,7 +197,10 @@ export class MvccStore {
     return toKeyValue(version, keyBytesOf(version));
   }
 
-  /** Runs a read on a pinned view at revision `requested` (0 or less: the latest), and adds the header's revision. */
+  /**
+   * Runs a read on a pinned view at revision `requested` (0 or less: the latest), and adds the header's
+   * revision.
+   */
   *#read<Y, T>(
     requested: number,
     start: (view: ReadView) => Generator<Y, T, undefined>,
@@ -216,7 +223,10 @@ export class MvccStore {
     return this.#read(request.revision, (view) => collectRange(view, request, options, bytesMax));
   }
 
-  /** Like `range`, but yields the rows as they are read. The rows of large ranges are cached (see `evictUnusedRows`). */
+  /**
+   * Like `range`, but yields the rows as they are read. The rows of large ranges are cached (see
+   * `evictUnusedRows`).
+   */
   rangeBatches(
     request: RangeRequest,
     options: BatchOptions,
@@ -226,7 +236,8 @@ export class MvccStore {
   }
 
   /**
-   * Streams a range again, at `request.revision`. That revision may be compacted as long as `pin`, from `ReadPins.retain`, holds it.
+   * Streams a range again, at `request.revision`. That revision may be compacted as long as `pin`, from
+   * `ReadPins.retain`, holds it.
    * @throws EtcdError ErrCompacted.
    */
   *repeatRange(request: RangeRequest, options: BatchOptions, pin: ReadPin): Batches<RangeTotals> {
@@ -236,7 +247,10 @@ export class MvccStore {
     return yield* this.#pins.read(read, (view) => readRange(view, request, options));
   }
 
-  /** Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or `countOnly`. */
+  /**
+   * Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or
+   * `countOnly`.
+   */
   measureRange(
     request: RangeRequest,
   ): Steps<Omit<EncodedRange, "batches"> & { readonly revision: Revision }> {
@@ -253,7 +267,10 @@ export class MvccStore {
     this.#layers.dropCaches();
   }
 
-  /** Evicts the cached rows that were not read since the last call. Returns true if the row cache is now empty. */
+  /**
+   * Evicts the cached rows that were not read since the last call. Returns true if the row cache is now
+   * empty.
+   */
   evictUnusedRows(): boolean {
     return this.#layers.rows.evictUnused();
   }

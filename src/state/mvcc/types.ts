@@ -55,8 +55,9 @@ export interface ChangeSlice {
   readonly corruption?: BackendCorruptError;
   readonly versions: readonly Version[];
   /**
-   * Set if the slice is one revision that is too large to hold: its changes after `versions`. Reading them may throw
-   * BackendCorruptError. They are incomplete if a compaction passes the revision while it is not pinned.
+   * Set if the slice is one revision that is too large to hold: its changes after `versions`. Reading them
+   * may throw BackendCorruptError. They are incomplete if a compaction passes the revision while it is not
+   * pinned.
    */
   readonly rest?: VersionPages;
   /** All changes up to and including this revision are in this slice or precede it. */

@@ -73,7 +73,10 @@ export const requestKinds: { readonly [Name in RequestName]: RequestKind<unknown
   downgradeVersionTest,
 };
 
-/** Requests that etcd does not have. They occur only in a shared log or with a cluster secret, where no member is etcd. */
+/**
+ * Requests that etcd does not have. They occur only in a shared log or with a cluster secret, where no member
+ * is etcd.
+ */
 const extensionKinds: readonly RequestKind<unknown, unknown>[] = [...jumpKinds, ...trustKinds];
 
 const byField: ReadonlyMap<number, RequestKind<unknown, unknown>> = new Map(

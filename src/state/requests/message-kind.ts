@@ -8,7 +8,10 @@ export interface MessageKind<Name extends MessageName, Result, State = ApplyStat
   extends RequestKind<MessageOf<Name>, Result, State> {
   readonly schema: Name;
   encode(init: MessageInit<Name>): Uint8Array;
-  /** String fields that hold credentials. Applying the request without them must give the same persistent state. */
+  /**
+   * String fields that hold credentials. Applying the request without them must give the same persistent
+   * state.
+   */
   readonly secretFields?: readonly (keyof MessageOf<Name>)[];
 }
 

@@ -54,8 +54,8 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    */
   authorize(state: ApplyState, request: Request, caller: Caller | undefined): Steps<void> | undefined;
   /**
-   * Further keys that the caller must be permitted to read. They are checked before the request is proposed, because a new rule
-   * in `authorize` would change the outcome of entries that are already in a log.
+   * Further keys that the caller must be permitted to read. They are checked before the request is proposed,
+   * because a new rule in `authorize` would change the outcome of entries that are already in a log.
    */
   keysRead?(request: Request): readonly Uint8Array[];
   /**
@@ -134,8 +134,9 @@ export interface ProposedRequest<Request = unknown, Result = unknown> {
    */
   readonly caller?: Caller | undefined;
   /**
-   * The originating call; undefined for requests that the member initiates. Once it is cancelled, no result is built, and a proposal
-   * that is queued or lost is dropped: it could otherwise undo a later request of the same client.
+   * The originating call; undefined for requests that the member initiates. Once it is cancelled, no result
+   * is built, and a proposal that is queued or lost is dropped: it could otherwise undo a later request of
+   * the same client.
    */
   readonly origin?: (RequestOrigin & { readonly cancelled?: boolean }) | undefined;
 }

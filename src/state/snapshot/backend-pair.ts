@@ -27,7 +27,10 @@ export interface BackendPair {
   useNext(): Backend;
   /** Removes the previous store, which must be closed. */
   removeOld(): Promise<void>;
-  /** Creates a file that disappears when it is closed. Rejects if the disk cannot spare `bytes`. Undefined without a disk. */
+  /**
+   * Creates a file that disappears when it is closed. Rejects if the disk cannot spare `bytes`. Undefined
+   * without a disk.
+   */
   createTemporaryFile?(bytes: number): Promise<DiskFile>;
 }
 

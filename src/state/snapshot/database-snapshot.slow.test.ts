@@ -105,7 +105,10 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  /** Opens a snapshot of about 3 MB, reads one chunk, and runs a physical compaction that removes most of the history. */
+  /**
+   * Opens a snapshot of about 3 MB, reads one chunk, and runs a physical compaction that removes most of the
+   * history.
+   */
   async function compactDuringSnapshot(createTemporaryFile: () => Promise<DiskFile>) {
     const backend = new MemoryBackend();
     const stores = Object.assign(new MemoryBackendPair(() => new MemoryBackend(), backend), {

@@ -135,8 +135,8 @@ export class SnapshotFactory {
   }
 
   /**
-   * Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use, and spooled ones if
-   * the store needs their disk space.
+   * Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use, and spooled
+   * ones if the store needs their disk space.
    */
   tick(nowMs: number): void {
     this.#dropCancelled();
@@ -158,8 +158,8 @@ export class SnapshotFactory {
   }
 
   /**
-   * Lets a compaction proceed at the disk's pace instead of the readers': copies the rest of each prepared snapshot to a
-   * temporary file. A snapshot that cannot be copied fails with Aborted. Never rejects.
+   * Lets a compaction proceed at the disk's pace instead of the readers': copies the rest of each prepared
+   * snapshot to a temporary file. A snapshot that cannot be copied fails with Aborted. Never rejects.
    */
   async spoolAll(): Promise<void> {
     if (this.#isSpooling) return;
@@ -264,7 +264,10 @@ class SnapshotHold {
     else this.#release = release;
   }
 
-  /** Returns the chunks for the reader: those of `source`, and after a call of `spool` those of the temporary file. */
+  /**
+   * Returns the chunks for the reader: those of `source`, and after a call of `spool` those of the temporary
+   * file.
+   */
   serve(source: SnapshotChunks, totalBytes: number): SnapshotChunks {
     this.#source = source;
     this.#unsentBytes = totalBytes;

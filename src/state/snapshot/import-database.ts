@@ -37,7 +37,10 @@ export interface ImportOptions extends LeaseTimesOption {
   readonly bumpRevision?: number;
   /** Returns the row to store in the place of one of the file's, in any bucket but that of the keys. */
   readonly mapRow?: (row: MetaChange) => MetaChange;
-  /** Called after each batch with the number of key versions read so far, and the size of their keys and values. */
+  /**
+   * Called after each batch with the number of key versions read so far, and the size of their keys and
+   * values.
+   */
   readonly onProgress?: ((versions: number, bytes: number) => void) | undefined;
 }
 

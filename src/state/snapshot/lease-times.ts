@@ -23,7 +23,9 @@ export function valueInCopy(
   return bucket === leaseBucket && !keepsLeaseTimes ? withFullTtl(value) : value;
 }
 
-/** Rewrites a log entry that accompanies a copy, so that replaying it leaves every lease with its full TTL. */
+/**
+ * Rewrites a log entry that accompanies a copy, so that replaying it leaves every lease with its full TTL.
+ */
 export function entryInCopy(entry: Entry): Entry {
   if (entry.type !== EntryType.normal) return entry;
   const { header, body } = decodeRaftRequest(entry.data);

@@ -1,4 +1,7 @@
-/** The unsent part of a snapshot in a temporary file, so that the snapshot's reader no longer depends on the store. */
+/**
+ * The unsent part of a snapshot in a temporary file, so that the snapshot's reader no longer depends on the
+ * store.
+ */
 
 import { crc32c } from "../../lib/crc32c.ts";
 import type { DiskFile } from "../../lib/disk.ts";
@@ -24,7 +27,10 @@ export class SnapshotSpool {
     this.#file = file;
   }
 
-  /** Copies the rest of `source` to the file. `run` schedules the steps that produce it. Rejects with their errors or the disk's. */
+  /**
+   * Copies the rest of `source` to the file. `run` schedules the steps that produce it. Rejects with their
+   * errors or the disk's.
+   */
   async fill(source: SnapshotChunks, run: <T>(steps: DiskSteps<T>) => Promise<T>): Promise<void> {
     for (let position = 0; ; ) {
       const block = await run(nextBlock(source));
@@ -38,7 +44,9 @@ export class SnapshotSpool {
     this.#notify();
   }
 
-  /** Yields the spooled bytes, also while `fill` is running. Throws if the file cannot be read back intact. */
+  /**
+   * Yields the spooled bytes, also while `fill` is running. Throws if the file cannot be read back intact.
+   */
   *chunks(): SnapshotChunks {
     while (this.#blocks.length > 0 || !this.#isComplete) {
       const block = this.#blocks.shift();
@@ -72,7 +80,10 @@ export class SnapshotSpool {
   }
 }
 
-/** Returns about 1 MiB of `source`, after `headerBytes` for the caller's use. At its end, returns only the header. */
+/**
+ * Returns about 1 MiB of `source`, after `headerBytes` for the caller's use. At its end, returns only the
+ * header.
+ */
 export function* nextBlock(source: SnapshotChunks, headerBytes = 0): DiskSteps<Uint8Array> {
   const block = new Uint8Array(blockBytes + chunkBytes);
   let length = headerBytes;

@@ -21,7 +21,10 @@ async function snapshotWith(valueBytes: readonly number[]): Promise<Uint8Array> 
   return snapshotOf(backend);
 }
 
-/** Imports `bytes` from a stream that ends with `error`. Resolves to the size of the temporary file that this needed. */
+/**
+ * Imports `bytes` from a stream that ends with `error`. Resolves to the size of the temporary file that this
+ * needed.
+ */
 async function receive(bytes: Uint8Array, backend: MemoryBackend, error?: Error): Promise<number> {
   async function* chunks() {
     for (let at = 0; at < bytes.length; at += 10_007) yield bytes.subarray(at, at + 10_007);

@@ -3,7 +3,8 @@
  * the backend removes superseded versions in the background. A compaction interrupted by a crash resumes at
  * the next start.
  *
- * Slow readers may delay a compaction until it is urgent: a client waits for a physical compaction, or the store is running out of space.
+ * Slow readers may delay a compaction until it is urgent: a client waits for a physical compaction, or the
+ * store is running out of space.
  */
 
 import { errors } from "../../codec/errors/table.ts";
@@ -25,9 +26,15 @@ const readGraceMs = { normal: 10 * 60_000, urgent: 30_000 };
 const pollIntervalMs = 20;
 /** While a compaction is urgent, slow readers are preempted at this interval. */
 const preemptIntervalMs = 1_000;
-/** The fraction of the free space that writes may use up during a delay. The rest must last until the compaction ends. */
+/**
+ * The fraction of the free space that writes may use up during a delay. The rest must last until the
+ * compaction ends.
+ */
 const delayFraction = 1 / 3;
-/** With less free space, a compaction is urgent even if the store does not grow, because writes may be failing already. */
+/**
+ * With less free space, a compaction is urgent even if the store does not grow, because writes may be failing
+ * already.
+ */
 const freeBytesMin = 8 * 1024 * 1024;
 
 /** A compaction that waits for readers. */
@@ -61,13 +68,18 @@ export interface CompactionRunnerOptions {
   readonly logger: Logger;
   /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined disables throttling. */
   readonly pace?: CompactionPaceSettings | undefined;
-  /** Set in an offline tool: progress is not logged, and a full disk is fatal because no later run would retry. */
+  /**
+   * Set in an offline tool: progress is not logged, and a full disk is fatal because no later run would
+   * retry.
+   */
   readonly isOffline?: boolean | undefined;
   /** Awaited before any version is removed for `revision`. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
   /** Requests that the callers of `hold` release it soon, because an urgent compaction is waiting. */
   readonly releaseHolds: () => void;
-  /** Returns by how much the store can grow before it reaches the quota or fills the disk. May be Infinity. */
+  /**
+   * Returns by how much the store can grow before it reaches the quota or fills the disk. May be Infinity.
+   */
   readonly freeBytes: () => number;
   /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
@@ -104,8 +116,9 @@ export class CompactionRunner {
   }
 
   /**
-   * Resolves when the versions superseded at or before `revision` have been durably removed. Waiting makes the compaction urgent,
-   * unless there is an `onDelayed`. That is called, repeatedly, once readers have delayed the compaction for a second.
+   * Resolves when the versions superseded at or before `revision` have been durably removed. Waiting makes
+   * the compaction urgent, unless there is an `onDelayed`. That is called, repeatedly, once readers have
+   * delayed the compaction for a second.
    */
   done(revision: number, onDelayed?: () => void): Promise<void> {
     const { backend } = this.#options;
@@ -162,7 +175,9 @@ export class CompactionRunner {
     await this.#running;
   }
 
-  /** Preempts the readers that may no longer delay the compaction at `revision`, and schedules the next check. */
+  /**
+   * Preempts the readers that may no longer delay the compaction at `revision`, and schedules the next check.
+   */
   #waitForReaders(revision: Revision): void {
     const { clock, store, freeBytes, releaseHolds } = this.#options;
     const nowMs = clock.monotonicMs();

@@ -1,6 +1,6 @@
 /**
- * Admits only the new data that the disk can take. Every entry in the log must reach the backend before a later compaction can
- * run, so a member that accepted more could never free any space again.
+ * Admits only the new data that the disk can take. Every entry in the log must reach the backend before a
+ * later compaction can run, so a member that accepted more could never free any space again.
  */
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -10,7 +10,10 @@ import { type Backend, headroomBytesMin } from "../../storage/backend/backend.ts
 import { Proposal, type Proposals } from "../apply/proposal.ts";
 import type { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 
-/** Disk space per byte of an entry or of the overlay, in the worst case: only keys, which also enlarge the backend's headroom. */
+/**
+ * Disk space per byte of an entry or of the overlay, in the worst case: only keys, which also enlarge the
+ * backend's headroom.
+ */
 const worstFactor = 10;
 /** A write is rejected only if it does not fit once in the WAL and once in the backend. */
 const leastFactor = 2;
@@ -39,8 +42,8 @@ export class DiskAdmission {
   }
 
   /**
-   * Returns how many leading entries may be proposed now, in addition to `pendingBytes` of entries that are not applied yet. On a
-   * full disk, fails the proposals that add data.
+   * Returns how many leading entries may be proposed now, in addition to `pendingBytes` of entries that are
+   * not applied yet. On a full disk, fails the proposals that add data.
    */
   admit(entries: readonly Entry[], pendingBytes: number): number {
     const { store, diskSpace, proposals, diskFullError } = this.#options;
@@ -94,7 +97,9 @@ export class DiskAdmission {
     }
   }
 
-  /** Measures the spare space, and releases the reserve until that is at least `bytes` or the disk is full. */
+  /**
+   * Measures the spare space, and releases the reserve until that is at least `bytes` or the disk is full.
+   */
   async #requireSpace(bytes: number): Promise<void> {
     const { backend, diskSpace } = this.#options;
     for (;;) {

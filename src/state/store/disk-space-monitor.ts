@@ -2,14 +2,15 @@
  * Monitors free space on a member's data disks. A full disk makes the member read-only instead of crashing
  * it.
  *
- * Each disk has a reserve file that exists only to be released. When a write does not fit, the member releases a
- * step of it, retries the write, and continues to serve, as etcd does in its preallocated WAL. The steps are
- * small, because a growing file of another program takes whatever is free. They stop at the reserve's *floor*.
+ * Each disk has a reserve file that exists only to be released. When a write does not fit, the member
+ * releases a step of it, retries the write, and continues to serve, as etcd does in its preallocated WAL. The
+ * steps are small, because a growing file of another program takes whatever is free. They stop at the
+ * reserve's *floor*.
  *
- * The disk is then *full*. Most of the floor is released, and the member rejects requests that add data, which
- * leaves the released space to deletions and compactions. The remainder allows a restart even if another
- * process has used up all free space. Writes are accepted again as soon as the floor can be reserved with some
- * space to spare. The rest of the reserve follows when it fits.
+ * The disk is then *full*. Most of the floor is released, and the member rejects requests that add data,
+ * which leaves the released space to deletions and compactions. The remainder allows a restart even if
+ * another process has used up all free space. Writes are accepted again as soon as the floor can be reserved
+ * with some space to spare. The rest of the reserve follows when it fits.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -30,7 +31,10 @@ export interface DataDisk {
   space(): Promise<DiskSpace | undefined>;
   /** Current size of the reserve file; undefined if it was never created. */
   reservedBytes(): Promise<number | undefined>;
-  /** Replaces the reserve file with one of `bytes`, which may be slow. Resolves to false if there is not enough space. */
+  /**
+   * Replaces the reserve file with one of `bytes`, which may be slow. Resolves to false if there is not
+   * enough space.
+   */
   createReserve(bytes: number, signal: { readonly aborted: boolean }): Promise<boolean>;
   /** Shrinks the reserve file to `toBytes`. */
   shrinkReserve(toBytes: number): Promise<void>;
@@ -56,13 +60,16 @@ const pollIntervalMs = 10_000;
 const startBytes = 1024 * 1024;
 /** Free space, apart from the reserve, from which a member accepts writes again. */
 const resumeBytes = 4 * 1024 * 1024;
-/** The floor must hold a checkpoint of SQLite's WAL, which can take half of the reserve and what the steps have added. */
+/**
+ * The floor must hold a checkpoint of SQLite's WAL, which can take half of the reserve and what the steps
+ * have added.
+ */
 const floorFraction = 3 / 4;
 /** The part above the floor is released in this many steps. */
 const releaseSteps = 16;
 /**
- * The part of the reserve that counts towards the space for deleting every key. The rest of the floor covers the
- * writes that turn out larger than estimated.
+ * The part of the reserve that counts towards the space for deleting every key. The rest of the floor covers
+ * the writes that turn out larger than estimated.
  */
 const deletionsFraction = 1 / 2;
 const fullPollIntervalMs = 2_000;
@@ -121,14 +128,19 @@ export class DiskSpaceMonitor {
     return this.#isFull;
   }
 
-  /** Whether a write has needed a part of the reserve, which has not been created again. The disk need not be full yet. */
+  /**
+   * Whether a write has needed a part of the reserve, which has not been created again. The disk need not be
+   * full yet.
+   */
   get usesReserve(): boolean {
     return this.#disks.some(
       ({ disk, reservedBytes }) => reservedBytes !== undefined && !isReserveComplete(disk, reservedBytes),
     );
   }
 
-  /** The part of the reserve on the store's disk that has not been released yet, but would be for a deletion. */
+  /**
+   * The part of the reserve on the store's disk that has not been released yet, but would be for a deletion.
+   */
   get releasableBytes(): number {
     const monitored = this.#disks[0];
     if (monitored === undefined) return 0;
@@ -136,7 +148,10 @@ export class DiskSpaceMonitor {
     return Math.max(0, (monitored.reservedBytes ?? 0) - restartBytes(monitored.disk));
   }
 
-  /** The part of the space for deleting every key that the reserve holds, and that new data may therefore take. */
+  /**
+   * The part of the space for deleting every key that the reserve holds, and that new data may therefore
+   * take.
+   */
   get reservedForDeletionsBytes(): number {
     return Math.min(this.releasableBytes, this.#reservableForDeletionsBytes(this.#disks[0]));
   }
@@ -273,7 +288,10 @@ export class DiskSpaceMonitor {
     });
   }
 
-  /** Releases a step of each reserve, of at least `bytesMin`. Resolves to false, and releases nothing, if one would fall below its floor. */
+  /**
+   * Releases a step of each reserve, of at least `bytesMin`. Resolves to false, and releases nothing, if one
+   * would fall below its floor.
+   */
   async #releaseStep(reason: string, bytesMin = 0): Promise<boolean> {
     const targets: [MonitoredDisk, number][] = [];
     for (const monitored of this.#disks) {
@@ -347,7 +365,10 @@ export class DiskSpaceMonitor {
     for (const monitored of this.#disks) monitored.reservedBytes = await monitored.disk.reservedBytes();
   }
 
-  /** Creates as much of each reserve as fits. Resolves to false if a disk that needs one has no space for its floor. */
+  /**
+   * Creates as much of each reserve as fits. Resolves to false if a disk that needs one has no space for its
+   * floor.
+   */
   async #createReserves(): Promise<boolean> {
     for (const monitored of this.#disks) {
       if (!monitored.supportsReserve) continue;
@@ -429,7 +450,9 @@ const stepBytes = (disk: DataDisk): number =>
 /** The part of the reserve that a full disk keeps for a restart. */
 const restartBytes = ({ reserveBytes }: DataDisk): number => Math.min(startBytes, reserveBytes / 8);
 
-/** The size of the reserve follows that of a small disk, which some file systems report with slight changes. */
+/**
+ * The size of the reserve follows that of a small disk, which some file systems report with slight changes.
+ */
 const isReserveComplete = (disk: DataDisk, reserved = 0): boolean =>
   reserved > disk.reserveBytes - stepBytes(disk) / 2;
 

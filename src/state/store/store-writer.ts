@@ -21,13 +21,16 @@ export interface StoreWriterLimits {
   /** A memtable is written as soon as it reaches this size. */
   readonly memtableBytes: number;
   /**
-   * Replaces `memtableBytes` while the previous write started less than `busyMs` ago. Under heavy load, a larger
-   * memtable shares each page write and sync among more changes. Default: `memtableBytes`.
+   * Replaces `memtableBytes` while the previous write started less than `busyMs` ago. Under heavy load, a
+   * larger memtable shares each page write and sync among more changes. Default: `memtableBytes`.
    */
   readonly busyMemtableBytes?: number;
   /** How long a smaller memtable waits for more changes. Even a tiny memtable writes several pages. */
   readonly memtableDelayMs: number;
-  /** The wait is repeated up to this total while that is worthwhile: see `#mayWaitLonger`. Default: `memtableDelayMs`. */
+  /**
+   * The wait is repeated up to this total while that is worthwhile: see `#mayWaitLonger`. Default:
+   * `memtableDelayMs`.
+   */
   readonly memtableDelayMsMax?: number;
   /** Overlay size at which proposals wait for the backend. */
   readonly overlayBytesMax: number;
@@ -74,7 +77,10 @@ const busyMs = 500;
 const smallMemtableBytes = 32 * 1024;
 /** A larger one waits while the last delay has added this part of its size. */
 const growthFractionMin = 1 / 16;
-/** A start reads the other buckets, such as the members and the users, before it replays the WAL. So do offline tools. */
+/**
+ * A start reads the other buckets, such as the members and the users, before it replays the WAL. So do
+ * offline tools.
+ */
 const deferrableBuckets: ReadonlySet<string> = new Set([leaseBucket, timesBucket]);
 
 interface HoldWaiter {
@@ -128,7 +134,8 @@ export class StoreWriter {
 
   /** Returns how many leading entries may be proposed now. The caller retries the rest shortly. */
   admit(entries: readonly Entry[]): number {
-    // Waiting for a writer that has failed would also block the entries that the server needs to report the failure.
+    // Waiting for a writer that has failed would also block the entries that the server needs to report the
+    // failure.
     if (this.#failure) return entries.length;
     if (this.#full) return 0;
     const { store, limits, clock } = this.#options;
@@ -166,7 +173,10 @@ export class StoreWriter {
     });
   }
 
-  /** Whether more changes are likely to share the cost of the write. The rest of a burst would only occupy memory. */
+  /**
+   * Whether more changes are likely to share the cost of the write. The rest of a burst would only occupy
+   * memory.
+   */
   #mayWaitLonger(previousBytes: number): boolean {
     const { store, isSoleVoter } = this.#options;
     if (isSoleVoter()) return false;
@@ -303,7 +313,9 @@ export class StoreWriter {
     }
   }
 
-  /** `halt` does not wait for this, because the snapshot that replaces the store may be what frees the space. */
+  /**
+   * `halt` does not wait for this, because the snapshot that replaces the store may be what frees the space.
+   */
   async #waitForSpace(wait: Promise<void>): Promise<void> {
     this.#isWaiting = true;
     this.#onHalted?.();

@@ -8,8 +8,8 @@
  *
  * A memtable becomes readable at any time between the call to `write` and the resolution of its promise,
  * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
- * `latestMetadata` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
- * being flushed.
+ * `latestMetadata` and `keysOfLease` take no revision, so callers must check the overlay first for keys that
+ * are being flushed.
  *
  * Reads are correct at or above the latest `compactRevision` written. Below it, versions may be missing.
  *
@@ -30,7 +30,10 @@ export type BinaryKey = string;
 /** Keys up to this length are stored as they are. Changing it changes the database format. */
 export const plainKeyBytesMax = 256;
 
-/** The least space that each version of `key` needs for the key. The rest of a long key is stored at most once. */
+/**
+ * The least space that each version of `key` needs for the key. The rest of a long key is stored at most
+ * once.
+ */
 export const storedKeyBytes = (key: BinaryKey): number => Math.min(key.length, plainKeyBytesMax);
 
 /** The metadata of one version of a key. */
@@ -62,7 +65,10 @@ export interface ValueDigest {
 /** If `digest` is set, it stands for the value, and `value` is empty. */
 export interface DigestedVersion extends Version {
   readonly digest?: ValueDigest | undefined;
-  /** Set by `encodedHistory`: the `link` of the key's next version. IDs are positive, and increase along the history. */
+  /**
+   * Set by `encodedHistory`: the `link` of the key's next version. IDs are positive, and increase along the
+   * history.
+   */
   readonly id?: number;
 }
 
@@ -74,15 +80,27 @@ export interface BackendSizes {
   readonly totalBytes: number;
   /** The estimated size after a defragmentation: etcd's `dbSizeInUse`. */
   readonly inUseBytes: number;
-  /** The part of the difference that is inside partly empty pages. New data cannot use it before a defragmentation. */
+  /**
+   * The part of the difference that is inside partly empty pages. New data cannot use it before a
+   * defragmentation.
+   */
   readonly slackBytes?: number;
-  /** The free disk space that the backend needs in order to delete every key, in addition to `headroomBytesMin`. */
+  /**
+   * The free disk space that the backend needs in order to delete every key, in addition to
+   * `headroomBytesMin`.
+   */
   readonly deletionBytes?: number;
-  /** The free disk space beyond those two, as of the last write or sync. May be negative. Undefined without a disk. */
+  /**
+   * The free disk space beyond those two, as of the last write or sync. May be negative. Undefined without a
+   * disk.
+   */
   readonly spareBytes?: number;
 }
 
-/** What a scan of the history reads of large values: their bytes, or only the length and CRC-32C that they were written with. */
+/**
+ * What a scan of the history reads of large values: their bytes, or only the length and CRC-32C that they
+ * were written with.
+ */
 export type HistoryContent = "values" | "digests";
 
 /** `Backend.encodedHistory` for any backend. */
@@ -128,8 +146,8 @@ export interface BackendPosition {
 }
 
 /**
- * Stands for the tombstones of all keys from `firstKey` to `lastKey` that are live just before change `sub` of
- * `modRevision`. They are numbered from `sub` in key order.
+ * Stands for the tombstones of all keys from `firstKey` to `lastKey` that are live just before change `sub`
+ * of `modRevision`. They are numbered from `sub` in key order.
  */
 export interface RangeTombstone {
   readonly firstKey: BinaryKey;
@@ -151,7 +169,9 @@ export interface RangeTombstone {
 export interface SealedMemtable {
   /** In order of (modRevision, sub), each newer than everything written before. */
   readonly versions: readonly Version[];
-  /** In the same order. The backend stores a tombstone for each of their keys, in sequence with `versions`. */
+  /**
+   * In the same order. The backend stores a tombstone for each of their keys, in sequence with `versions`.
+   */
   readonly rangeTombstones?: readonly RangeTombstone[];
   readonly meta: readonly MetaChange[];
   readonly appliedIndex: RaftIndex;
@@ -186,7 +206,10 @@ export interface ScanPartOptions extends ScanOptions {
    * `atRevision`. Bounds the duration of a call. Default: 5,000.
    */
   readonly visits?: number;
-  /** The backend may place values here, and may return versions with a `WireForm`, which keep a large buffer alive. */
+  /**
+   * The backend may place values here, and may return versions with a `WireForm`, which keep a large buffer
+   * alive.
+   */
   readonly arena?: Arena | undefined;
   /** Only the lengths of the values are needed, so the backend may leave those in `arena` unread. */
   readonly lengthsOnly?: boolean | undefined;
@@ -207,8 +230,8 @@ export interface HistoryPosition {
 /** Prefetches history from disk on another thread. */
 export interface HistoryPrefetcher {
   /**
-   * Await this before reading the history after `position`, so that a scan does not keep blocking on disk I/O.
-   * Never rejects, but may throw what that read would.
+   * Await this before reading the history after `position`, so that a scan does not keep blocking on disk
+   * I/O. Never rejects, but may throw what that read would.
    */
   before(position: HistoryPosition): Promise<void> | undefined;
 }
@@ -250,7 +273,9 @@ export type Retry = () => Promise<unknown>;
 export interface CorruptionJournal {
   /** The records that existed when the backend was opened. */
   readonly records: readonly CorruptionRecord[];
-  /** Set if the records hold an alarm, but a check of the entire store found no problem when it was opened. */
+  /**
+   * Set if the records hold an alarm, but a check of the entire store found no problem when it was opened.
+   */
   readonly isRefuted?: boolean;
   /** Resolves when the record is durable. */
   append(record: CorruptionRecord): Promise<void>;
@@ -266,8 +291,9 @@ export interface Backend {
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
   /**
-   * Sets the listener that receives every corruption error before it is thrown, except those of `write` and `compact`, which
-   * only their callers may repeat. If corruption was already detected, the listener is called at once with the latest error.
+   * Sets the listener that receives every corruption error before it is thrown, except those of `write` and
+   * `compact`, which only their callers may repeat. If corruption was already detected, the listener is
+   * called at once with the latest error.
    */
   onCorruption?(listener: (error: BackendCorruptError, retry: Retry) => void): void;
   /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
@@ -282,8 +308,9 @@ export interface Backend {
    */
   readonly durable: BackendPosition;
   /**
-   * Increases with each read that was slow enough to have waited for the disk. A loop of reads must end its step when this
-   * changes. Such a call of `scanPart`, `count`, `history` or `keysOfLease` may have returned early. Absent without a disk.
+   * Increases with each read that was slow enough to have waited for the disk. A loop of reads must end its
+   * step when this changes. Such a call of `scanPart`, `count`, `history` or `keysOfLease` may have returned
+   * early. Absent without a disk.
    */
   readonly slowReads?: number;
 
@@ -308,10 +335,10 @@ export interface Backend {
    */
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
   /**
-   * Returns the versions strictly after `after` and up to `position.revision` or `upTo`, including tombstones, in
-   * (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An empty result
-   * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
-   * thrown only if no intact row precedes it.
+   * Returns the versions strictly after `after` and up to `position.revision` or `upTo`, including
+   * tombstones, in (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An
+   * empty result marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other
+   * corruption is thrown only if no intact row precedes it.
    *
    * A version may have getters, so it cannot be spread. It may also keep the rest of the result in memory.
    */
@@ -323,8 +350,9 @@ export interface Backend {
     upTo?: number,
   ): Version[];
   /**
-   * Like `history`, for callers that encode the versions and then drop them: each may have a `WireForm`, and keep a large
-   * buffer alive. With `digests`, large values are neither read nor verified. `historyToEncode` falls back to `history`.
+   * Like `history`, for callers that encode the versions and then drop them: each may have a `WireForm`, and
+   * keep a large buffer alive. With `digests`, large values are neither read nor verified. `historyToEncode`
+   * falls back to `history`.
    */
   encodedHistory?(
     after: HistoryPosition,
@@ -335,8 +363,8 @@ export interface Backend {
   /** Creates a prefetcher for a full scan of the history. Absent if the backend does not read from disk. */
   prefetchHistory?(content: HistoryContent): HistoryPrefetcher;
   /**
-   * Returns the live keys attached to `lease`, in key order, strictly after `after`. May stop once the keys total
-   * `bytesMax`. See `slowReads` for other short results.
+   * Returns the live keys attached to `lease`, in key order, strictly after `after`. May stop once the keys
+   * total `bytesMax`. See `slowReads` for other short results.
    */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number, bytesMax?: number): BinaryKey[];
 
@@ -345,8 +373,8 @@ export interface Backend {
 
   /**
    * Writes a memtable and resolves when it is readable. Calls may be pipelined and run in order. After a
-   * failure nothing more is written, except after a full disk (`isStoreFull`) or corruption: the caller may then retry
-   * the same memtable, before any other.
+   * failure nothing more is written, except after a full disk (`isStoreFull`) or corruption: the caller may
+   * then retry the same memtable, before any other.
    */
   write(memtable: SealedMemtable): Promise<void>;
   /** Makes everything up to the current `position` durable. */
@@ -363,14 +391,17 @@ export interface Backend {
     pace?: CompactionPace,
   ): Promise<CompactionProgress>;
   /**
-   * Returns the space of the versions that compaction has removed to the file system. With `erases`, also overwrites
-   * what remains of them in the files, which rewrites most pages. Does not block reads or writes.
+   * Returns the space of the versions that compaction has removed to the file system. With `erases`, also
+   * overwrites what remains of them in the files, which rewrites most pages. Does not block reads or writes.
    */
   defragment(erases?: boolean): Promise<void>;
 
   /** May be a few seconds old. */
   sizes(): BackendSizes;
-  /** Lets all writes use the disk's full speed from now on, including the one in progress. Call when a shutdown starts. */
+  /**
+   * Lets all writes use the disk's full speed from now on, including the one in progress. Call when a
+   * shutdown starts.
+   */
   stopPacing?(): void;
   /** Waits for pending writes, then closes the backend. */
   close(): Promise<void>;

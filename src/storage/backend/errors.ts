@@ -1,6 +1,9 @@
 import { CorruptionError } from "../../codec/errors/etcd-error.ts";
 
-/** The database is corrupt. `message` names the file and the row or page. docs/operations/disaster-recovery.md describes what the server does. */
+/**
+ * The database is corrupt. `message` names the file and the row or page. docs/operations/disaster-recovery.md
+ * describes what the server does.
+ */
 export class BackendCorruptError extends CorruptionError {
   readonly file: string;
   /** The affected row, page or invariant, for example "log row 17". */
@@ -18,7 +21,10 @@ export class BackendCorruptError extends CorruptionError {
     this.location = location;
   }
 
-  /** False if the read returned data that is wrong. True if it failed: SQLite reports EIO and a corrupt page with the same error. */
+  /**
+   * False if the read returned data that is wrong. True if it failed: SQLite reports EIO and a corrupt page
+   * with the same error.
+   */
   get mayBeIoError(): boolean {
     return this.cause !== undefined;
   }

@@ -1,4 +1,7 @@
-/** The free disk space that a copy of a database needs, whether it comes from a leader, a backup, a repair or etcd. */
+/**
+ * The free disk space that a copy of a database needs, whether it comes from a leader, a backup, a repair or
+ * etcd.
+ */
 
 import { headroomBytesMin } from "./backend.ts";
 import { isStoreFull } from "./errors.ts";

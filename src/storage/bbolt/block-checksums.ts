@@ -1,6 +1,6 @@
 /**
- * bbolt's pages have no checksums, so an import would store whatever a bad read of the file returns. These checksums are taken
- * while the file is written or verified, and checked when it is read again.
+ * bbolt's pages have no checksums, so an import would store whatever a bad read of the file returns. These
+ * checksums are taken while the file is written or verified, and checked when it is read again.
  */
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import { crc32 } from "../../lib/runtime/crc32.ts";

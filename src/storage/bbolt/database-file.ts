@@ -104,7 +104,10 @@ export class DatabaseFile {
     return this.#tail !== undefined && root >= this.#tailPage;
   }
 
-  /** Yields the remaining nodes of a streamed file, which must form the tree at `root`: its leaves in order, and its root last. */
+  /**
+   * Yields the remaining nodes of a streamed file, which must form the tree at `root`: its leaves in order,
+   * and its root last.
+   */
   async *tailNodes(root: number): AsyncGenerator<NodePage, void, undefined> {
     const { pageBytes, pageCount } = this.meta;
     const take = async (id: number, length: number) => {
@@ -124,7 +127,10 @@ export class DatabaseFile {
     }
   }
 
-  /** Reads a streamed file to its end, where its source verifies it. The rows read so far are valid only if this resolves. */
+  /**
+   * Reads a streamed file to its end, where its source verifies it. The rows read so far are valid only if
+   * this resolves.
+   */
   async finish(): Promise<void> {
     while (this.#tail !== undefined) {
       const page = await this.#tail.take(this.meta.pageBytes);

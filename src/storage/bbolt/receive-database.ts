@@ -1,4 +1,7 @@
-/** Reads a database that arrives as a stream, if possible without storing the file. See DESIGN.md, "Streaming". */
+/**
+ * Reads a database that arrives as a stream, if possible without storing the file. See DESIGN.md,
+ * "Streaming".
+ */
 import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { DatabaseFile, type FileTail } from "./database-file.ts";
@@ -22,13 +25,16 @@ export interface TemporaryDatabase {
 
 export interface ReceiveOptions {
   readonly clock: Pick<Clock, "nextIteration">;
-  /** Called if the database must be stored before it can be read, with its size in bytes, or 0 if that is unknown. */
+  /**
+   * Called if the database must be stored before it can be read, with its size in bytes, or 0 if that is
+   * unknown.
+   */
   readonly createFile: (fileBytes: number) => Promise<TemporaryDatabase>;
 }
 
 /**
- * Reads `chunks` until the database can be opened, and passes it to `use`. `open` may be called once. If `chunks` detects
- * corruption at its end, the error comes from this function or from `DatabaseFile.finish`.
+ * Reads `chunks` until the database can be opened, and passes it to `use`. `open` may be called once. If
+ * `chunks` detects corruption at its end, the error comes from this function or from `DatabaseFile.finish`.
  * @throws BboltCorruptError; the errors of `chunks`, the file and `use`.
  */
 export async function receiveDatabase(

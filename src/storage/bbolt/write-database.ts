@@ -1,7 +1,7 @@
 /**
  * The second pass: writes the file sequentially, without seeking. Leaves and branches are written when they
- * are full, a bucket's root when the bucket ends, then the tree of buckets, and then the bucket with `isLast`.
- * The forward references to these two come from the plan.
+ * are full, a bucket's root when the bucket ends, then the tree of buckets, and then the bucket with
+ * `isLast`. The forward references to these two come from the plan.
  */
 import { assert, fail } from "../../lib/assert.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";

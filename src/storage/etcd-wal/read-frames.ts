@@ -79,7 +79,9 @@ function parseFrames(
   return { frames, used: at, needed: 0 };
 }
 
-/** Decodes the record and padding of the frame at file offset `offset`. Returns undefined for a torn write. */
+/**
+ * Decodes the record and padding of the frame at file offset `offset`. Returns undefined for a torn write.
+ */
 function decodeFrame(
   body: Uint8Array,
   recordBytes: number,

@@ -37,8 +37,8 @@ export interface ReadLogResult {
 }
 
 /**
- * Replays the segments in order and verifies them. A torn tail is reported in the result, not repaired. After an error, all
- * segments are read again to confirm it.
+ * Replays the segments in order and verifies them. A torn tail is reported in the result, not repaired. After
+ * an error, all segments are read again to confirm it.
  * @throws WalCorruptError if data is corrupt or missing; WalIoError if a file cannot be read.
  */
 export function readLog(options: ReadLogOptions): Promise<ReadLogResult> {

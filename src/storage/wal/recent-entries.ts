@@ -13,7 +13,9 @@ const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
 /** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
 const backlogChunks = 4;
-/** It is also called whenever this much was not buffered, because a small disk keeps the files only briefly. */
+/**
+ * It is also called whenever this much was not buffered, because a small disk keeps the files only briefly.
+ */
 const skippedBytesMax = 256 * 1024;
 
 export interface RecentOptions {

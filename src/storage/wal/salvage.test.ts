@@ -10,7 +10,10 @@ import { entries, hardState, logDir, logMetadata, SmallLog, snapshotAt } from ".
 const filesOf = ({ disk, clock }: SmallLog) => ({ disk, clock, dir: logDir });
 const termsOf = (list: readonly Entry[]) => list.map(({ term }) => `${term},`).join("");
 
-/** Writes several segments, in which later leaders overwrite uncommitted entries. `history` has every state of the log. */
+/**
+ * Writes several segments, in which later leaders overwrite uncommitted entries. `history` has every state of
+ * the log.
+ */
 async function writeRandomLog(random: Prng) {
   const log = new SmallLog();
   await log.open(0, { segmentBytes: 4096 });

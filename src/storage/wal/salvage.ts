@@ -40,7 +40,9 @@ export interface SalvagedLog {
   readonly entries: readonly Entry[];
   /** The last of `entries`, or else the requested position. */
   readonly last: LogPosition;
-  /** Where the readable records end. It is before `last` if the tail is lost, and after it if there is a gap. */
+  /**
+   * Where the readable records end. It is before `last` if the tail is lost, and after it if there is a gap.
+   */
   readonly endIndex: number;
   /** The index of the last readable snapshot record, or 0. */
   readonly snapshotIndex: number;
@@ -51,9 +53,10 @@ export interface SalvagedLog {
 }
 
 /**
- * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page that stays unreadable
- * counts as corrupt. Changes nothing.
- * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened or no page read.
+ * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page
+ * that stays unreadable counts as corrupt. Changes nothing.
+ * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened
+ * or no page read.
  */
 export async function salvageWal({ disk, dir, clock }: WalFiles, after: LogPosition): Promise<SalvagedLog> {
   const paths = (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
@@ -83,8 +86,8 @@ export const isUnreadable = (error: unknown): error is WalIoError =>
   error instanceof WalIoError && error.code === "EIO" && error.operation === "read";
 
 /**
- * Passes the data of every readable entry to `onEntry`, in no useful order. That includes entries that were overwritten, and
- * those of replaced WALs. The data is valid only during the call.
+ * Passes the data of every readable entry to `onEntry`, in no useful order. That includes entries that were
+ * overwritten, and those of replaced WALs. The data is valid only during the call.
  */
 export async function scanEntries(
   files: WalFiles,
@@ -179,7 +182,10 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
   }
 }
 
-/** Returns the chain value that a frame's header claims for itself, and likewise its salt unless that is known. */
+/**
+ * Returns the chain value that a frame's header claims for itself, and likewise its salt unless that is
+ * known.
+ */
 function claimedLocation(
   headerView: DataView,
   position: number,
@@ -202,7 +208,10 @@ async function endsLog(window: FileWindow, frame: BadFrame, clock: Clock): Promi
   }
 }
 
-/** Like `WalReplay`, but records may be missing anywhere. They may have overwritten entries that were read before them. */
+/**
+ * Like `WalReplay`, but records may be missing anywhere. They may have overwritten entries that were read
+ * before them.
+ */
 class Salvager implements SalvageSink {
   readonly #after: LogPosition;
   readonly #entries: Entry[] = [];
@@ -215,7 +224,9 @@ class Salvager implements SalvageSink {
   #end = { index: 0, term: 0 };
   /** The latest commit index that was written while the log was known to end with `#entries`. */
   #commit = 0;
-  /** Whether the WAL has a different entry at `#after`, so that the following ones are from another leader. */
+  /**
+   * Whether the WAL has a different entry at `#after`, so that the following ones are from another leader.
+   */
   #isStale = false;
   /** Unreadable data that no later record has made irrelevant, for the entries and for the hard state. */
   #hidesEntries: WalCorruptError | undefined;
@@ -309,8 +320,8 @@ export interface ReplacementLog {
 }
 
 /**
- * Atomically and durably replaces the WAL, which must not be open. The old segments are kept as `.broken` files until the new
- * segment is removed. Returns their paths by their former names.
+ * Atomically and durably replaces the WAL, which must not be open. The old segments are kept as `.broken`
+ * files until the new segment is removed. Returns their paths by their former names.
  * @throws WalIoError
  */
 export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): Promise<Map<string, string>> {

@@ -116,7 +116,8 @@ export async function readSegment(options: ReadSegmentOptions): Promise<ReadSegm
       break;
     }
 
-    // A read that returns zeros or ends early looks like the end of the log, after which everything is overwritten.
+    // A read that returns zeros or ends early looks like the end of the log, after which everything is
+    // overwritten.
     rereadAt = position;
     await options.dropCache(position);
     window = await FileWindow.create(options.file, path);
@@ -168,7 +169,8 @@ export async function readFrame(
   const frame = await window.bytes(position, frameBytes);
   if (frame.length < frameBytes) return { position, salt, reason: "truncated frame", header };
 
-  // A write that stopped within the last bytes of its padding has all its records, as the checksum then proves.
+  // A write that stopped within the last bytes of its padding has all its records, as the checksum then
+  // proves.
   const lastNonZero = frame.subarray(-paddingBytesMin).findLastIndex((byte) => byte !== 0);
   const trailingZeros = paddingBytesMin - 1 - lastNonZero;
   const writtenBytes = trailingZeros < paddingBytesMin ? frameBytes - trailingZeros : frameBytes;

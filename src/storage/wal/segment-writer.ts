@@ -131,8 +131,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Resolves when a write that failed because the disk is full should be retried, and rethrows any other error. A retry is
-   * safe because the entire write is repeated, regardless of where it failed (DESIGN.md, "Full disk").
+   * Resolves when a write that failed because the disk is full should be retried, and rethrows any other
+   * error. A retry is safe because the entire write is repeated, regardless of where it failed (DESIGN.md,
+   * "Full disk").
    */
   async #waitIfDiskFull(error: unknown): Promise<void> {
     const { whenFull } = this.#options;

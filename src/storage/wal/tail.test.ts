@@ -1,4 +1,7 @@
-/** One example on each side of every rule that tells a torn write from corruption. corruption.slow.test.ts has the random ones. */
+/**
+ * One example on each side of every rule that tells a torn write from corruption. corruption.slow.test.ts has
+ * the random ones.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { sameBytes } from "../../lib/bytes.ts";
@@ -14,7 +17,10 @@ interface Frame {
 
 type Change = (content: Uint8Array, frame: Frame) => Uint8Array;
 
-/** Writes entries 1 and 2 in one frame each, and changes frame `frameIndex`. Frame 0 has the segment's initial state. */
+/**
+ * Writes entries 1 and 2 in one frame each, and changes frame `frameIndex`. Frame 0 has the segment's initial
+ * state.
+ */
 async function changedLog(frameIndex: number, change: Change, { sync = true } = {}): Promise<SmallLog> {
   const log = new SmallLog();
   await log.open(0, { sync });

@@ -88,9 +88,9 @@ export interface LogHold {
 /** Reads committed entries of an open WAL. */
 export interface EntryCursor {
   /**
-   * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The result has at
-   * least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated reads are cheap; any other read
-   * scans one segment. Calls must not overlap.
+   * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The
+   * result has at least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated
+   * reads are cheap; any other read scans one segment. Calls must not overlap.
    * @param knownTerm The term at `after`. Without it, the read fails if a snapshot has replaced that entry.
    * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
    */

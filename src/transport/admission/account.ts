@@ -27,14 +27,23 @@ export const overheadBytes = {
   exchange: 8 * KiB,
 };
 
-/** Connections without an identity together get one unit of work per millisecond: a request, or this many bytes. */
+/**
+ * Connections without an identity together get one unit of work per millisecond: a request, or this many
+ * bytes.
+ */
 const bytesPerUnit = 8 * KiB;
 /** Units that such a connection may use before it is made to wait. A health check or a login needs fewer. */
 const unitsPerCheck = 16;
 
-/** A connection that keeps no more than this may use the reserve, so that one greedy client cannot lock the others out. */
+/**
+ * A connection that keeps no more than this may use the reserve, so that one greedy client cannot lock the
+ * others out.
+ */
 const modestBytesMax = 96 * KiB;
-/** How much it may use, in multiples of the reserve. Renewals come first, for clients that bring their leases from another member. */
+/**
+ * How much it may use, in multiples of the reserve. Renewals come first, for clients that bring their leases
+ * from another member.
+ */
 const reserves = { other: 1, grant: 1.5, renewal: 3 };
 
 /** The methods that free or preserve something, by their gRPC or JSON path. */
@@ -51,7 +60,10 @@ export type Denial = EtcdError | undefined;
 
 /** Checks the credentials of calls. */
 export interface Authenticator {
-  /** Returns the error for a caller without an identity. While authentication is disabled, every caller has one. Never throws. */
+  /**
+   * Returns the error for a caller without an identity. While authentication is disabled, every caller has
+   * one. Never throws.
+   */
   check(call: Credentials): Denial | Promise<Denial>;
   /** Reports a call that was rejected with an error from `check`. */
   onDenied(call: Credentials, error: EtcdError): void;
@@ -111,7 +123,10 @@ export class Account extends RequestAccount {
     this.keep(overheadBytes.connection);
   }
 
-  /** Records long-lived state, or releases it if `bytes` is negative. It is never a reason to close the connection. */
+  /**
+   * Records long-lived state, or releases it if `bytes` is negative. It is never a reason to close the
+   * connection.
+   */
   keep(bytes: number): void {
     if (this.isClosed) return;
     this.#keptBytes += bytes;
@@ -157,8 +172,8 @@ export class Account extends RequestAccount {
   }
 
   /**
-   * Repeats a failed `tryKeep` for a short time, and passes the result to `done`. Returns a function that cancels the wait, or
-   * undefined if the caller may not wait and must reject its request.
+   * Repeats a failed `tryKeep` for a short time, and passes the result to `done`. Returns a function that
+   * cancels the wait, or undefined if the caller may not wait and must reject its request.
    */
   waitToKeep(bytes: number, done: (isKept: boolean) => void): (() => void) | undefined {
     const { memory, clock } = this.#host;
@@ -183,7 +198,10 @@ export class Account extends RequestAccount {
     return new EtcdError(GrpcCode.resourceExhausted, memoryShortText, { reason: "tooManyRequests" });
   }
 
-  /** Gives the connection an identity if `call` has one. Returns the error that denies a large message otherwise. */
+  /**
+   * Gives the connection an identity if `call` has one. Returns the error that denies a large message
+   * otherwise.
+   */
   identify(call: Credentials): Denial | Promise<Denial> {
     if (!this.isAnonymous) return undefined;
     const denial = this.#authenticator!.check(call);
@@ -208,7 +226,9 @@ export class Account extends RequestAccount {
     return denial instanceof Promise ? denial.then(report) : report(denial);
   }
 
-  /** Gives the connection an identity. Closes it instead if too many connections have one and all are busy. */
+  /**
+   * Gives the connection an identity. Closes it instead if too many connections have one and all are busy.
+   */
   trust(): undefined {
     if (!this.isAnonymous || this.isClosed) return;
 
@@ -227,7 +247,9 @@ export class Account extends RequestAccount {
     if (resume !== undefined) this.#host.clock.after(0, resume);
   }
 
-  /** Counts requests, and bytes received or sent. Only a connection without an identity is limited by them. */
+  /**
+   * Counts requests, and bytes received or sent. Only a connection without an identity is limited by them.
+   */
   spend(requests: number, bytes: number): void {
     if (bytes > bytesPerUnit) noteGarbage(bytes);
     if (this.isAnonymous) this.#units += requests + bytes / bytesPerUnit;
@@ -238,7 +260,10 @@ export class Account extends RequestAccount {
     return this.isAnonymous && this.#units >= unitsPerCheck;
   }
 
-  /** Calls `resume` once the connection is back within its share of the rate. Returns false instead if it is within it now. */
+  /**
+   * Calls `resume` once the connection is back within its share of the rate. Returns false instead if it is
+   * within it now.
+   */
   pause(resume: () => void): boolean {
     const host = this.#host;
     const nowMs = host.clock.monotonicMs();

@@ -1,4 +1,7 @@
-/** Whatever a connection makes the server hold is charged to it, and only that connection bears the consequences. */
+/**
+ * Whatever a connection makes the server hold is charged to it, and only that connection bears the
+ * consequences.
+ */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";

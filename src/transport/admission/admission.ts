@@ -1,4 +1,7 @@
-/** The admission policy of a group of listeners: its connection limit and its budgets. docs/internals/admission.md states the rules. */
+/**
+ * The admission policy of a group of listeners: its connection limit and its budgets.
+ * docs/internals/admission.md states the rules.
+ */
 
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
@@ -46,7 +49,10 @@ export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): nu
 const idleGraceMs = 1_000;
 /** A burst of this many new connections is never a flood. */
 const burstConnections = 64;
-/** The fraction of the connections that may have an identity. The rest keeps health checks and logins possible. */
+/**
+ * The fraction of the connections that may have an identity. The rest keeps health checks and logins
+ * possible.
+ */
 const identifiedShare = 15 / 16;
 /** While memory is short, a connection without a call is replaced once it has been idle for this long. */
 const unusedMs = 60_000;
@@ -82,7 +88,10 @@ export interface AdmittingServer {
   readonly undecidedConnections: number;
   /** Closes the oldest of those. Returns false if none is at least `minAgeMs` old. */
   closeOldestUndecided(minAgeMs: number): boolean;
-  /** Closes the connection with an identity that has been idle longest. Returns false if none has been idle for `minAgeMs`. */
+  /**
+   * Closes the connection with an identity that has been idle longest. Returns false if none has been idle
+   * for `minAgeMs`.
+   */
   closeOldestIdle(minAgeMs: number): boolean;
 }
 
@@ -141,7 +150,10 @@ export class Admission implements AccountHost {
     this.#servers.push(server);
   }
 
-  /** Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or `Account.trust`. */
+  /**
+   * Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or
+   * `Account.trust`.
+   */
   open(owner: AccountOwner, isAnonymous: boolean, authenticator?: Authenticator): Account {
     const fits = this.makeFit(overheadBytes.connection);
     if (fits && this.surplus.size > 0) this.surplus.clear();
@@ -156,7 +168,10 @@ export class Admission implements AccountHost {
     return account;
   }
 
-  /** Closes an old surplus connection of the larger group, so that a flood without an identity replaces only itself. */
+  /**
+   * Closes an old surplus connection of the larger group, so that a flood without an identity replaces only
+   * itself.
+   */
   #closeSurplus(): void {
     const all = [...this.surplus];
     const anonymous = all.filter(({ isAnonymous }) => isAnonymous);
@@ -170,7 +185,8 @@ export class Admission implements AccountHost {
       return;
     }
 
-    // Calls in progress are spared, but not at the cost of the newer half, which may not have had time for a call.
+    // Calls in progress are spared, but not at the cost of the newer half, which may not have had time for a
+    // call.
     const idle = all.find(({ heldBytes }, at) => heldBytes === 0 && at < all.length / 2);
     const victim = idle ?? all[0];
     victim?.evict(memoryShortReason);
@@ -179,7 +195,8 @@ export class Admission implements AccountHost {
   /**
    * Calls `done` when a new connection may be read, or with false if it must be closed. If that is later,
    * returns a function that cancels the wait.
-   * A replaced gRPC client reconnects at once and replaces the next, so without turns none would have time for a call.
+   * A replaced gRPC client reconnects at once and replaces the next, so without turns none would have time
+   * for a call.
    */
   serveInTurn(done: (isServed: boolean) => void): (() => void) | undefined {
     const isReplacing = this.clock.monotonicMs() - this.#replacedMs <= idleGraceMs;
@@ -261,7 +278,9 @@ export class Admission implements AccountHost {
     );
   }
 
-  /** Connections that have sent nothing take little memory, but each may start a TLS handshake at any time. */
+  /**
+   * Connections that have sent nothing take little memory, but each may start a TLS handshake at any time.
+   */
   #fitsUndecided(count: number): boolean {
     return this.makeFit((count * overheadBytes.connection) / 2);
   }

@@ -1,6 +1,7 @@
 /**
- * How handlers wait for the send budget: `AdmittedRequest` before a call starts, `runRead` and `runUnaryRead` while it reads from
- * the store, and `StreamBudget` before a message on an open stream. docs/internals/admission.md states the rules.
+ * How handlers wait for the send budget: `AdmittedRequest` before a call starts, `runRead` and `runUnaryRead`
+ * while it reads from the store, and `StreamBudget` before a message on an open stream.
+ * docs/internals/admission.md states the rules.
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -16,7 +17,10 @@ interface TransportCall extends GrpcCall {
   readonly openBytes: number;
 }
 
-/** The memory of a call, from the arrival of its only message, or the start of its stream, until the handler has finished. */
+/**
+ * The memory of a call, from the arrival of its only message, or the start of its stream, until the handler
+ * has finished.
+ */
 export class AdmittedRequest {
   readonly #account: Account;
   readonly #charge: MessageCharge;
@@ -32,12 +36,18 @@ export class AdmittedRequest {
     this.#bytes = bytes;
   }
 
-  /** Whether the handler may start at once, and the message be charged only if it is still running afterwards. Most gets are not. */
+  /**
+   * Whether the handler may start at once, and the message be charged only if it is still running afterwards.
+   * Most gets are not.
+   */
   static isTrivial({ sendBudget }: Account, handler: GrpcHandler, bytes: number): boolean {
     return bytes <= throttledBytesMax && handler.keptBytes === undefined && !sendBudget.callMustWait;
   }
 
-  /** Charges a message of `bytes`. Returns undefined if the connection has used up its share and the call may be rejected. */
+  /**
+   * Charges a message of `bytes`. Returns undefined if the connection has used up its share and the call may
+   * be rejected.
+   */
   static of(account: Account, bytes: number, isUrgent: boolean, path = ""): AdmittedRequest | undefined {
     const totalBytes = bytes + overheadBytes.handler;
     let charge = MessageCharge.forHandler(account, totalBytes, isUrgent);
@@ -53,8 +63,8 @@ export class AdmittedRequest {
   }
 
   /**
-   * Runs `start`, which must not throw, once there is memory for a long-lived call and the connection has capacity for another
-   * response. Fails the call if memory stays short.
+   * Runs `start`, which must not throw, once there is memory for a long-lived call and the connection has
+   * capacity for another response. Fails the call if memory stays short.
    */
   admit(call: TransportCall, handler: GrpcHandler, start?: () => void): void {
     const account = this.#account;
@@ -87,7 +97,10 @@ export class AdmittedRequest {
     else keep();
   }
 
-  /** Moves the call's memory from the request budget to the connection's long-lived state, and then runs `proceed`. */
+  /**
+   * Moves the call's memory from the request budget to the connection's long-lived state, and then runs
+   * `proceed`.
+   */
   #keep(call: TransportCall, handler: GrpcHandler, proceed: () => void): void {
     const account = this.#account;
     const { openBytes } = call;
@@ -134,9 +147,10 @@ export class AdmittedRequest {
   }
 
   /**
-   * The call was cancelled. A handler that does not listen for that still holds the request, and the `headBytes` of its
-   * call, until it responds. Otherwise a client could make the server hold any amount by cancelling its calls. No
-   * handler stops waiting for a token, so a connection without an identity is charged in either case.
+   * The call was cancelled. A handler that does not listen for that still holds the request, and the
+   * `headBytes` of its call, until it responds. Otherwise a client could make the server hold any amount by
+   * cancelling its calls. No handler stops waiting for a token, so a connection without an identity is
+   * charged in either case.
    */
   onCancelled(isHandlerListening: boolean, headBytes: number): void {
     const isFreed = this.#bytes === 0 || (isHandlerListening && !this.#account.isAnonymous);
@@ -184,7 +198,8 @@ export interface Read<T> {
 export function runRead<T>(server: StepRunner, read: Read<T>): void {
   const { call, reservation, steps, done, failed } = read;
   reservation.isIdle = false;
-  // A stream writes its rows without reserving them, and the budget may have run out since its call was admitted.
+  // A stream writes its rows without reserving them, and the budget may have run out since its call was
+  // admitted.
   if (reservation.budget?.callMustWait === true) reservation.charge();
   server.runSteps(
     steps,
@@ -217,8 +232,8 @@ export interface UnaryRead<T> extends Omit<Read<T>, "reservation" | "steps" | "d
 
 /**
  * Runs a read within the send budget, letting small reads overtake large ones that are waiting. To find out
- * whether a read is small, it is run until it exceeds `overtakingBytesMax`; then the partial result is discarded and the
- * read restarts.
+ * whether a read is small, it is run until it exceeds `overtakingBytesMax`; then the partial result is
+ * discarded and the read restarts.
  */
 export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
   const { call, requestBytes, failed } = read;

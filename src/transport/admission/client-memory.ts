@@ -1,13 +1,16 @@
 /**
- * Decides from the process's real memory whether clients may keep more long-lived state: connections, open streams, watchers, lock
- * waiters and logins. Estimates set a minimum, and bridge the time between two measurements.
- * docs/internals/admission.md states the rules.
+ * Decides from the process's real memory whether clients may keep more long-lived state: connections, open
+ * streams, watchers, lock waiters and logins. Estimates set a minimum, and bridge the time between two
+ * measurements. docs/internals/admission.md states the rules.
  */
 import type { Clock } from "../../lib/clock.ts";
 
 const KiB = 1024;
 
-/** What heavy load takes besides the quarter of the limit for caches and queues: garbage, copies and the backend's thread. */
+/**
+ * What heavy load takes besides the quarter of the limit for caches and queues: garbage, copies and the
+ * backend's thread.
+ */
 const loadBytes = 32 * KiB * KiB;
 
 /** The thresholds for a limit, in bytes. */
@@ -22,7 +25,10 @@ const levelsOf = (limitBytes: number) => ({
   /** Measured use that only live data reaches, because it triggers a full collection. */
   high: (limitBytes * 3) / 4,
   critical: (limitBytes * 7) / 8,
-  /** Estimated state that is admitted unless memory is critical. etcd needs more than the limit minus 32 MiB for as much. */
+  /**
+   * Estimated state that is admitted unless memory is critical. etcd needs more than the limit minus 32 MiB
+   * for as much.
+   */
   promised: ((limitBytes - loadBytes) * 3) / 7,
   /** Estimated state that is admitted whatever else has filled the memory. */
   guaranteed: limitBytes / 8,
@@ -30,7 +36,10 @@ const levelsOf = (limitBytes: number) => ({
 
 /** A measurement is repeated after this time, or after claims of this size. */
 const sample = { ms: 10, bytes: 256 * KiB };
-/** How long a claim waits for a garbage collection or for a burst to pass. Shorter than the timeout of etcdctl. */
+/**
+ * How long a claim waits for a garbage collection or for a burst to pass. Shorter than the timeout of
+ * etcdctl.
+ */
 export const claimWaitMs = 2_000;
 const retryMs = 50;
 const claimsPerRetry = 128;
@@ -57,7 +66,10 @@ export class ClientMemory {
   readonly #levels: ReturnType<typeof levelsOf>;
   readonly #measure: MemoryLimit["measure"];
   readonly #clock: Pick<Clock, "monotonicMs" | "after">;
-  /** The `keptBytes` at which memory would be short. It stays while memory is short, so that released state can be replaced. */
+  /**
+   * The `keptBytes` at which memory would be short. It stays while memory is short, so that released state
+   * can be replaced.
+   */
   #capacityBytes = 0;
   #usedBytes = 0;
   #sampledMs = Number.NEGATIVE_INFINITY;

@@ -1,9 +1,11 @@
 /**
- * One connection's part of the send budget: the response bytes that it holds, and the producers that wait to add more.
+ * One connection's part of the send budget: the response bytes that it holds, and the producers that wait to
+ * add more.
  *
- * Large producers wait at a lower level than small ones, so that puts and watch events overtake large ranges. A response can be of any
- * size, so the connection's largest one is *uncounted*: it does not count against the connection's limit. Nor do the streams that the
- * client has left unread, each of which waits alone. send-budget.ts has the limit that all connections share.
+ * Large producers wait at a lower level than small ones, so that puts and watch events overtake large ranges.
+ * A response can be of any size, so the connection's largest one is *uncounted*: it does not count against
+ * the connection's limit. Nor do the streams that the client has left unread, each of which waits alone.
+ * send-budget.ts has the limit that all connections share.
  */
 import { ReadReservation, smallReadBytes } from "./read-reservation.ts";
 
@@ -11,8 +13,9 @@ import { ReadReservation, smallReadBytes } from "./read-reservation.ts";
 export const largeResponseBytes = 1024 * 1024;
 
 /**
- * What adds bytes to the budget: a new `call`, a `read` from the store, a new event or another small `message` on an open stream, a
- * watcher's `replay` of history, or the next `batch` of a response that is sent as its client reads.
+ * What adds bytes to the budget: a new `call`, a `read` from the store, a new event or another small
+ * `message` on an open stream, a watcher's `replay` of history, or the next `batch` of a response that is
+ * sent as its client reads.
  */
 export type Producer = "call" | "read" | "message" | "replay" | "batch";
 
@@ -20,8 +23,8 @@ export type Producer = "call" | "read" | "message" | "replay" | "batch";
 const levels: Record<Producer, number> = { read: 1 / 2, call: 3 / 4, message: 1, replay: 1, batch: 1 };
 
 /**
- * New calls ignore a connection's unread streams up to this multiple of the server limit. Each new stream may queue its first batch
- * without waiting, so without a bound one connection could fill the memory.
+ * New calls ignore a connection's unread streams up to this multiple of the server limit. Each new stream may
+ * queue its first batch without waiting, so without a bound one connection could fill the memory.
  */
 const ignoredUnreadFactorMax = 1.5;
 
@@ -66,7 +69,10 @@ export class ConnectionSendBudget {
   pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to streaming responses whose client has not read that stream. */
   unreadBytes = 0;
-  /** The part of `unreadBytes` that the server has yet to convert for an HTTP client, which therefore cannot read them. */
+  /**
+   * The part of `unreadBytes` that the server has yet to convert for an HTTP client, which therefore cannot
+   * read them.
+   */
   unconvertedBytes = 0;
   /** Total bytes sent or dropped so far. */
   drainedBytes = 0;
@@ -118,7 +124,10 @@ export class ConnectionSendBudget {
     return this.#server.isOverLimit;
   }
 
-  /** A read up to this size overtakes those that wait. Above the server limit it is less, because every connection may hold one. */
+  /**
+   * A read up to this size overtakes those that wait. Above the server limit it is less, because every
+   * connection may hold one.
+   */
   get overtakingBytesMax(): number {
     return this.isServerOverLimit ? smallReadBytes / 4 : smallReadBytes;
   }
@@ -129,7 +138,10 @@ export class ConnectionSendBudget {
     return this.heldBytes < connectionBytes / 4 && this.#server.usedBytes < serverBytes / 8;
   }
 
-  /** Whether unread streams hold so much that each stops at its first unread byte instead of at its high-water mark. */
+  /**
+   * Whether unread streams hold so much that each stops at its first unread byte instead of at its high-water
+   * mark.
+   */
   get isBacklogged(): boolean {
     return this.unreadBytes > this.#server.limits.connectionBytes / 2;
   }
@@ -196,8 +208,8 @@ export class ConnectionSendBudget {
   // ---- accounting ----
 
   /**
-   * Takes the connection out of the server's total, and passes each change of its pending bytes to `charge` instead. A connection
-   * without an identity thereby uses up only its own budget. Undefined reverses that.
+   * Takes the connection out of the server's total, and passes each change of its pending bytes to `charge`
+   * instead. A connection without an identity thereby uses up only its own budget. Undefined reverses that.
    */
   chargeTo(charge: ((bytes: number) => void) | undefined): void {
     const { pendingBytes } = this;
@@ -241,7 +253,10 @@ export class ConnectionSendBudget {
     if (count > 0) this.#server.notifyWaiting(this);
   }
 
-  /** Runs `run` once there is capacity and the waiters before it have run. The returned function cancels the wait. */
+  /**
+   * Runs `run` once there is capacity and the waiters before it have run. The returned function cancels the
+   * wait.
+   */
   waitFor(producer: QueuedProducer, run: () => void): () => void {
     const waiters = producer === "call" ? this.#calls : this.#streams;
     const waiter = { run, producer };
@@ -251,8 +266,9 @@ export class ConnectionSendBudget {
   }
 
   /**
-   * Resumes streams, then calls, while there is capacity and time. Then resumes one read, since its size is unknown. Returns true
-   * if it has resumed something and the time is up, so that a connection that cannot continue never ends a round.
+   * Resumes streams, then calls, while there is capacity and time. Then resumes one read, since its size is
+   * unknown. Returns true if it has resumed something and the time is up, so that a connection that cannot
+   * continue never ends a round.
    */
   serve(isLate: () => boolean): boolean {
     const isLateAfterStreams = this.#runWaiters(this.#streams, "message", isLate);
@@ -269,8 +285,8 @@ export class ConnectionSendBudget {
   }
 
   /**
-   * Runs waiters in order while there is capacity for `smallest`, the producer among them that waits last. Returns true if the time is
-   * up after one of them.
+   * Runs waiters in order while there is capacity for `smallest`, the producer among them that waits last.
+   * Returns true if the time is up after one of them.
    */
   #runWaiters(waiters: Waiters, smallest: QueuedProducer, isLate: () => boolean): boolean {
     for (const waiter of waiters) {

@@ -23,11 +23,17 @@ export interface RemoteEnd {
    * has no common name.
    */
   readonly certificateCommonName?: string | undefined;
-  /** Set with `certificateCommonName`. A revocation destroys it at once, but its calls are cancelled only in a later iteration. */
+  /**
+   * Set with `certificateCommonName`. A revocation destroys it at once, but its calls are cancelled only in a
+   * later iteration.
+   */
   readonly socket?: { readonly destroyed: boolean } | undefined;
 }
 
-/** Whether the caller is clientv3 or etclite's client. Both retry calls and resume streams after the error `noConnection`. */
+/**
+ * Whether the caller is clientv3 or etclite's client. Both retry calls and resume streams after the error
+ * `noConnection`.
+ */
 export function followsRedirects({ metadata }: Pick<Credentials, "metadata">): boolean {
   return metadata.isGrpc === true && metadata.get("client-api-version") !== undefined;
 }

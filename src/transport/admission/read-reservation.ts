@@ -20,7 +20,10 @@ interface ReadingCall {
   onCancel(callback: () => void): void;
 }
 
-/** The memory that one read from the store holds until its response is queued. It counts against the send budget from `charge` to `end`. */
+/**
+ * The memory that one read from the store holds until its response is queued. It counts against the send
+ * budget from `charge` to `end`.
+ */
 export class ReadReservation {
   /** Undefined for an in-process call, which is not limited. */
   readonly budget: ReadBudget | undefined;
@@ -68,7 +71,9 @@ export class ReadReservation {
     return this.#charged === undefined || this.#charged.allows("read", this);
   }
 
-  /** Calls `resume` once there is capacity or the reservation has ended. Requires that `canProceed` is false. */
+  /**
+   * Calls `resume` once there is capacity or the reservation has ended. Requires that `canProceed` is false.
+   */
   wait(resume: () => void): void {
     this.#resume = resume;
     this.budget!.changePausedReads(1);

@@ -92,7 +92,10 @@ describe("a client that does not shrink the windows of its open streams", () => 
   const message = grpcMessage(Buffer.alloc(200_000));
   const frameBytes = 16_000;
 
-  /** Opens `count` calls, and sends four frames on each, which fit the initial window. Acknowledges every SETTINGS frame. */
+  /**
+   * Opens `count` calls, and sends four frames on each, which fit the initial window. Acknowledges every
+   * SETTINGS frame.
+   */
   async function fillWindows(client: RawClient, count: number): Promise<number[]> {
     const ids = [...open(client, count, message).keys()];
     const preface = (await client.frameOf(4, 0)).payload;

@@ -1,28 +1,31 @@
 /**
- * Counts the memory that connections make the server hold, other than responses and long-lived state, and divides it fairly.
- * docs/internals/admission.md states the rules.
+ * Counts the memory that connections make the server hold, other than responses and long-lived state, and
+ * divides it fairly. docs/internals/admission.md states the rules.
  *
- * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a *reservation* of its
- * full size, so an admitted message can always complete.
+ * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a
+ * *reservation* of its full size, so an admitted message can always complete.
  */
 import type { Clock } from "../../lib/clock.ts";
 
 const KiB = 1024;
 
-/** The largest message that needs no reservation, and the largest that a connection without an identity may send. */
+/**
+ * The largest message that needs no reservation, and the largest that a connection without an identity may
+ * send.
+ */
 export const unreservedBytesMax = 64 * KiB;
 /** The largest message that needs no reservation while its connection is throttled. */
 export const throttledBytesMax = 1 * KiB;
 
 /**
- * Fractions of the budget up to which reservations are granted. A connection's first reservation has the higher limit, so one that
- * reserves as much as it can still leaves capacity for the others.
+ * Fractions of the budget up to which reservations are granted. A connection's first reservation has the
+ * higher limit, so one that reserves as much as it can still leaves capacity for the others.
  */
 const reservedShares = { first: 3 / 8, further: 1 / 6 };
 /**
- * Fractions of the budget for held bytes. Above `throttle` (counting only messages) senders need a reservation for almost
- * every message, and above `reject` a connection gets no more than its fair share. Above the whole budget, connections are
- * closed until `relieved` is reached.
+ * Fractions of the budget for held bytes. Above `throttle` (counting only messages) senders need a
+ * reservation for almost every message, and above `reject` a connection gets no more than its fair share.
+ * Above the whole budget, connections are closed until `relieved` is reached.
  */
 const heldShares = { throttle: 1 / 8, reject: 3 / 4, relieved: 7 / 8 };
 /** Reservations, throttling and windows use at most this much of a larger budget. The rest is for streams. */
@@ -35,16 +38,20 @@ const shareBytesMin = 80 * KiB;
 /** Reservations are checked at this interval while others wait. Progress is an eighth of the message. */
 const checkIntervalMs = 250;
 /**
- * A reservation is revoked for a waiting connection after this many checks without progress: `incomplete` while its message
- * arrives, `complete` once a handler has it, and `forSlow` if the waiting connection has itself lost a reservation.
+ * A reservation is revoked for a waiting connection after this many checks without progress: `incomplete`
+ * while its message arrives, `complete` once a handler has it, and `forSlow` if the waiting connection has
+ * itself lost a reservation.
  */
 const slowChecksMax = { incomplete: 2, complete: 5, forSlow: 40 };
-/** How long a cancelled request stays charged if its handler never reports that it has finished. Longer than a request timeout. */
+/**
+ * How long a cancelled request stays charged if its handler never reports that it has finished. Longer than a
+ * request timeout.
+ */
 const abandonedMs = 10_000;
 
 /**
- * Returns the largest initial HTTP/2 stream window, in bytes, for a budget of `maxBytes`. Half of the budget holds 512 such
- * windows, unless the budget is below 64 MiB.
+ * Returns the largest initial HTTP/2 stream window, in bytes, for a budget of `maxBytes`. Half of the budget
+ * holds 512 such windows, unless the budget is below 64 MiB.
  */
 export function streamWindowBytesMax(maxBytes: number): number {
   return Math.max(unreservedBytesMax, 2 ** Math.floor(Math.log2(maxBytes / 1024)));
@@ -62,7 +69,10 @@ const cloggedShareBytes = 12 * KiB;
 export interface Overdraft {
   /** Whether a connection above its share may hold `bytes` more. */
   mayHold(bytes: number): boolean;
-  /** The held bytes that are no reason to close connections: all, those of one small request per connection, or none. */
+  /**
+   * The held bytes that are no reason to close connections: all, those of one small request per connection,
+   * or none.
+   */
   tolerates(): "all" | "small" | "none";
 }
 
@@ -75,7 +85,10 @@ export class RequestBudget {
   heldBytes = 0;
   /** The part of `heldBytes` that belongs to messages. */
   heldMessageBytes = 0;
-  /** The part of `heldBytes` that handlers hold for closed connections. Closing further connections does not free it. */
+  /**
+   * The part of `heldBytes` that handlers hold for closed connections. Closing further connections does not
+   * free it.
+   */
   closedBytes = 0;
   /** The part of `heldBytes` within the first `smallRequestBytes` of each open account. */
   smallBytes = 0;
@@ -151,7 +164,10 @@ export class RequestBudget {
     return this.heldBytes - this.closedBytes - (tolerated === "small" ? this.smallBytes : 0);
   }
 
-  /** Closes connections in the next event-loop iteration, or sooner if they keep adding. Call it when over the limit. */
+  /**
+   * Closes connections in the next event-loop iteration, or sooner if they keep adding. Call it when over the
+   * limit.
+   */
   relieveLater(): void {
     if (this.#countedBytes > this.maxBytes * 1.25) queueMicrotask(() => this.#relieve());
     if (this.#isReliefScheduled) return;
@@ -163,8 +179,8 @@ export class RequestBudget {
   }
 
   /**
-   * Closes connections that hold at least half of the average. Those that have held the most for the longest go first, so that
-   * a large request in passing is not chosen.
+   * Closes connections that hold at least half of the average. Those that have held the most for the longest
+   * go first, so that a large request in passing is not chosen.
    */
   #relieve(): void {
     if (this.#countedBytes <= this.maxBytes) return;
@@ -202,7 +218,10 @@ export class RequestBudget {
     });
   }
 
-  /** Serves the waiting accounts round-robin. Set iteration revisits an account that is deleted and added again. */
+  /**
+   * Serves the waiting accounts round-robin. Set iteration revisits an account that is deleted and added
+   * again.
+   */
   #grant(): void {
     for (const account of this.#waiting) {
       const { next } = account;
@@ -265,7 +284,10 @@ export class RequestAccount {
   isSlow = false;
   /** When the budget first had to close connections after this one last freed anything. */
   staleSinceMs: number | undefined = undefined;
-  /** While above 0, the connection's complete messages keep their reservations: they wait for the server, not for the client. */
+  /**
+   * While above 0, the connection's complete messages keep their reservations: they wait for the server, not
+   * for the client.
+   */
   waitingRequests = 0;
   /** True until a request on the connection has shown an identity. */
   isAnonymous = false;
@@ -306,7 +328,10 @@ export class RequestAccount {
     return this.budget.mayHold(this, bytes);
   }
 
-  /** Charges `bytes` that the server already holds, or releases them if negative. See `MessageCharge` for messages. */
+  /**
+   * Charges `bytes` that the server already holds, or releases them if negative. See `MessageCharge` for
+   * messages.
+   */
   charge(bytes: number): void {
     if (this.isClosed) return;
     this.#change(bytes);
@@ -369,7 +394,9 @@ export class RequestAccount {
     this.#connection.evict(reason);
   }
 
-  /** Releases everything except messages, which stay charged until their handlers release them. Idempotent. */
+  /**
+   * Releases everything except messages, which stay charged until their handlers release them. Idempotent.
+   */
   close(): void {
     if (this.isClosed) return;
     this.#change(this.#messageBytes - this.heldBytes);
@@ -403,15 +430,19 @@ export class MessageCharge {
   /** Undefined for a complete message. */
   readonly #onChange: (() => void) | undefined;
 
-  /** `onChange` is called when the reservation is granted after a wait, and when it is revoked and queued again. */
+  /**
+   * `onChange` is called when the reservation is granted after a wait, and when it is revoked and queued
+   * again.
+   */
   constructor(account: RequestAccount, onChange?: () => void) {
     this.account = account;
     this.#onChange = onChange;
   }
 
   /**
-   * Charges a complete message that a handler is about to receive. Returns undefined if the connection has used up its share.
-   * A message that needed a reservation keeps one, so that further senders wait for the handler.
+   * Charges a complete message that a handler is about to receive. Returns undefined if the connection has
+   * used up its share. A message that needed a reservation keeps one, so that further senders wait for the
+   * handler.
    */
   static forHandler(account: RequestAccount, bytes: number, isUrgent: boolean): MessageCharge | undefined {
     const charge = new MessageCharge(account);
@@ -442,7 +473,10 @@ export class MessageCharge {
     this.#heldBytes = heldBytes;
   }
 
-  /** Whether the message holds unreserved bytes, and its connection more than its share. The request should then fail. */
+  /**
+   * Whether the message holds unreserved bytes, and its connection more than its share. The request should
+   * then fail.
+   */
   get exceedsShare(): boolean {
     // A reservation does not include the objects that represent the message.
     const allowedBytes = this.isGranted ? this.reservedBytes / 4 : 0;
@@ -480,7 +514,9 @@ export class MessageCharge {
     account.budget.grantLater();
   }
 
-  /** The call was cancelled, but its handler does not know that and holds `extraBytes` more until `release`. */
+  /**
+   * The call was cancelled, but its handler does not know that and holds `extraBytes` more until `release`.
+   */
   abandon(extraBytes: number): void {
     this.set(this.#bytes + extraBytes);
     this.account.budget.clock.after(abandonedMs, () => this.release());

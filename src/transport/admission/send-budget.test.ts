@@ -229,7 +229,9 @@ describe("ServerSendBudget", () => {
     assert.ok(!other.canProceed());
   });
 
-  /** Returns a factory for connections that append their name to `aborted` when their responses are dropped. */
+  /**
+   * Returns a factory for connections that append their name to `aborted` when their responses are dropped.
+   */
   function readers(server: ServerSendBudget, aborted: string[]) {
     return (name: string, bytes: number) => {
       const abortUnread = () => {
@@ -241,7 +243,10 @@ describe("ServerSendBudget", () => {
     };
   }
 
-  /** Starts a read that is too large for a fair share, and returns a function that reports whether it may proceed. */
+  /**
+   * Starts a read that is too large for a fair share, and returns a function that reports whether it may
+   * proceed.
+   */
   function largeRead(server: ServerSendBudget): () => boolean {
     const log: string[] = [];
     proceed(reserve(server.open(noConnection), 900), log, "read");

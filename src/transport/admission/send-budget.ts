@@ -1,16 +1,20 @@
 /**
- * The send budget limits the response bytes that clients have not read yet. Each connection has a limit of its own
- * (connection-send-budget.ts). This file has the server limit, which all share. Below it, nothing waits here. Above it:
+ * The send budget limits the response bytes that clients have not read yet. Each connection has a limit of
+ * its own (connection-send-budget.ts). This file has the server limit, which all share. Below it, nothing
+ * waits here. Above it:
  *
  * 1. A connection that holds more than an equal *share* of the limit waits.
- * 2. Above a *ceiling*, which is a multiple of the limit, producers of large messages wait whatever their share.
- * 3. One read at a time has the *turn*, and ignores both rules. Otherwise a range that exceeds the limit would never complete.
+ * 2. Above a *ceiling*, which is a multiple of the limit, producers of large messages wait whatever their
+ *    share.
+ * 3. One read at a time has the *turn*, and ignores both rules. Otherwise a range that exceeds the limit
+ *    would never complete.
  * 4. Memory is taken back from clients that read slowly: see `#reclaim`.
  *
- * A *producer* is whatever adds bytes: a new "call", a "read" from the store, a small "message" on an open stream, a watcher's "replay"
- * of history, or the next "batch" of a response that is sent as its client reads. The last two and reads have ceilings.
- * *Pending* bytes are queued for sending. *Held* bytes also include what reads have collected for responses that are not queued yet.
- * A client is *slow* while it does not read half of its pending bytes, and *stalled* while it does not read a sixteenth.
+ * A *producer* is whatever adds bytes: a new "call", a "read" from the store, a small "message" on an open
+ * stream, a watcher's "replay" of history, or the next "batch" of a response that is sent as its client
+ * reads. The last two and reads have ceilings. *Pending* bytes are queued for sending. *Held* bytes also
+ * include what reads have collected for responses that are not queued yet. A client is *slow* while it does
+ * not read half of its pending bytes, and *stalled* while it does not read a sixteenth.
  */
 import type { Clock } from "../../lib/clock.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
@@ -33,13 +37,17 @@ export interface SendLimits {
   readonly connectionBytes: number;
   /** Maximum bytes buffered across all connections. */
   readonly serverBytes: number;
-  /** A read above this size counts against its connection's share, even if it is that connection's largest response. */
+  /**
+   * A read above this size counts against its connection's share, even if it is that connection's largest
+   * response.
+   */
   readonly largeReadBytes: number;
   /** A read loses the turn once its client has been slow for this long. */
   readonly turnTimeoutMs: number;
   /**
-   * The responses of a client above its share are aborted once it has been stalled for this long, or only slow if they fill half of the
-   * limit. Until then they count toward the ceilings, so other clients' large reads may have to take turns for as long.
+   * The responses of a client above its share are aborted once it has been stalled for this long, or only
+   * slow if they fill half of the limit. Until then they count toward the ceilings, so other clients' large
+   * reads may have to take turns for as long.
    */
   readonly stallTimeoutMs: number;
 }
@@ -52,10 +60,16 @@ const defaultLimits: SendLimits = {
   stallTimeoutMs: 5_000,
 };
 
-/** In multiples of the server limit. Shares shrink as connections arrive, so those granted earlier can add up to more than the limit. */
+/**
+ * In multiples of the server limit. Shares shrink as connections arrive, so those granted earlier can add up
+ * to more than the limit.
+ */
 const ceilings = { replay: 1, read: 1.25, batch: 1.75 };
 
-/** Memory is taken back only from a client that has been slow for this long, because reading a response again costs CPU time. */
+/**
+ * Memory is taken back only from a client that has been slow for this long, because reading a response again
+ * costs CPU time.
+ */
 const slowMsMin = 100;
 
 /** The read that has the turn, and the budget of its connection. */
@@ -82,7 +96,10 @@ export class ServerSendBudget {
   /** Waiting connections that may have capacity again. */
   #ready = new Set<ConnectionSendBudget>();
   #turn: Turn | undefined;
-  /** The one slow connection whose pending bytes do not count against the others, because a response can be of any size. */
+  /**
+   * The one slow connection whose pending bytes do not count against the others, because a response can be of
+   * any size.
+   */
   #uncounted: ConnectionSendBudget | undefined;
   #isServeScheduled = false;
   #isCheckScheduled = false;
@@ -129,7 +146,8 @@ export class ServerSendBudget {
     const { serverBytes } = this.limits;
     if (this.usedBytes <= serverBytes || producer === "call" || producer === "message") return false;
 
-    // Paused reads block only other reads. They free nothing until the responses that are being sent have left.
+    // Paused reads block only other reads. They free nothing until the responses that are being sent have
+    // left.
     const part = producer === "read" ? "heldBytes" : "pendingBytes";
     const totalBytes = producer === "read" ? this.usedBytes : this.pendingBytes;
 
@@ -217,7 +235,8 @@ export class ServerSendBudget {
   #nextTurn(): Turn | undefined {
     const current = this.#turn;
 
-    // A connection resumes its reads oldest first. If a later one kept the turn, they would wait for each other forever.
+    // A connection resumes its reads oldest first. If a later one kept the turn, they would wait for each
+    // other forever.
     if (current?.read.isPaused === true && current.budget.nextRead !== undefined) {
       this.#ready.add(current.budget);
       return { read: current.budget.nextRead, budget: current.budget };
@@ -279,7 +298,9 @@ export class ServerSendBudget {
     this.#serveLater(this.#waiting);
   }
 
-  /** Rule 4. Takes memory back from the slow clients above their share, by the mildest means that suffices. */
+  /**
+   * Rule 4. Takes memory back from the slow clients above their share, by the mildest means that suffices.
+   */
   #reclaim(): void {
     const { serverBytes, stallTimeoutMs } = this.limits;
     const isHuge = ({ pendingBytes }: ConnectionSendBudget) => pendingBytes > serverBytes / 2;
@@ -304,7 +325,8 @@ export class ServerSendBudget {
       if (excessBytes <= 0 || budget === this.#uncounted || overdueMs < stallTimeoutMs) continue;
 
       aborted.push(budget.connection);
-      // An abort resets only the unread streams. If the rest of these bytes remain, a later check aborts again, which closes the connection.
+      // An abort resets only the unread streams. If the rest of these bytes remain, a later check aborts
+      // again, which closes the connection.
       excessBytes -= budget.pendingBytes;
     }
     forEachYielding(aborted, this.#clock, (connection) => connection.abortUnread());

@@ -35,9 +35,15 @@ const callHighWaterBytes = 256 * 1024;
 /** A streaming call whose producer ignores backpressure is terminated at this many pending bytes. */
 const callPendingMaxBytes = 128 * 1024 * 1024;
 
-/** A message is copied if it would keep a socket chunk alive that is larger than itself by this factor, plus 4 KiB. */
+/**
+ * A message is copied if it would keep a socket chunk alive that is larger than itself by this factor, plus
+ * 4 KiB.
+ */
 const viewFactorMax = 4;
-/** A response is discarded only if it has this much queued. Each further time repeats the read from its start, and so needs more. */
+/**
+ * A response is discarded only if it has this much queued. Each further time repeats the read from its start,
+ * and so needs more.
+ */
 const discardedBytesMin = { first: 128 * 1024, again: 512 * 1024 };
 /** This much of a discarded response stays queued, which shows when the client continues. */
 const undiscardedBytes = 4096;
@@ -553,8 +559,9 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   }
 
   /**
-   * Whether `error` redirects a request whose client does not know etcd's text for that. REFUSED_STREAM says the same in HTTP/2's
-   * terms, and grpc-java, grpc-go and grpc-js then repeat the call once, on their next connection.
+   * Whether `error` redirects a request whose client does not know etcd's text for that. REFUSED_STREAM says
+   * the same in HTTP/2's terms, and grpc-java, grpc-go and grpc-js then repeat the call once, on their next
+   * connection.
    * @see RFC 9113, 8.7; gRFC A6, "Transparent Retries".
    */
   #isRefusal(error: EtcdError): boolean {

@@ -67,7 +67,10 @@ export class Deframer {
     return this.#bytes.readUInt32BE(this.#start + 1);
   }
 
-  /** The length of the first message or, once a gzip message is complete, the size in its trailer (RFC 1952) if that is more. */
+  /**
+   * The length of the first message or, once a gzip message is complete, the size in its trailer (RFC 1952)
+   * if that is more.
+   */
   get declaredBytes(): number {
     const length = this.messageLength;
     if (this.messageFlag !== 1 || !this.hasMessage || length < 4) return length;

@@ -2,7 +2,10 @@ import type { Account } from "../admission/account.ts";
 import { MessageCharge, unreservedBytesMax } from "../admission/request-budget.ts";
 import { Deframer, messagePrefixBytes } from "./deframer.ts";
 
-/** While other messages wait, a reservation is turned into window this much at a time, so that it can still be revoked. */
+/**
+ * While other messages wait, a reservation is turned into window this much at a time, so that it can still be
+ * revoked.
+ */
 const contendedWindowBytes = 256 * 1024;
 
 /**
@@ -26,14 +29,18 @@ export class MessageBuffer {
     });
   }
 
-  /** Whether the first message is too large for a connection without an identity, and this is one. Requires a prefix. */
+  /**
+   * Whether the first message is too large for a connection without an identity, and this is one. Requires a
+   * prefix.
+   */
   get needsIdentity(): boolean {
     return this.#account.isAnonymous && this.deframer.declaredBytes > unreservedBytesMax;
   }
 
   /**
    * Returns the flow-control window that the stream should have. `baseBytes` is the window of a stream that
-   * buffers nothing. Requests a reservation if the first message is larger than that or than `unreservedBytesMax`.
+   * buffers nothing. Requests a reservation if the first message is larger than that or than
+   * `unreservedBytesMax`.
    */
   wantedWindow(baseBytes: number): number {
     const { deframer } = this;

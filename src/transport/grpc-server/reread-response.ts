@@ -18,8 +18,8 @@ export interface RereadTarget {
 }
 
 /**
- * The unsent part of a response that is too large to keep in memory, or whose memory was taken back from a slow client. It is
- * read again one batch at a time, as the client reads.
+ * The unsent part of a response that is too large to keep in memory, or whose memory was taken back from a
+ * slow client. It is read again one batch at a time, as the client reads.
  */
 export class RereadResponse {
   readonly #source: ResponseSource;
@@ -53,7 +53,9 @@ export class RereadResponse {
     this.#readBytes = 0;
   }
 
-  /** Sends the next batches in a later event-loop iteration. Call it whenever the stream has nothing queued. */
+  /**
+   * Sends the next batches in a later event-loop iteration. Call it whenever the stream has nothing queued.
+   */
   pull(): void {
     if (this.#isScheduled || this.#sentBytes === this.#totalBytes) return;
     this.#isScheduled = true;

@@ -39,7 +39,10 @@ const literalTrailers = trailersFor(0, "");
  * Blocks must be sent in the order in which they were obtained.
  */
 export class ResponseBlocks {
-  /** Indices of content-type and grpc-status in the client's table; 0 until they are added. grpc-message has `trailersIndex - 1`. */
+  /**
+   * Indices of content-type and grpc-status in the client's table; 0 until they are added. grpc-message has
+   * `trailersIndex - 1`.
+   */
   headersIndex = 0;
   trailersIndex = 0;
   /** Set once all fields are in the table, so that both blocks consist of indices. */
@@ -56,7 +59,10 @@ export class ResponseBlocks {
     return firstHeaders;
   }
 
-  /** Returns the block for `grpc-status: 0` and an empty `grpc-message`, without which eetcd does not recognize a success. */
+  /**
+   * Returns the block for `grpc-status: 0` and an empty `grpc-message`, without which eetcd does not
+   * recognize a success.
+   */
   trailers(): Uint8Array {
     if (this.#isLiteral) return literalTrailers;
     if (this.trailersIndex > 0)

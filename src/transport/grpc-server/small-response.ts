@@ -15,7 +15,10 @@ import type { ResponseBlocks } from "./response-blocks.ts";
  */
 export const smallResponseOverhead = 3 * frameHeaderBytes + 4 + messagePrefixBytes;
 
-/** Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end offset. */
+/**
+ * Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end
+ * offset.
+ */
 export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, length = head.length): number {
   bytes[at] = 0;
   const start = putUint32(bytes, at + 1, length);

@@ -102,7 +102,9 @@ export class HpackDecoder {
     return this.table.valueAt(this.table.slot(index - staticTableLength - 1));
   }
 
-  /** Reads the name of a literal field: an index whose prefix bits `mask` covers, or 0 followed by a string. */
+  /**
+   * Reads the name of a literal field: an index whose prefix bits `mask` covers, or 0 followed by a string.
+   */
   #readName(mask: number): string {
     const index = this.#readInteger(mask);
     return index === 0 ? this.#readString() : this.#nameOf(index);

@@ -44,8 +44,8 @@ const hopFields: ReadonlySet<string> = new Set([
 const contentLengthName = Uint8Array.of(0x0f, 28 - 0x0f);
 
 /**
- * A request for a page, such as /metrics, counts as a response of this size while its handler runs. That limits how many run at
- * once on a connection.
+ * A request for a page, such as /metrics, counts as a response of this size while its handler runs. That
+ * limits how many run at once on a connection.
  */
 const pageBytes = 256 * 1024;
 
@@ -84,7 +84,8 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
     }
     this.#request = new IncomingRequest(request, new BodyQueue(this));
     this.#service.inFlight.add(this.#request);
-    // The rest of a small request is usually in the same socket read, so let the handler start with all of it.
+    // The rest of a small request is usually in the same socket read, so let the handler start with all of
+    // it.
     if (this.remoteClosed) this.onRequestEnd();
     else queueMicrotask(() => this.#start());
   }

@@ -59,7 +59,10 @@ const requestLine = /^([A-Z]{1,16}) (\S+) HTTP\/1\.([01])$/;
 const statusLine = /^HTTP\/1\.([01]) ([1-5]\d\d)(?: [^\r\n]*)?$/;
 const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
-/** Common header names as clients write them, mapped to lower case. Looking one up is cheaper than validating it. */
+/**
+ * Common header names as clients write them, mapped to lower case. Looking one up is cheaper than validating
+ * it.
+ */
 const commonNames: ReadonlyMap<string, string> = new Map(
   [
     "Host",
@@ -124,8 +127,8 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Pa
 }
 
 /**
- * Returns `text` from `start`, trimmed. Avoids a regular expression, because matching trailing whitespace takes
- * quadratic time on a head full of spaces.
+ * Returns `text` from `start`, trimmed. Avoids a regular expression, because matching trailing whitespace
+ * takes quadratic time on a head full of spaces.
  */
 function trimWhitespace(text: string, start: number): string {
   let end = text.length;

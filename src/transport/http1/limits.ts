@@ -11,9 +11,15 @@ export interface Http1Limits extends ParserLimits {
    * during a new request.
    */
   readonly idleTimeoutMs: number;
-  /** Replaces `idleTimeoutMs` after a response with a `Keep-Alive` header, which etcd does not send. Below `headTimeoutMs`. */
+  /**
+   * Replaces `idleTimeoutMs` after a response with a `Keep-Alive` header, which etcd does not send. Below
+   * `headTimeoutMs`.
+   */
   readonly keepAliveTimeoutMs: number;
-  /** Idle connections that a client keeps per address: enough for a burst of forwarded lease requests to reuse them. */
+  /**
+   * Idle connections that a client keeps per address: enough for a burst of forwarded lease requests to reuse
+   * them.
+   */
   readonly idleConnections: number;
 }
 

@@ -60,7 +60,10 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return this.#state === "head" && this.#textBytes === 0 && this.#held.length === 0;
   }
 
-  /** The memory of an incomplete head and of unparsed input, each view of which keeps its entire socket chunk alive. */
+  /**
+   * The memory of an incomplete head and of unparsed input, each view of which keeps its entire socket chunk
+   * alive.
+   */
   get heldBytes(): number {
     let bytes = this.#textBytes + this.#text.length * heldInputBytesMin;
     for (const { buffer } of this.#held) bytes += Math.max(buffer.byteLength, heldInputBytesMin);

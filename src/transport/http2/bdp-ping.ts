@@ -19,10 +19,11 @@ const ackDelayMaxMs = 1_000;
 /**
  * Delays the acknowledgement of the pings with which grpc-go estimates the bandwidth-delay product (BDP).
  *
- * The client sends such a ping whenever it receives DATA and has none outstanding. Immediate acknowledgements therefore
- * double the reads and writes of both sides for small calls. The client has no timeout for these pings, and uses them only to
- * enlarge its windows if it receives two thirds of a window before the acknowledgement. So the acknowledgement waits until half
- * a window has been sent since the previous one, which does not delay it for a large response.
+ * The client sends such a ping whenever it receives DATA and has none outstanding. Immediate acknowledgements
+ * therefore double the reads and writes of both sides for small calls. The client has no timeout for these
+ * pings, and uses them only to enlarge its windows if it receives two thirds of a window before the
+ * acknowledgement. So the acknowledgement waits until half a window has been sent since the previous one,
+ * which does not delay it for a large response.
  */
 export class BdpPing implements TimerTarget {
   readonly #connection: BdpConnection;
@@ -36,8 +37,8 @@ export class BdpPing implements TimerTarget {
   }
 
   /**
-   * Takes over the acknowledgement of a BDP ping with the payload `bytes[start, start + 8)`. Returns false for any other
-   * ping, which the caller must acknowledge.
+   * Takes over the acknowledgement of a BDP ping with the payload `bytes[start, start + 8)`. Returns false
+   * for any other ping, which the caller must acknowledge.
    */
   accept(bytes: Buffer, start: number): boolean {
     const isBdp = readUint32(bytes, start) === payloadHigh && readUint32(bytes, start + 4) === payloadLow;

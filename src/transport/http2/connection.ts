@@ -39,7 +39,9 @@ import { UnsentBytes } from "./unsent-bytes.ts";
 
 /** How long a connection closed by the server stays half-open, so that the peer can read the GOAWAY. */
 const lingerAfterErrorMs = 1_000;
-/** Limits the heads that a connection over its share makes the server decode and discard to 1.6 MB per second. */
+/**
+ * Limits the heads that a connection over its share makes the server decode and discard to 1.6 MB per second.
+ */
 const rejectedBytesPerControlFrame = 16;
 
 /**

@@ -10,7 +10,9 @@ import type { Http2Stream } from "./stream.ts";
 export interface Http2Application<Connection> {
   /** Creates the stream for a new request. Its `onOpen` is called once the connection has registered it. */
   createStream(connection: Connection, id: number, head: RequestHead): Http2Stream;
-  /** Returns the header block of the response to a request whose connection has used up its share of memory. */
+  /**
+   * Returns the header block of the response to a request whose connection has used up its share of memory.
+   */
   overShareResponse(head: RequestHead, error: { code: number; message: string }): Uint8Array;
   /** The peer set SETTINGS_HEADER_TABLE_SIZE (`connection.peerHeaderTableBytes`). */
   onPeerHeaderTable(connection: Connection): void;

@@ -22,8 +22,9 @@ export interface FrameSink {
 const splitBytesMin = 8 * 1024;
 
 /**
- * Splits a byte stream into frames. A large DATA frame that spans chunks is delivered as one DATA frame per chunk, which is
- * equivalent. Any other frame that spans chunks is copied, into an exactly sized buffer of at most `maxFrameBytes` + 9 bytes.
+ * Splits a byte stream into frames. A large DATA frame that spans chunks is delivered as one DATA frame per
+ * chunk, which is equivalent. Any other frame that spans chunks is copied, into an exactly sized buffer of at
+ * most `maxFrameBytes` + 9 bytes.
  */
 export class FrameReader {
   readonly #sink: FrameSink;

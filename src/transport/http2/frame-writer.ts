@@ -82,7 +82,10 @@ export class FrameWriter {
     } while (start < block.length);
   }
 
-  /** Starts a DATA frame of `length` bytes. Returns the offset in `output.bytes` at which the caller writes the payload. */
+  /**
+   * Starts a DATA frame of `length` bytes. Returns the offset in `output.bytes` at which the caller writes
+   * the payload.
+   */
   data(streamId: number, length: number, isEnd: boolean): number {
     const output = this.#output;
     const at = output.reserve(frameHeaderBytes + length);

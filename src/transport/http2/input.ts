@@ -30,7 +30,8 @@ const maxIgnoredBytes = 64 * 1024;
 /**
  * Feeds socket data to the frame reader. When the time budget of the event-loop iteration is used up, the
  * socket is paused and the remaining frames wait for the next iteration. A connection over its `FloodGuard`
- * limit, or over its rate without an identity, is paused for longer. Unprocessed input is charged to the connection.
+ * limit, or over its rate without an identity, is paused for longer. Unprocessed input is charged to the
+ * connection.
  */
 export class Input implements FrameSink, TimerTarget {
   readonly preface: Preface;

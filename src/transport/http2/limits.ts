@@ -9,14 +9,20 @@ const MiB = 1024 * KiB;
 export interface ConnectionLimits {
   /** The highest SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
-  /** Its initial value. It grows with the long-lived calls, so that they cannot use up the streams of short ones. */
+  /**
+   * Its initial value. It grows with the long-lived calls, so that they cannot use up the streams of short
+   * ones.
+   */
   readonly maxShortStreams: number;
   /**
-   * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream before a reservation is granted (see
-   * ../admission/request-budget.ts). A larger request costs a round trip.
+   * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream before a reservation is granted
+   * (see ../admission/request-budget.ts). A larger request costs a round trip.
    */
   readonly streamWindowBytes: number;
-  /** The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the others. */
+  /**
+   * The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the
+   * others.
+   */
   readonly connectionWindowBytes: number;
   /** SETTINGS_MAX_HEADER_LIST_SIZE. A larger list resets its stream (FRAME_SIZE_ERROR, as grpc-go does). */
   readonly maxHeaderListBytes: number;

@@ -11,12 +11,18 @@ import type { YieldClock } from "../../lib/yielding-queue.ts";
 
 /** The buffer that a connection's output starts in. It fits a frame of the default maximum size. */
 const smallBufferBytes = 32 * 1024;
-/** The buffer for output that outgrows the small one, and the largest single write. Each write has a high fixed cost. */
+/**
+ * The buffer for output that outgrows the small one, and the largest single write. Each write has a high
+ * fixed cost.
+ */
 const largeBufferBytes = 256 * 1024;
 /** Maximum numbers of free buffers in the pool (2.5 MiB in total). */
 const smallBuffersMax = 64;
 const largeBuffersMax = 2;
-/** While unflushed buffers exceed `poolBytes` in total, an output of `outputBytes` is worth a write of its own. */
+/**
+ * While unflushed buffers exceed `poolBytes` in total, an output of `outputBytes` is worth a write of its
+ * own.
+ */
 const earlySend = { poolBytes: 2 * 1024 * 1024, outputBytes: 2 * 1024 };
 
 export class BufferPool {
@@ -153,7 +159,10 @@ export class Output {
     this.bytes = buffer;
   }
 
-  /** For a producer that writes to many connections. It is faster than their flushes, and no send budget counts these copies. */
+  /**
+   * For a producer that writes to many connections. It is faster than their flushes, and no send budget
+   * counts these copies.
+   */
   sendIfCrowded(): void {
     if (this.length >= earlySend.outputBytes && this.#pool.unflushedBytes > earlySend.poolBytes) this.send();
   }

@@ -20,8 +20,9 @@ interface ReceiveConnection {
 
 /**
  * Inbound flow control of a connection. A client that buffers too much is throttled by lowering
- * SETTINGS_INITIAL_WINDOW_SIZE, after which only the streams that hold a reservation get a larger window. Withholding the
- * connection window instead would stop all its streams, and could leave every message incomplete.
+ * SETTINGS_INITIAL_WINDOW_SIZE, after which only the streams that hold a reservation get a larger window.
+ * Withholding the connection window instead would stop all its streams, and could leave every message
+ * incomplete.
  */
 export class ReceiveWindow {
   /** The current SETTINGS_INITIAL_WINDOW_SIZE. */
@@ -44,8 +45,8 @@ export class ReceiveWindow {
   }
 
   /**
-   * Raises `streamsMax` so that `longLived` streams, such as watches, leave `maxShortStreams` for short calls. Each change costs a
-   * SETTINGS frame, so it waits until fewer than three quarters of those are left.
+   * Raises `streamsMax` so that `longLived` streams, such as watches, leave `maxShortStreams` for short
+   * calls. Each change costs a SETTINGS frame, so it waits until fewer than three quarters of those are left.
    */
   allowStreamsBeside(longLived: number): void {
     const { maxShortStreams, maxConcurrentStreams } = this.#connection.limits;
@@ -58,8 +59,9 @@ export class ReceiveWindow {
   }
 
   /**
-   * Opens the connection window only as far as one stream's, because HTTP/2 cannot withdraw a connection window once it is granted.
-   * `update` grants the full size when the client has used half of this, which most clients never do.
+   * Opens the connection window only as far as one stream's, because HTTP/2 cannot withdraw a connection
+   * window once it is granted. `update` grants the full size when the client has used half of this, which
+   * most clients never do.
    */
   start(): void {
     this.#refill(this.streamBytes);
@@ -67,8 +69,8 @@ export class ReceiveWindow {
 
   /**
    * Bytes by which a stream may overrun its window because the client has not yet seen it shrink (RFC 9113,
-   * section 6.9.3). Bun's client acknowledges a smaller window without applying it to its open streams, so withdrawn bytes
-   * are also accepted later. The connection's share of the request budget still limits them.
+   * section 6.9.3). Bun's client acknowledges a smaller window without applying it to its open streams, so
+   * withdrawn bytes are also accepted later. The connection's share of the request budget still limits them.
    */
   get toleranceBytes(): number {
     return this.#withdrawnBytes;
@@ -82,7 +84,8 @@ export class ReceiveWindow {
     this.#availableBytes -= bytes;
     this.update();
 
-    // `update` has refilled an exhausted window, unless it is waiting for the client to acknowledge the throttling.
+    // `update` has refilled an exhausted window, unless it is waiting for the client to acknowledge the
+    // throttling.
     if (this.#availableBytes < 0) {
       throw new Http2ConnectionError(ErrorCode.flowControlError, "DATA exceeds the connection window");
     }
@@ -98,7 +101,8 @@ export class ReceiveWindow {
     const { account, limits } = this.#connection;
     const { isThrottled } = account;
     if (isThrottled !== this.#isThrottled && !this.#isShrinking) this.#setThrottled(isThrottled);
-    // Until the client acknowledges the smaller stream windows, only the connection window bounds what it sends.
+    // Until the client acknowledges the smaller stream windows, only the connection window bounds what it
+    // sends.
     if (this.#availableBytes <= this.#sizeBytes / 2 && !this.#isShrinking)
       this.#refill(limits.connectionWindowBytes);
   }

@@ -147,7 +147,10 @@ function checkRegularFields(
   return { contentLength, contentType };
 }
 
-/** The field may be repeated only with the same value. `earlier` is that value, or -1 for the first occurrence. */
+/**
+ * The field may be repeated only with the same value. `earlier` is that value, or -1 for the first
+ * occurrence.
+ */
 function parseContentLength(streamId: number, value: string, earlier: number): number {
   if (!/^\d{1,15}$/.test(value)) throw malformed(streamId, "bad content-length");
 

@@ -38,8 +38,8 @@ export class SendBuffer {
   }
 
   /**
-   * Returns the unsent bytes of the first message, which is the most that the next DATA frame may carry. As in grpc-go,
-   * every message starts a frame: some clients (eetcd) decode only one message per frame.
+   * Returns the unsent bytes of the first message, which is the most that the next DATA frame may carry. As
+   * in grpc-go, every message starts a frame: some clients (eetcd) decode only one message per frame.
    */
   nextMessageBytes(): number {
     if (this.#messageBytes === 0 && this.pendingBytes > 0)

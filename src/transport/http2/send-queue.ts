@@ -65,7 +65,8 @@ export class SendQueue {
 
   /** Encodes what `stream` has queued ahead of other streams, as far as the windows and the socket allow. */
   expedite(stream: Http2Stream): void {
-    // A producer that writes from a drain callback must stop at its high-water mark, or it would hold the event loop.
+    // A producer that writes from a drain callback must stop at its high-water mark, or it would hold the
+    // event loop.
     if (this.#isPumping) return;
     let budget = maxBytesPerIteration;
     while (budget > 0 && stream.pendingBytes > 0 && !this.#connection.output.blocked) {

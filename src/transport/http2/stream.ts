@@ -85,7 +85,10 @@ export abstract class Http2Stream<Connection extends StreamConnection = StreamCo
     return baseBytes;
   }
 
-  /** Sends a WINDOW_UPDATE if the window is well below `wantedWindow`. Called after each DATA frame, and by subclasses. */
+  /**
+   * Sends a WINDOW_UPDATE if the window is well below `wantedWindow`. Called after each DATA frame, and by
+   * subclasses.
+   */
   refillWindow(): void {
     if (this.remoteClosed) return;
     const { streamBytes } = this.connection.receiving;
@@ -95,7 +98,9 @@ export abstract class Http2Stream<Connection extends StreamConnection = StreamCo
     this.receiveWindow += increment;
   }
 
-  /** Whether the client has left this stream unread, and such streams have used up the connection's allowance. */
+  /**
+   * Whether the client has left this stream unread, and such streams have used up the connection's allowance.
+   */
   get isBacklogged(): boolean {
     return (
       this.outgoing !== undefined && this.outgoing.unreadBytes > 0 && this.connection.sendBudget.isBacklogged

@@ -2,8 +2,8 @@ import type { Socket } from "node:net";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 
 /**
- * Connections that are waiting for their client to send, oldest first. They never time out, but `Admission` closes
- * them at its connection limit.
+ * Connections that are waiting for their client to send, oldest first. They never time out, but `Admission`
+ * closes them at its connection limit.
  */
 export class IdleSockets {
   readonly #timers: Pick<CoarseTimers, "now">;

@@ -13,8 +13,8 @@ import { type Protocol, sniff } from "./sniff.ts";
 import { isGate, plainGate, type TlsGate } from "./tls-gate.ts";
 
 /**
- * Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. The sockets are
- * paused, and already use direct I/O (see `useDirectIo`).
+ * Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. The
+ * sockets are paused, and already use direct I/O (see `useDirectIo`).
  */
 export interface ConnectionSink {
   onHttp2(socket: Socket, peer: Peer, first: Buffer): void;
@@ -39,7 +39,10 @@ export interface ListenerOptions {
   readonly timers: CoarseTimers;
   /** Timeout for the first bytes, both before and after the TLS handshake. Unlimited if omitted. */
   readonly prefaceTimeoutMs?: number;
-  /** Called for each accepted connection, which waits for the returned promise, if any. A hold returns one promise while it lasts. */
+  /**
+   * Called for each accepted connection, which waits for the returned promise, if any. A hold returns one
+   * promise while it lasts.
+   */
   readonly currentHold?: (() => Promise<void> | undefined) | undefined;
   /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
@@ -108,8 +111,8 @@ export class Listener {
   }
 
   /**
-   * Creates the listeners for etcd listen URLs. As in etcd, `http` and `https` URLs with the same address share a socket. If
-   * any address cannot be bound, the others are closed again.
+   * Creates the listeners for etcd listen URLs. As in etcd, `http` and `https` URLs with the same address
+   * share a socket. If any address cannot be bound, the others are closed again.
    */
   static async openAll(
     urls: readonly string[],
@@ -203,7 +206,10 @@ export class Listener {
     else this.#serveAfter(hold, socket);
   }
 
-  /** A hold can last for hours. A socket with unread bytes does not notice its client's close, so the connection limit evicts those. */
+  /**
+   * A hold can last for hours. A socket with unread bytes does not notice its client's close, so the
+   * connection limit evicts those.
+   */
   #serveAfter(hold: Promise<void>, socket: Socket): void {
     const waiting = this.#held.get(hold) ?? new Set();
     if (!this.#held.has(hold)) {
@@ -317,7 +323,10 @@ export class Listener {
   }
 }
 
-/** Closes a connection without TLS on a port that requires it. As in Go, an HTTP/1.1 client first gets a 400 response. */
+/**
+ * Closes a connection without TLS on a port that requires it. As in Go, an HTTP/1.1 client first gets a 400
+ * response.
+ */
 function closePlainConnection(socket: Socket, protocol: Protocol | "unknown"): void {
   if (protocol !== "http1") {
     socket.destroy();

@@ -21,7 +21,10 @@ export function securePeer(socket: TLSSocket, unixPath: string | undefined, uses
   };
 }
 
-/** As in Go, returns the last common name if there are several, and an empty string if there is none. Undefined without a certificate. */
+/**
+ * As in Go, returns the last common name if there are several, and an empty string if there is none.
+ * Undefined without a certificate.
+ */
 function commonNameOf(socket: TLSSocket): string | undefined {
   const certificate = socket.getPeerCertificate();
   if (certificate?.raw === undefined) return undefined;

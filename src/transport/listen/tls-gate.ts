@@ -8,7 +8,10 @@ export interface TlsGate {
   readonly usesCommonName: boolean;
   /** Whether `admit`, instead of the runtime, decides which certificates are valid. */
   readonly verifiesCertificates: boolean;
-  /** Registers a callback that receives the new options whenever they change. Returns a function that removes it. */
+  /**
+   * Registers a callback that receives the new options whenever they change. Returns a function that removes
+   * it.
+   */
   onChange(listener: (options: TlsOptions) => void): () => void;
   /** Called and awaited before each handshake. Never rejects. */
   refresh(): Promise<void>;

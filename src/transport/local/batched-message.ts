@@ -24,7 +24,8 @@ export class BatchedMessage implements Iterable<Uint8Array> {
   }
 
   /**
-   * Reads the message from its first byte. An empty part marks a point at which the caller should pause. Reads must not overlap.
+   * Reads the message from its first byte. An empty part marks a point at which the caller should pause.
+   * Reads must not overlap.
    * @throws what the source throws, which releases the message; EtcdError Canceled once it is released.
    */
   *[Symbol.iterator](): Generator<Uint8Array, void, undefined> {

@@ -82,7 +82,9 @@ export class LocalCall implements GrpcCall {
   #admitted: AdmittedRequest | undefined;
 
   #responses: ResponseMessage[] = [];
-  /** The message of this kind that is queued or that the client is reading. It charges the send budget itself. */
+  /**
+   * The message of this kind that is queued or that the client is reading. It charges the send budget itself.
+   */
   #batched: BatchedMessage | undefined;
   /**
    * Bytes of messages that are queued or that the client is reading. They are charged to the connection's
@@ -153,8 +155,9 @@ export class LocalCall implements GrpcCall {
   }
 
   /**
-   * Runs a unary call, and returns what `convert` makes of its response or error. The result is a promise only
-   * if the handler does not respond at once. The response stays charged to the send budget until `release` or `next`.
+   * Runs a unary call, and returns what `convert` makes of its response or error. The result is a promise
+   * only if the handler does not respond at once. The response stays charged to the send budget until
+   * `release` or `next`.
    */
   invoke<T>(
     message: Uint8Array,
@@ -200,7 +203,8 @@ export class LocalCall implements GrpcCall {
         this.#admitted = AdmittedRequest.of(account, message.length, true);
       return;
     }
-    // An internal call belongs to a call that has been admitted, and may be needed to undo that call's effects.
+    // An internal call belongs to a call that has been admitted, and may be needed to undo that call's
+    // effects.
     const isUrgent = handler.isUrgent === true || this.parentPath !== undefined;
     this.#admitted = AdmittedRequest.of(account, message.length, isUrgent, this.path);
     if (this.#admitted === undefined) this.fail(account.reject());

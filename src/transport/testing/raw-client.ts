@@ -137,8 +137,8 @@ export class RawClient {
   }
 
   /**
-   * Sends a body on each of these open streams, a frame per stream in turn, obeying flow control and acknowledging
-   * SETTINGS. Must be the only source of DATA on the connection so far, and be called once.
+   * Sends a body on each of these open streams, a frame per stream in turn, obeying flow control and
+   * acknowledging SETTINGS. Must be the only source of DATA on the connection so far, and be called once.
    */
   async upload(bodies: ReadonlyMap<number, Buffer>, isEnd: boolean): Promise<void> {
     const rest = new Map(bodies);

@@ -1,4 +1,7 @@
-/** Converts between the transport's requests and responses and the standard ones, which tests find easier to use. */
+/**
+ * Converts between the transport's requests and responses and the standard ones, which tests find easier to
+ * use.
+ */
 
 import type { Peer } from "../grpc.ts";
 import { BodyQueue } from "../http/body-queue.ts";

@@ -137,7 +137,10 @@ export class WebSocketClient {
   }
 }
 
-/** The length of the unmasked frame that starts `bytes`, with its header. Infinite while the header is incomplete. */
+/**
+ * The length of the unmasked frame that starts `bytes`, with its header. Infinite while the header is
+ * incomplete.
+ */
 function frameLength(bytes: Buffer): number {
   const unknown = Number.POSITIVE_INFINITY;
   const size = bytes[1];

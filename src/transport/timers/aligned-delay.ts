@@ -1,6 +1,9 @@
 /** Timers that end at multiples of the same period share one wake-up of the process. */
 
-/** A runtime timer can fire slightly early. A multiple that is closer than this part of the period counts as reached. */
+/**
+ * A runtime timer can fire slightly early. A multiple that is closer than this part of the period counts as
+ * reached.
+ */
 const reachedFraction = 1 / 8;
 
 /** Returns the delay until the next multiple of `periodMs`. */

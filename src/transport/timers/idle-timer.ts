@@ -2,7 +2,10 @@
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { alignedDelayMs } from "./aligned-delay.ts";
 
-/** Checks for activity at multiples of this part of the timeout. A peer stream sends its link heartbeats at the same times. */
+/**
+ * Checks for activity at multiples of this part of the timeout. A peer stream sends its link heartbeats at
+ * the same times.
+ */
 const checkFraction = 1 / 3;
 
 export class IdleTimer {

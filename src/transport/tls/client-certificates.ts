@@ -6,7 +6,8 @@ import { type IsRetired, issueFromSecret, issuerSecretIdOf } from "./cluster-sec
 const ctlName = { CN: "root", O: "etclite ctl" } as const;
 
 /**
- * Issues the certificate with which a command connects as root. Members accept it although it is not in their list.
+ * Issues the certificate with which a command connects as root. Members accept it although it is not in their
+ * list.
  * @throws Error as `issueFromSecret` does.
  */
 export const issueForCtl = (secretFile: string, isRetired?: IsRetired) =>
@@ -21,7 +22,8 @@ export function isForCtl({ subject }: X509Certificate): boolean {
 export const serialOf = ({ serialNumber }: X509Certificate): string => serialNumber.toLowerCase();
 
 /**
- * Returns the certificate as Admin.AddCertificate takes it. The signature is not verified: a handshake does that.
+ * Returns the certificate as Admin.AddCertificate takes it. The signature is not verified: a handshake does
+ * that.
  * @throws Error if it is not a user's certificate from a cluster secret.
  */
 export function listEntryOf(certificate: X509Certificate) {

@@ -1,4 +1,7 @@
-/** `--cluster-secret-file`: derives the CAs and the token key from one secret. DESIGN.md gives the reasons. No error shows a secret. */
+/**
+ * `--cluster-secret-file`: derives the CAs and the token key from one secret. DESIGN.md gives the reasons. No
+ * error shows a secret.
+ */
 import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
@@ -17,7 +20,10 @@ interface SecretHistory {
   /** The number of rotations since `init`, including evictions. */
   readonly rotations: number;
   readonly evictions: number;
-  /** The IDs of earlier secrets that are no longer in the file, the latest first. A member treats them as retired. */
+  /**
+   * The IDs of earlier secrets that are no longer in the file, the latest first. A member treats them as
+   * retired.
+   */
   readonly retiredIds: readonly string[];
   /** The client CAs' cross-certificates in PEM format, from the file's oldest secret backwards. */
   readonly chain: readonly string[];
@@ -42,8 +48,8 @@ const noHistory: SecretHistory = {
 };
 
 /**
- * The number of rotations that a client's CA file survives. Each one adds about 450 bytes to a handshake, and one
- * signature check, of which verify-chain.ts allows 6.
+ * The number of rotations that a client's CA file survives. Each one adds about 450 bytes to a handshake, and
+ * one signature check, of which verify-chain.ts allows 6.
  */
 export const crossCertificatesMax = 4;
 
@@ -141,10 +147,16 @@ export const recordKeyOf = (secret: Uint8Array): Uint8Array => derive(secret, "t
 /** 12 hex digits, which are public: they are part of the CAs' names. */
 export const secretIdOf = (secret: Uint8Array): string => derive(secret, "ID", 6).toString("hex");
 
-/** Has the form of a secret's ID. The cluster retires it last in an eviction, and an evicted host cannot compute it. */
+/**
+ * Has the form of a secret's ID. The cluster retires it last in an eviction, and an evicted host cannot
+ * compute it.
+ */
 export const evictionIdOf = (secret: Uint8Array): string => derive(secret, "eviction ID", 6).toString("hex");
 
-/** Returns the ID in the issuer's name. That is no proof: a holder of any trusted secret can sign a CA with any name. */
+/**
+ * Returns the ID in the issuer's name. That is no proof: a holder of any trusted secret can sign a CA with
+ * any name.
+ */
 export const issuerSecretIdOf = ({ issuer }: X509Certificate): string | undefined =>
   /^CN=etclite (?:peer|client) CA (\w{12})$/.exec(issuer ?? "")?.[1];
 
@@ -155,7 +167,10 @@ export type IsRetired = (id: string) => boolean;
 const trustedSecrets = (secrets: readonly Uint8Array[], isRetired: IsRetired): Uint8Array[] =>
   secrets.filter((secret, at) => at === 0 || !isRetired(secretIdOf(secret)));
 
-/** Returns the keys of auth tokens. The first one signs: it is the oldest, because a host that has not changed yet knows no other. */
+/**
+ * Returns the keys of auth tokens. The first one signs: it is the oldest, because a host that has not changed
+ * yet knows no other.
+ */
 export const tokenKeysOf = (
   secrets: readonly Uint8Array[],
   isRetired: IsRetired = () => false,
@@ -203,8 +218,8 @@ export async function crossCertificatesOf(file: SecretFile, side: TlsSettings["s
 }
 
 /**
- * Issues a certificate with a new key from the current secret, whose ID is `secretId`. `cert` includes the cross-certificates,
- * and `ca` has the CA of each of `trustedSecrets`.
+ * Issues a certificate with a new key from the current secret, whose ID is `secretId`. `cert` includes the
+ * cross-certificates, and `ca` has the CA of each of `trustedSecrets`.
  * @throws Error as `readSecretFile` does.
  */
 export async function issueFromSecret(

@@ -121,8 +121,8 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
     throw new Error(`tls: private key does not match public key (${certFile}, ${keyFile})`);
   }
 
-  // Bun cannot present an EC certificate whose key usage lacks "digital signature". It can present an RSA one, which only peers
-  // running on Bun reject.
+  // Bun cannot present an EC certificate whose key usage lacks "digital signature". It can present an RSA
+  // one, which only peers running on Bun reject.
   if (hasUnsupportedKeyUsage(leaf) && privateKey.asymmetricKeyType === "ec") {
     throw new Error(`x509: ${keyUsageMessage} (${certFile})`);
   }

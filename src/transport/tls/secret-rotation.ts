@@ -29,7 +29,10 @@ export async function finishRotation(file: SecretFile): Promise<SecretFile> {
   };
 }
 
-/** Adds a new current secret. The caller must have checked that the cluster has retired the previous one, if there is one. */
+/**
+ * Adds a new current secret. The caller must have checked that the cluster has retired the previous one, if
+ * there is one.
+ */
 export async function startRotation(file: SecretFile): Promise<SecretFile> {
   const finished = await finishRotation(file);
   return {
@@ -59,8 +62,8 @@ export function startEviction(
 }
 
 /**
- * An eviction outranks the routine rotations that its host has missed. If two hosts have rotated at the same time, the IDs decide,
- * so that exactly one of their tokens is accepted by both.
+ * An eviction outranks the routine rotations that its host has missed. If two hosts have rotated at the same
+ * time, the IDs decide, so that exactly one of their tokens is accepted by both.
  */
 function isNewer(one: SecretFile, other: SecretFile): boolean {
   if (one.evictions !== other.evictions) return one.evictions > other.evictions;
@@ -97,7 +100,8 @@ export function secretFileAfterJoin(existingText: string, offeredText: string): 
     );
   }
 
-  // Of two simultaneous rotations, a majority may still use the other secret. Retiring it now would lose the quorum.
+  // Of two simultaneous rotations, a majority may still use the other secret. Retiring it now would lose the
+  // quorum.
   const isUnfinished = offered.secrets.length > 1;
   if (unknownIds.length === 0 || isUnfinished) return offeredText;
 

@@ -93,7 +93,10 @@ describe("a self-signed certificate", () => {
 });
 
 describe("a self-signed certificate on a host whose clock jumps", () => {
-  /** Starts in the year `clock.year`. `period` returns the years of the certificate that a handshake would get. */
+  /**
+   * Starts in the year `clock.year`. `period` returns the years of the certificate that a handshake would
+   * get.
+   */
   async function start(dir: string, clock: { year: number }) {
     const { lines, logger } = recordingLogger();
     const wallMs = () => Date.UTC(clock.year, 5);

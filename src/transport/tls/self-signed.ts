@@ -1,4 +1,7 @@
-/** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while they are valid. */
+/**
+ * Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while
+ * they are valid.
+ */
 
 import { X509Certificate } from "node:crypto";
 import { join, resolve } from "node:path";

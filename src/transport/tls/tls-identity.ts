@@ -185,7 +185,10 @@ export class TlsIdentity implements TlsGate {
     }
   }
 
-  /** Returns this identity as the gate of a port that also checks each client's address against its certificate. */
+  /**
+   * Returns this identity as the gate of a port that also checks each client's address against its
+   * certificate.
+   */
   withAddressCheck(): TlsGate {
     const identity = this;
     return {

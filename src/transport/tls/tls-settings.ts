@@ -39,8 +39,8 @@ export interface TlsSettings {
   /** The certificate is self-signed. So are those of the peers, which are therefore not verified. */
   readonly selfSigned: boolean;
   /**
-   * Called with the certificate in use at startup and before handshakes. Replaces the files if it is not valid now, and
-   * then resolves to true. Never rejects.
+   * Called with the certificate in use at startup and before handshakes. Replaces the files if it is not
+   * valid now, and then resolves to true. Never rejects.
    */
   readonly renew?: ((pem: string) => Promise<boolean>) | undefined;
   /** Supplies the certificates instead of the files, which are then only watched for changes. */

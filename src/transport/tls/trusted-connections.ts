@@ -1,4 +1,7 @@
-/** Admits the connections of one port by a cluster secret, and closes them when it no longer would. See DESIGN.md. */
+/**
+ * Admits the connections of one port by a cluster secret, and closes them when it no longer would. See
+ * DESIGN.md.
+ */
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import type { Logger } from "../../lib/logger.ts";
@@ -32,9 +35,15 @@ export interface TrustedConnection {
 
 interface Tracked extends TrustedConnection {
   readonly certificate: X509Certificate;
-  /** The secrets that were trusted in the handshake. A cross-certificate from any of them may have admitted it. */
+  /**
+   * The secrets that were trusted in the handshake. A cross-certificate from any of them may have admitted
+   * it.
+   */
   readonly handshakeIds: readonly string[];
-  /** Whether the secret `secretId` has signed the certificate itself. Undefined until this member has that secret. */
+  /**
+   * Whether the secret `secretId` has signed the certificate itself. Undefined until this member has that
+   * secret.
+   */
   isSigned: boolean | undefined;
 }
 
@@ -60,7 +69,10 @@ export class TrustedConnections implements ConnectionTrust {
     this.#logger = logger.at("tls");
   }
 
-  /** Whether this member's own certificate is from a retired secret. It then admits no peer, and clients only as anonymous ones. */
+  /**
+   * Whether this member's own certificate is from a retired secret. It then admits no peer, and clients only
+   * as anonymous ones.
+   */
   get isRetired(): boolean {
     return this.#ownId !== undefined && this.#policy.isRetired(this.#ownId);
   }
@@ -80,7 +92,10 @@ export class TrustedConnections implements ConnectionTrust {
     return connection?.isCtl === true && connection.isSigned === true && connection.secretId === this.#ownId;
   }
 
-  /** Calls `listener` when this member or a peer starts to use another secret, so that open connections depend on an earlier one. */
+  /**
+   * Calls `listener` when this member or a peer starts to use another secret, so that open connections depend
+   * on an earlier one.
+   */
   onRotation(listener: () => void): void {
     this.#onRotation.add(listener);
   }
@@ -95,7 +110,8 @@ export class TrustedConnections implements ConnectionTrust {
 
   /**
    * Returns the reason to reject a connection whose chain is valid, or else tracks it until it closes.
-   * @param handshakeCa The CAs with which its handshake started. A remote end can delay a handshake until they have changed.
+   * @param handshakeCa The CAs with which its handshake started. A remote end can delay a handshake until
+   * they have changed.
    */
   admit(socket: TLSSocket, handshakeCa: CaOption): string | undefined {
     const connection = this.#describe(socket, handshakeCa);
@@ -110,7 +126,10 @@ export class TrustedConnections implements ConnectionTrust {
     return undefined;
   }
 
-  /** Like `admit`, but first catches up if it would reject a client: another member may just have added its certificate. */
+  /**
+   * Like `admit`, but first catches up if it would reject a client: another member may just have added its
+   * certificate.
+   */
   admitLatest(socket: TLSSocket, handshakeCa: CaOption): Promise<string | undefined> | string | undefined {
     const rejection = this.admit(socket, handshakeCa);
     if (rejection === undefined || this.#side === "peer") return rejection;

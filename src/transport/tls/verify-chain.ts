@@ -57,7 +57,10 @@ const signatureAlgorithms: ReadonlySet<string> = new Set([
 ]);
 
 const rsaPss = "2a864886f70d01010a";
-/** The RSASSA-PSS parameters that Go accepts: SHA-256, SHA-384 or SHA-512, MGF1 with the same hash, and a salt of the hash's size. */
+/**
+ * The RSASSA-PSS parameters that Go accepts: SHA-256, SHA-384 or SHA-512, MGF1 with the same hash, and a salt
+ * of the hash's size.
+ */
 const rsaPssParameters = Object.entries({ "01": "20", "02": "30", "03": "40" }).map(
   ([algorithm, saltBytes]) => {
     const hash = `30..06096086480165030402${algorithm}(0500)?`;
@@ -115,7 +118,8 @@ class ChainBuilder {
   constructor(options: ChainOptions, leaf: ParsedCertificate, intermediates: readonly ParsedCertificate[]) {
     this.#options = options;
     this.#leaf = leaf;
-    // A trusted certificate starts a path of its own. Trying it as an intermediate too would only use up signature checks.
+    // A trusted certificate starts a path of its own. Trying it as an intermediate too would only use up
+    // signature checks.
     const isTrusted = (candidate: ParsedCertificate) =>
       options.trustAnchors.some((anchor) => isSame(anchor, candidate));
     this.#presented = [leaf, ...intermediates.filter((candidate) => !isTrusted(candidate))];

@@ -1,4 +1,6 @@
-/** The load balancers between clients and members. Both forward TCP, and leave established connections alone. */
+/**
+ * The load balancers between clients and members. Both forward TCP, and leave established connections alone.
+ */
 import { spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";

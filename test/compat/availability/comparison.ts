@@ -90,7 +90,10 @@ export function describeErrors(server: Server, { library, records }: LibraryResu
   return [...byError].map(([error, calls]) => `  ${server}, ${library.name}: ${calls.length} x ${error}`);
 }
 
-/** Formats the table in DESIGN.md. A cell has the medians of failed calls, late or missed events, and lost locks or failed waits. */
+/**
+ * Formats the table in DESIGN.md. A cell has the medians of failed calls, late or missed events, and lost
+ * locks or failed waits.
+ */
 export function resultTable(results: ReadonlyMap<Fault, readonly Round[]>): string {
   const groups: readonly Measure[][] = [
     ["failed writes", "failed reads"],

@@ -89,15 +89,19 @@ export function sumCounts(all: readonly Counts[]): Counts {
 export const median = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) / 2)]!;
 
-/** Whether etclite's median exceeds etcd's by more than the noise: the range of etcd's own trials, or a quarter of its median. */
+/**
+ * Whether etclite's median exceeds etcd's by more than the noise: the range of etcd's own trials, or a
+ * quarter of its median.
+ */
 export function isWorse(etclite: readonly number[], etcd: readonly number[]): boolean {
   const noise = Math.max(Math.max(...etcd) - Math.min(...etcd), median(etcd) / 4);
   return median(etclite) > median(etcd) + noise;
 }
 
 /**
- * Returns a client's history for porcupine, in which each put may take effect once. As in etcd's robustness tests, the applied
- * changes resolve unknown outcomes. Otherwise, a failed put could explain the extra version of a put that was applied twice.
+ * Returns a client's history for porcupine, in which each put may take effect once. As in etcd's robustness
+ * tests, the applied changes resolve unknown outcomes. Otherwise, a failed put could explain the extra
+ * version of a put that was applied twice.
  */
 export function registerHistory(record: ClientRecord): RegisterCall[] {
   const appliedValues = record.applied.map(({ value }) => value);

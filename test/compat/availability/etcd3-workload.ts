@@ -1,4 +1,7 @@
-/** Runs the workload with the npm package etcd3, which uses grpc-js. It must be installed in the working directory. */
+/**
+ * Runs the workload with the npm package etcd3, which uses grpc-js. It must be installed in the working
+ * directory.
+ */
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";

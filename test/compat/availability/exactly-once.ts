@@ -11,7 +11,10 @@ import type { LibraryResult } from "./trial.ts";
 /** The ballast of one cycle, in the WAL and in the database, with a margin. */
 const diskBytesPerCycle = 48 * 1024 * 1024;
 
-/** Moves random members in and out of each sick state, `cycles` times. Some states end before the victim has noticed. */
+/**
+ * Moves random members in and out of each sick state, `cycles` times. Some states end before the victim has
+ * noticed.
+ */
 export function churn(cycles: number, random: Random): Fault {
   const states = faults.filter(({ isSickState }) => isSickState);
   return {
@@ -58,7 +61,10 @@ async function distinctVerdicts(histories: readonly RegisterCall[][]): Promise<s
 
 const seenBy = ({ result }: RegisterCall) => (result?.kind === "get" ? result.seen : undefined);
 
-/** Returns what the reads would have seen if the put of a version halfway through the history had been applied twice. */
+/**
+ * Returns what the reads would have seen if the put of a version halfway through the history had been applied
+ * twice.
+ */
 function withDoubleApply(history: readonly RegisterCall[]): RegisterCall[] {
   const lastVersion = Math.max(...history.map((call) => seenBy(call)?.version ?? 0));
 

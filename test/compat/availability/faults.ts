@@ -28,9 +28,14 @@ export interface Fault {
   readonly isSickState?: boolean;
   /** A sick state in which the victim closes its client ports, which every client understands. */
   readonly closesPorts?: boolean;
-  /** A sick state in which the victim accepts connections and lets them wait, which most clients understand. */
+  /**
+   * A sick state in which the victim accepts connections and lets them wait, which most clients understand.
+   */
   readonly holdsConnections?: boolean;
-  /** The victim stays open, and rejects the calls of most clients only once the fault has lasted for a request timeout. */
+  /**
+   * The victim stays open, and rejects the calls of most clients only once the fault has lasted for a request
+   * timeout.
+   */
   readonly redirectsLate?: boolean;
   /** By default, the victim is a follower. */
   readonly hitsLeader?: boolean;
@@ -92,7 +97,8 @@ export const faults: readonly Fault[] = [
     hitsLeader: true,
     apply: partition,
   },
-  // Only here are the victim's proposals committed without its knowledge, so that a wrongly invited retry is applied twice.
+  // Only here are the victim's proposals committed without its knowledge, so that a wrongly invited retry is
+  // applied twice.
   {
     name: "inbound-partition",
     title: "A follower can send to its peers, but not receive",
@@ -217,8 +223,8 @@ async function partitionOutbound(site: Site, hold: () => Promise<void>): Promise
 }
 
 /**
- * The peers are frozen, because watches on a killed member would lose their position with either server. This does not call `hold`,
- * whose new clients would watch from a compacted revision.
+ * The peers are frozen, because watches on a killed member would lose their position with either server. This
+ * does not call `hold`, whose new clients would watch from a compacted revision.
  */
 async function loseQuorum(site: Site): Promise<void> {
   for (const peer of peersOf(site)) peer.pause();
@@ -248,7 +254,10 @@ async function defragment(site: Site, hold: () => Promise<void>): Promise<void> 
   });
 }
 
-/** Creates watchers for as long as the victim accepts them. Like a cgroup's limit, this kills a victim that exceeds its memory. */
+/**
+ * Creates watchers for as long as the victim accepts them. Like a cgroup's limit, this kills a victim that
+ * exceeds its memory.
+ */
 async function exhaustMemory({ cluster, victim }: Site, hold: () => Promise<void>): Promise<void> {
   const batchSize = 500;
   let sentCount = 0;

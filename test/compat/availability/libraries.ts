@@ -16,9 +16,15 @@ export interface Library {
   readonly balancer?: Balancer;
   /** Whether it repeats a call that a member has rejected on another member. */
   readonly followsRedirects?: boolean;
-  /** Whether its watches require a leader, and so leave a member that has none. Other watches stay, with either server. */
+  /**
+   * Whether its watches require a leader, and so leave a member that has none. Other watches stay, with
+   * either server.
+   */
   readonly movesWatches?: boolean;
-  /** Whether its keep-alive stream stays on a member that has no leader although its calls move, with either server. */
+  /**
+   * Whether its keep-alive stream stays on a member that has no leader although its calls move, with either
+   * server.
+   */
   readonly leavesKeepAlivesBehind?: boolean;
   /** Whether it keeps sending calls to a member that stays open. */
   readonly ignoresRedirects?: boolean;
@@ -26,7 +32,10 @@ export interface Library {
   readonly repeatsRefusedCalls?: boolean;
   /** Whether a client's next call may fail after its connection has ended gracefully, with either server. */
   readonly losesCallAfterGoaway?: boolean;
-  /** Whether its calls wait for a member that has accepted the connection but does not respond, with either server. */
+  /**
+   * Whether its calls wait for a member that has accepted the connection but does not respond, with either
+   * server.
+   */
   readonly waitsForSilentMember?: boolean;
   /** Whether it resends a write whose outcome is unknown, so that no server can prevent duplicates. */
   readonly resendsWrites?: boolean;

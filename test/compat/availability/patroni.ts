@@ -7,7 +7,10 @@ import type { Fault } from "./faults.ts";
 import { assertSick, startSite, type TrialOptions } from "./trial.ts";
 import { nowMs } from "./workload.ts";
 
-/** Resolves with the seconds from the primary's failure to the promotion. Rejects if there is none within 90 s. */
+/**
+ * Resolves with the seconds from the primary's failure to the promotion. Rejects if there is none within
+ * 90 s.
+ */
 export async function patroniFailoverSeconds(
   fault: Fault,
   installDir: string,

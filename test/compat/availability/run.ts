@@ -1,4 +1,6 @@
-/** Applies the same faults to etcd and to etclite, and fails where etclite's clients do worse. See DESIGN.md. */
+/**
+ * Applies the same faults to etcd and to etclite, and fails where etclite's clients do worse. See DESIGN.md.
+ */
 
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";

@@ -41,20 +41,31 @@ export interface LibraryResult {
   readonly counts: Counts;
 }
 
-/** Per library. If each picks a member at random, the victim has one of their watches in 97% of the trials. */
+/**
+ * Per library. If each picks a member at random, the victim has one of their watches in 97% of the trials.
+ */
 const earlyClientCount = 9;
 /** These connect during the fault. */
 const lateClientCount = 3;
 const ttlSeconds = 10;
 /** The time that a victim has to notice a fault. */
 const noticeMs = 10_000;
-/** How long the fault lasts after that. It exceeds `timeoutMs`, or the repair would rescue all calls that hang. */
+/**
+ * How long the fault lasts after that. It exceeds `timeoutMs`, or the repair would rescue all calls that
+ * hang.
+ */
 const noticedMs = 10_000;
 const recoveryMs = 2_000;
-/** clientv3 first renews a client's further leases up to 500 ms after their grant. It gives up one whose first renewal takes 5 s. */
+/**
+ * clientv3 first renews a client's further leases up to 500 ms after their grant. It gives up one whose first
+ * renewal takes 5 s.
+ */
 const firstRenewalMs = 1_000;
 
-/** Resolves to a result for each library, in the order of `options.libraries`. Also writes them to `results.json`. */
+/**
+ * Resolves to a result for each library, in the order of `options.libraries`. Also writes them to
+ * `results.json`.
+ */
 export async function runTrial(fault: Fault, options: TrialOptions): Promise<LibraryResult[]> {
   const { dir, libraries, intervalMs } = options;
   await using cleanup = new AsyncDisposableStack();
@@ -69,7 +80,8 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
     cleanup.defer(() => clients.kill());
     processes.push(clients);
 
-    // Processes that load at the same time slow each other's first calls. Clients that are added meanwhile would make theirs in step.
+    // Processes that load at the same time slow each other's first calls. Clients that are added meanwhile
+    // would make theirs in step.
     await clients.addClients(1);
     await clients.untilAllReport("lock");
   }

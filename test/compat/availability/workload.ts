@@ -1,7 +1,8 @@
 /**
- * What a client process does. Its first argument has the `WorkloadSettings` as JSON. Each line of standard input is a key, for
- * which it starts a client that holds the lock `KEY/lock`, watches the key, and puts and gets it. The line `stop`
- * ends the calls, but not the watches and locks. Each line of standard output is an `Observation`.
+ * What a client process does. Its first argument has the `WorkloadSettings` as JSON. Each line of standard
+ * input is a key, for which it starts a client that holds the lock `KEY/lock`, watches the key, and puts and
+ * gets it. The line `stop` ends the calls, but not the watches and locks. Each line of standard output is an
+ * `Observation`.
  */
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,7 +14,10 @@ export interface WorkloadSettings {
   readonly intervalMs: number;
   readonly timeoutMs: number;
   readonly ttlSeconds: number;
-  /** Whether each client of clientv3 also waits for a lock and in an election, until `stop`. The other libraries ignore this. */
+  /**
+   * Whether each client of clientv3 also waits for a lock and in an election, until `stop`. The other
+   * libraries ignore this.
+   */
   readonly hasWaiters: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Runs real clients into the deliberate differences from etcd. ../DIFFERENCES.md says which check covers which. */
+/**
+ * Runs real clients into the deliberate differences from etcd. ../DIFFERENCES.md says which check covers
+ * which.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { join } from "node:path";

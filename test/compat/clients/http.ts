@@ -82,7 +82,9 @@ async function endpointChecks({ clientPort }: ServerProcess, report: Report): Pr
   });
 }
 
-/** The `gateway` suite compares all other responses with etcd's. It cannot compare these IDs, TTLs and hashes. */
+/**
+ * The `gateway` suite compares all other responses with etcd's. It cannot compare these IDs, TTLs and hashes.
+ */
 async function gatewayChecks({ clientPort }: ServerProcess, report: Report): Promise<void> {
   const post = <T>(path: string, body: unknown = {}) => postJson<T>(clientPort, `/v3/${path}`, body);
 

@@ -28,7 +28,10 @@ const nobodyUid = 65534;
 const isRoot = process.getuid?.() === 0;
 /** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */
 const leaderTtlSeconds = 20;
-/** How long Patroni retries a request before it demotes PostgreSQL. Its default is 10 s; this is the most that the TTL allows. */
+/**
+ * How long Patroni retries a request before it demotes PostgreSQL. Its default is 10 s; this is the most that
+ * the TTL allows.
+ */
 const retrySeconds = 9;
 const patroniUser = { name: "patroni", password: "its", role: "patroni", prefix: "/service/" };
 

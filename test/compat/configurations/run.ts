@@ -1,4 +1,7 @@
-/** `npm run suite -- configurations`: runs each configuration of the corpus on three etcd versions and on etclite. */
+/**
+ * `npm run suite -- configurations`: runs each configuration of the corpus on three etcd versions and on
+ * etclite.
+ */
 import assert from "node:assert/strict";
 import {
   existsSync,

@@ -10,8 +10,8 @@ import { expectations } from "./expectations.ts";
 import { listTests, testArguments } from "./go-test.ts";
 
 /**
- * Arguments of `unshare` that run a command in its own network, in which all ports are free, and its own PID namespace, so
- * that no server outlives it. An ordinary user also needs a user namespace.
+ * Arguments of `unshare` that run a command in its own network, in which all ports are free, and its own PID
+ * namespace, so that no server outlives it. An ordinary user also needs a user namespace.
  */
 const isolation = [
   ...(process.getuid?.() === 0 ? [] : ["--map-root-user"]),

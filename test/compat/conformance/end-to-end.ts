@@ -1,4 +1,7 @@
-/** etcd's tests/common and tests/e2e, which run unedited against a directory of executables named etcd, etcdctl and etcdutl. */
+/**
+ * etcd's tests/common and tests/e2e, which run unedited against a directory of executables named etcd,
+ * etcdctl and etcdutl.
+ */
 import { cpSync, mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { exec } from "../../framework/exec.ts";

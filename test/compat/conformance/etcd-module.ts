@@ -1,6 +1,6 @@
 /**
- * Builds the tests in etcd's Go module `tests`, at the version that test/tools/etcd pins. Those that need the adapter are
- * built from an edited copy in the tools cache. No edit changes an assertion.
+ * Builds the tests in etcd's Go module `tests`, at the version that test/tools/etcd pins. Those that need the
+ * adapter are built from an edited copy in the tools cache. No edit changes an assertion.
  */
 import { createHash } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -55,7 +55,8 @@ const edits: readonly Edit[] = [
     count: 1,
   },
   {
-    // Each read is now a call. In etcd's order, they can see the old leader and then none, which ends the wait early.
+    // Each read is now a call. In etcd's order, they can see the old leader and then none, which ends the
+    // wait early.
     purpose: "swap the two reads that wait for a new leader",
     path: "framework/integration/cluster.go",
     find: /(m\.Server\.Lead\(\) == 0) \|\| (\(m\.Server\.Lead\(\) == oldLead\))/g,
@@ -154,7 +155,10 @@ export async function integrationPackages(): Promise<string[]> {
   return [...new Set(packages)].sort();
 }
 
-/** Returns the directory of the edited copy, creating it if necessary. Its parent has a go.mod that uses the copy. */
+/**
+ * Returns the directory of the edited copy, creating it if necessary. Its parent has a go.mod that uses the
+ * copy.
+ */
 async function adaptedModule(): Promise<string> {
   const dir = join(toolsDir, `etcd-adapted-${hashOfInputs()}`);
   const moduleDir = join(dir, "tests");

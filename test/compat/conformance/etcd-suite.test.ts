@@ -73,7 +73,10 @@ describe("the verdict on one of etcd's tests", () => {
 });
 
 describe("a run of one of etcd's suites", () => {
-  /** Runs a suite with one test, whose successive runs have the given labels. Returns the first word of each line. */
+  /**
+   * Runs a suite with one test, whose successive runs have the given labels. Returns the first word of each
+   * line.
+   */
   async function linesOf(labels: string[], rerunsAlone: boolean, ...list: Expectation[]): Promise<string[]> {
     const lines: string[] = [];
     const report = {

@@ -1,4 +1,7 @@
-/** Runs the tests of one of etcd's suites, each in its own process, and reports how they compare with the expectations. */
+/**
+ * Runs the tests of one of etcd's suites, each in its own process, and reports how they compare with the
+ * expectations.
+ */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Report } from "../../framework/report.ts";
@@ -44,8 +47,8 @@ interface TestRun extends Comparison {
 }
 
 /**
- * Saves each run's output in `SUITE/logs` below `dir`. Resolves to whether any run differed from the expectations, even if
- * a second run did not.
+ * Saves each run's output in `SUITE/logs` below `dir`. Resolves to whether any run differed from the
+ * expectations, even if a second run did not.
  */
 export async function runEtcdSuite(suite: EtcdSuite, options: Options): Promise<boolean> {
   const { report, only, print = console.log } = options;
@@ -142,7 +145,10 @@ function summaryOf(runs: readonly TestRun[], omittedCount: number): string {
   ].join(", ");
 }
 
-/** Subtests that did not fail, log records, and the lines of child processes, which start with a name and a PID. */
+/**
+ * Subtests that did not fail, log records, and the lines of child processes, which start with a name and a
+ * PID.
+ */
 const noise = [/--- (PASS|SKIP): /, /\{"level":|^\s*logger\.go:/, /^\S+ \(\S*\) \(\d+\): /];
 
 /** Returns the end of a test's output, without the noise. */

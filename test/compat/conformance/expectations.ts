@@ -1,6 +1,6 @@
 /**
- * Every test of etcd's suites that does not simply pass, with the reason. The suite fails if any other test fails or skips
- * itself, if a listed test has another outcome, and if a listed test does not exist.
+ * Every test of etcd's suites that does not simply pass, with the reason. The suite fails if any other test
+ * fails or skips itself, if a listed test has another outcome, and if a listed test does not exist.
  *
  * A failure that is neither a documented difference nor a dependency on etcd's internals is a bug to fix.
  */

@@ -9,8 +9,8 @@ export async function listTests({ binary, cwd }: TestPackage): Promise<string[]>
 }
 
 /**
- * Returns the arguments that run one test or subtest, and the time after which to kill its process. That is later than
- * the test's own timeout, which prints the stacks.
+ * Returns the arguments that run one test or subtest, and the time after which to kill its process. That is
+ * later than the test's own timeout, which prints the stacks.
  */
 export function testArguments(path: string, timeoutMinutes: number): { args: string[]; timeoutMs: number } {
   const patterns = path.split("/").map((name) => `^${name}$`);

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { PostgresServer } from "../../framework/postgres.ts";
 
 /**
- * Starts PostgreSQL, and returns the path of a script that runs `binary` on it. The members of one test cluster have
- * sibling data directories, so their parent selects the schema.
+ * Starts PostgreSQL, and returns the path of a script that runs `binary` on it. The members of one test
+ * cluster have sibling data directories, so their parent selects the schema.
  */
 export async function wrapWithSharedLog(binary: string, dir: string): Promise<string> {
   const server = await PostgresServer.start();

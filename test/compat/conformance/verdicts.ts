@@ -17,7 +17,10 @@ export type Expectation = {
 } & (
   | { readonly reason: string }
   | {
-      /** The first cell of a row in docs/reference/differences.md, or the start of a paragraph or list item there. */
+      /**
+       * The first cell of a row in docs/reference/differences.md, or the start of a paragraph or list item
+       * there.
+       */
       readonly difference: string;
     }
 );
@@ -92,8 +95,8 @@ export function compareResults(
 }
 
 /**
- * The exit status is ignored, because etcd's framework also fails the process for its own leaked goroutines. A test that
- * prints no verdict has crashed or timed out.
+ * The exit status is ignored, because etcd's framework also fails the process for its own leaked goroutines.
+ * A test that prints no verdict has crashed or timed out.
  */
 function parseResults(name: string, output: string): { verdict: Verdict; results: TestResult[] } {
   const results = [...output.matchAll(/--- (PASS|SKIP|FAIL): (\S+) \(\d/g)]
@@ -117,7 +120,8 @@ function isExpected(
   name: string,
   expectations: readonly Expectation[],
 ): boolean {
-  // Tables of subtests skip the combinations that do not apply, so only the skip of a complete test must be listed.
+  // Tables of subtests skip the combinations that do not apply, so only the skip of a complete test must be
+  // listed.
   const isSkippedSubtest = verdict === "skip" && path !== name;
   if (isSkippedSubtest) return true;
 

@@ -65,17 +65,26 @@ const responseSchemas: Readonly<Record<string, DescMessage>> = {
   "/v3lockpb.Lock/Unlock": lock.UnlockResponseSchema,
 };
 
-/** Both servers get each call at the same time, so remaining TTLs differ only by rounding and by scheduling delays. */
+/**
+ * Both servers get each call at the same time, so remaining TTLs differ only by rounding and by scheduling
+ * delays.
+ */
 const ttlToleranceSeconds = 2n;
 
-/** Describes how the outcome of the server under test differs from etcd's. Returns undefined if they are equivalent. */
+/**
+ * Describes how the outcome of the server under test differs from etcd's. Returns undefined if they are
+ * equivalent.
+ */
 export function difference(path: string, etcd: Outcome, actual: Outcome): string | undefined {
   const aligned = path.endsWith("/LeaseTimeToLive") ? alignTtl(etcd, actual) : actual;
   const [expected, got] = [comparable(path, etcd), comparable(path, aligned)];
   return expected === got ? undefined : `etcd responds\n${expected}\nand the server under test\n${got}`;
 }
 
-/** Replaces the remaining TTL in `actual` with etcd's if both leases exist and the TTLs are within the tolerance. */
+/**
+ * Replaces the remaining TTL in `actual` with etcd's if both leases exist and the TTLs are within the
+ * tolerance.
+ */
 function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
   const schema = rpc.LeaseTimeToLiveResponseSchema;
   const [expected] = etcd.responses.map((bytes) => fromBinary(schema, bytes).TTL);

@@ -1,6 +1,6 @@
 /**
- * etcd 3.7.5 omits the lease from a keys-only range, which is a regression. The comparison with 3.7 therefore leaves that field out,
- * and a second comparison, with etcd 3.6, covers it.
+ * etcd 3.7.5 omits the lease from a keys-only range, which is a regression. The comparison with 3.7 therefore
+ * leaves that field out, and a second comparison, with etcd 3.6, covers it.
  */
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
@@ -8,7 +8,10 @@ import type { KeyValue } from "../../../src/codec/gen/mvccpb/kv_pb.ts";
 import type { Outcome } from "./compared-servers.ts";
 import type { Call } from "./requests.ts";
 
-/** Returns `outcome` without the leases that etcd 3.7.5 omits. A response that has none of them keeps its bytes. */
+/**
+ * Returns `outcome` without the leases that etcd 3.7.5 omits. A response that has none of them keeps its
+ * bytes.
+ */
 export function withoutKeysOnlyLeases({ path, messages: [message] }: Call, outcome: Outcome): Outcome {
   if (message === undefined || outcome.code !== 0) return outcome;
 
@@ -43,7 +46,10 @@ function clearLeases<Schema extends DescMessage>(
   return { ...outcome, responses };
 }
 
-/** etcd 3.7.5 serves these rows from its index, which has no leases. To sort by value, it reads the database instead. */
+/**
+ * etcd 3.7.5 serves these rows from its index, which has no leases. To sort by value, it reads the database
+ * instead.
+ */
 function affectedRows(request: rpc.RangeRequest, response: rpc.RangeResponse | undefined): KeyValue[] {
   const usesIndex = request.keysOnly && request.sortTarget !== rpc.RangeRequest_SortTarget.VALUE;
   return usesIndex && response !== undefined ? response.kvs : [];

@@ -87,8 +87,9 @@ function learn(requests: RandomRequests, sent: Call, response: Outcome): void {
 }
 
 /**
- * HashKV at the revision of a compaction changes when that compaction finishes in the background: from then on the response is the
- * hash taken during the compaction. The call is repeated for this long until both servers have reached that state.
+ * HashKV at the revision of a compaction changes when that compaction finishes in the background: from then
+ * on the response is the hash taken during the compaction. The call is repeated for this long until both
+ * servers have reached that state.
  */
 const compactionMsMax = 5000;
 
@@ -152,7 +153,10 @@ async function oneSeed(seed: number, count: number): Promise<void> {
   }
 }
 
-/** Compares keys-only ranges with those of etcd 3.6, including their leases, while random calls change the keys and leases. */
+/**
+ * Compares keys-only ranges with those of etcd 3.6, including their leases, while random calls change the
+ * keys and leases.
+ */
 async function keysOnlySeed(seed: number, count: number): Promise<void> {
   const etcd36 = await tool("etcd-3.6");
   const pair = await ComparedServers.start({

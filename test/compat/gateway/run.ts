@@ -1,8 +1,8 @@
 /**
  * `npm run suite -- gateway`: sends the same requests to the JSON gateways of etclite and etcd and compares
  * the status, content type and body. Ignores values that differ between any two clusters (IDs, ports, sizes)
- * and whitespace between tokens, which etcd varies with the hash of its executable. Errors about malformed JSON
- * must have the same status and code.
+ * and whitespace between tokens, which etcd varies with the hash of its executable. Errors about malformed
+ * JSON must have the same status and code.
  */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../framework/random.ts";

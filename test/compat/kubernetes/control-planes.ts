@@ -33,7 +33,10 @@ export interface KubeBinaries {
   readonly scheduler: string;
 }
 
-/** Returns the paths of the Kubernetes binaries in `dir`. Without `dir`, builds them, which is slow the first time. */
+/**
+ * Returns the paths of the Kubernetes binaries in `dir`. Without `dir`, builds them, which is slow the first
+ * time.
+ */
 export async function kubeBinaries(dir?: string): Promise<KubeBinaries> {
   const pathOf = async (name: ToolName) => (dir === undefined ? await tool(name) : resolve(dir, name));
   return {
@@ -102,7 +105,10 @@ export class ControlPlanes {
     return dir;
   }
 
-  /** Starts a cluster of `size` members, empty or restored from the file `snapshot`, and waits until all of them are serving. */
+  /**
+   * Starts a cluster of `size` members, empty or restored from the file `snapshot`, and waits until all of
+   * them are serving.
+   */
   async startStore(size = 1, extraFlags: readonly string[] = [], snapshot?: string): Promise<Member[]> {
     const dir = this.createDir("store");
     const witness = size <= 2 ? await this.newWitness() : undefined;
@@ -216,7 +222,8 @@ export class ControlPlanes {
     const flags = [
       `--secure-port=${port}`,
       "--bind-address=127.0.0.1",
-      "--advertise-address=192.0.2.1", // the API rejects loopback addresses in the endpoints of its own service
+      // The API rejects loopback addresses in the endpoints of its own service.
+      "--advertise-address=192.0.2.1",
       `--tls-cert-file=${path("apiserver.crt")}`,
       `--tls-private-key-file=${path("apiserver.key")}`,
       `--client-ca-file=${path("ca.crt")}`,

@@ -1,4 +1,7 @@
-/** Records what a store responds for every retained revision, so that kine and the imported data can be compared. */
+/**
+ * Records what a store responds for every retained revision, so that kine and the imported data can be
+ * compared.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { CompactedError, type EtcdClient, type KeyValue } from "../../../src/embed/npm/client.ts";

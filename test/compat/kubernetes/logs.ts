@@ -4,7 +4,8 @@ import type { Context } from "./objects.ts";
 
 /** Messages that are expected with any store, each with its cause. */
 const expectedApiServerLines = [
-  /operation was canceled|context canceled|use of closed network connection/, // the API server closes its probe clients
+  // The API server closes its probe clients.
+  /operation was canceled|context canceled|use of closed network connection/,
   /Skipping API \S+ because it has no resources/,
   /required revision has been compacted/, // provoked by the checks
 ];
@@ -13,7 +14,8 @@ const expectedStoreLines = [
   /--initial-cluster has no effect: --shared-log/, // the suite passes kubeadm's flags in every mode
   /Running http and grpc server on single port/, // logged by etcd about its own configuration
   /rejected connection on client endpoint/, // the API server disconnected during the handshake
-  /"msg":"request stats"|took too long|slow fdatasync|waiting for ReadIndex|leader failed to send out heartbeat/, // overloaded host
+  // Overloaded host.
+  /"msg":"request stats"|took too long|slow fdatasync|waiting for ReadIndex|leader failed to send out heartbeat/,
 ];
 
 const without = (lines: readonly string[], known: readonly RegExp[]): string[] =>

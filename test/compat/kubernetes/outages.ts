@@ -207,7 +207,10 @@ async function quorumChecks(context: Context): Promise<void> {
   );
 }
 
-/** The remaining member redirects its clients, and must still end the watches of one that finds no other member. */
+/**
+ * The remaining member redirects its clients, and must still end the watches of one that finds no other
+ * member.
+ */
 async function quorumLoss(context: Context): Promise<void> {
   const { world, members, api } = context;
   const { client } = api;
@@ -235,8 +238,9 @@ async function quorumLoss(context: Context): Promise<void> {
 const quorumLossMs = 8_000;
 
 /**
- * Freezes two members while ConfigMaps are written and Secrets are only watched. The remaining member ends the API server's watches
- * with `no leader`. Also with etcd, a quiet one can then find its revision compacted, so that the API server ends its clients' watches.
+ * Freezes two members while ConfigMaps are written and Secrets are only watched. The remaining member ends
+ * the API server's watches with `no leader`. Also with etcd, a quiet one can then find its revision
+ * compacted, so that the API server ends its clients' watches.
  */
 async function shortQuorumLoss(context: Context): Promise<void> {
   const { world, members, api } = context;
@@ -280,7 +284,10 @@ async function listAndWatch(client: KubeClient, path: string): Promise<Watch> {
   return client.watch(path, { resourceVersion });
 }
 
-/** Resolves to a watch that has received a new object. Like an informer, this replaces a watch that ends, but not one that stays silent. */
+/**
+ * Resolves to a watch that has received a new object. Like an informer, this replaces a watch that ends, but
+ * not one that stays silent.
+ */
 async function untilWatchWorks(client: KubeClient, path: string, watch: Watch): Promise<Watch> {
   const { name } = (await client.create(path, { metadata: { generateName: "probe-" } })).metadata;
   const hasEvent = () =>

@@ -1,4 +1,6 @@
-/** Restores a shared log's database, or a member's backup, under a running API server, as the guides describe. */
+/**
+ * Restores a shared log's database, or a member's backup, under a running API server, as the guides describe.
+ */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";

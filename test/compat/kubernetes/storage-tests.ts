@@ -22,7 +22,10 @@ export async function buildStorageTests(): Promise<void> {
   for (const [name, pkg] of Object.entries(packages)) await kubernetesStorageTests(name, pkg);
 }
 
-/** Writes a script to `dir` that starts `binary` on a new shared log in `postgres` each time, and returns its path. */
+/**
+ * Writes a script to `dir` that starts `binary` on a new shared log in `postgres` each time, and returns its
+ * path.
+ */
 export function sharedLogWrapper(binary: string, postgres: PostgresServer, dir: string): string {
   const path = join(dir, "on-shared-log");
   const command = `exec '${binary}' "$@" --shared-log='${postgres.url()}&schema='"test_$$_$(date +%s)"`;

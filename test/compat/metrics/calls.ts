@@ -1,4 +1,7 @@
-/** The calls whose effect on the metrics is compared: every RPC, and the variants that etcd counts differently. */
+/**
+ * The calls whose effect on the metrics is compared: every RPC, and the variants that etcd counts
+ * differently.
+ */
 import type { DescMethod, JsonObject } from "@bufbuild/protobuf";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Health } from "../../../src/codec/gen/grpc/health/v1/health_pb.ts";
@@ -11,7 +14,9 @@ export interface Call {
   /** Distinguishes several calls of one method. */
   readonly variant?: string;
   readonly method: DescMethod;
-  /** In protobuf's JSON form. A function receives the latest response of each earlier method, by method name. */
+  /**
+   * In protobuf's JSON form. A function receives the latest response of each earlier method, by method name.
+   */
   readonly request?: JsonObject | ((responses: Readonly<Record<string, JsonObject>>) => JsonObject);
   /** For a stream that stays open: the client cancels it after this number of responses. */
   readonly cancelAfter?: number;

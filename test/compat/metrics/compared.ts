@@ -1,4 +1,7 @@
-/** Which series must change by the same amount in etclite and etcd: all, except those listed here and in docs/reference/metrics.md. */
+/**
+ * Which series must change by the same amount in etclite and etcd: all, except those listed here and in
+ * docs/reference/metrics.md.
+ */
 import type { Call } from "./calls.ts";
 
 const neverCompared = [

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- metrics`: sends every RPC to etclite and to etcd, one call at a time, and compares how each call changes
- * the values on /metrics.
+ * `npm run suite -- metrics`: sends every RPC to etclite and to etcd, one call at a time, and compares how
+ * each call changes the values on /metrics.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -77,8 +77,9 @@ class Server {
   }
 
   /**
-   * The ID of an added member depends on the time, and the size of a hash or an ID on its value. So labels name that
-   * member "added", and the byte counters are reduced by the size of the messages that the client saw.
+   * The ID of an added member depends on the time, and the size of a hash or an ID on its value. So labels
+   * name that member "added", and the byte counters are reduced by the size of the messages that the client
+   * saw.
    */
   async #scrape(): Promise<Map<string, number>> {
     const { body } = await httpGet(this.process.clientPort, "/metrics");

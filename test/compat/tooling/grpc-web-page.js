@@ -1,5 +1,5 @@
-// Calls a server with the official grpc-web client in its default format, text. package.ts bundles this file in a
-// project that has the packed npm package installed.
+// Calls a server with the official grpc-web client in its default format, text. package.ts bundles this file
+// in a project that has the packed npm package installed.
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { KV, Watch } from "etclite/gen/etcdserverpb/rpc_pb";
 import { GrpcWebClientBase, MethodDescriptor, MethodType } from "grpc-web";

@@ -13,7 +13,10 @@ const validators = ["@seriousme/openapi-schema-validator@2.11.0", "ajv@8.20.0"];
 
 // biome-ignore lint/suspicious/noExplicitAny: the document and the responses are what is being validated.
 type Json = any;
-/** Calls `/v3/PATH`, validates the exchange and returns the last message. Reads `lines` lines of an endless stream. */
+/**
+ * Calls `/v3/PATH`, validates the exchange and returns the last message. Reads `lines` lines of an endless
+ * stream.
+ */
 type Call = (path: string, request?: object, expected?: { status?: number; lines?: number }) => Promise<Json>;
 
 export async function checkOpenApi({ binary, dir, report }: ToolingSuite): Promise<void> {

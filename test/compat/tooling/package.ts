@@ -1,4 +1,6 @@
-/** In an empty project, the npm package's .proto files and generated types work with connect-es and grpc-web. */
+/**
+ * In an empty project, the npm package's .proto files and generated types work with connect-es and grpc-web.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

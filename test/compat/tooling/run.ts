@@ -1,4 +1,6 @@
-/** `npm run suite -- tooling`: standard API tools and shells work with the binary and the packed npm package. */
+/**
+ * `npm run suite -- tooling`: standard API tools and shells work with the binary and the packed npm package.
+ */
 
 import { Report } from "../../framework/report.ts";
 import { select } from "../../framework/select.ts";

@@ -1,4 +1,7 @@
-/** `npm run suite -- x509`: compares etclite's certificate chain and host name validation with Go's crypto/x509 on generated chains. */
+/**
+ * `npm run suite -- x509`: compares etclite's certificate chain and host name validation with Go's
+ * crypto/x509 on generated chains.
+ */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { parseArgs } from "node:util";
@@ -25,7 +28,9 @@ if (options.help) {
   process.exit(0);
 }
 
-/** One line of test/tools/x509-chains. Certificates are DER in base64; an empty error means that Go accepts. */
+/**
+ * One line of test/tools/x509-chains. Certificates are DER in base64; an empty error means that Go accepts.
+ */
 interface Chain {
   readonly roots: readonly string[];
   readonly presented: readonly string[];

@@ -1,4 +1,7 @@
-/** Runs patterns until it is killed: `attack.ts TARGET_JSON NAME...`. Its own process, so that it cannot delay the measuring client. */
+/**
+ * Runs patterns until it is killed: `attack.ts TARGET_JSON NAME...`. Its own process, so that it cannot delay
+ * the measuring client.
+ */
 import { setPriority } from "node:os";
 import { patterns, type Target } from "./patterns.ts";
 

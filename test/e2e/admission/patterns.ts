@@ -1,6 +1,7 @@
 /**
- * Clients that try to make a member hold memory or to delay its other clients. All input is valid HTTP, and none of it is fast:
- * each pattern keeps a fixed number of connections, and replaces those that the server closes.
+ * Clients that try to make a member hold memory or to delay its other clients. All input is valid HTTP, and
+ * none of it is fast: each pattern keeps a fixed number of connections, and replaces those that the server
+ * closes.
  */
 import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
@@ -64,7 +65,10 @@ function readSlowly(socket: Socket, bytesPerSecond: number): void {
   });
 }
 
-/** An HTTP/2 connection that only writes. With `isReading`, its windows never close; otherwise they never open. */
+/**
+ * An HTTP/2 connection that only writes. With `isReading`, its windows never close; otherwise they never
+ * open.
+ */
 function http2(socket: Socket, isReading: boolean) {
   const window = Buffer.concat([Buffer.of(0, 4), uint32(isReading ? 2 ** 30 : 0)]);
   socket.write(
@@ -152,7 +156,10 @@ function waitingRequests({ clientPort }: Target, cancels: boolean): void {
   });
 }
 
-/** Like `waitingRequests`, in ways that end the call or bypass the charge of a unary request while its handler holds it. */
+/**
+ * Like `waitingRequests`, in ways that end the call or bypass the charge of a unary request while its handler
+ * holds it.
+ */
 function abandonedRequests({ clientPort }: Target): void {
   const token = "unknown.999999999";
   const watchOf = (bytes: number) =>
@@ -183,7 +190,10 @@ function denseJson({ clientPort }: Target, token?: string): void {
   });
 }
 
-/** The patterns of the first group need no credentials. Those of the second are open to anyone while authentication is disabled. */
+/**
+ * The patterns of the first group need no credentials. Those of the second are open to anyone while
+ * authentication is disabled.
+ */
 export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   scrapes: ({ metricsPort }) => pages(metricsPort, "/metrics", true),
   "many-scrapers": ({ metricsPort }) => {

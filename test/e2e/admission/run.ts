@@ -1,8 +1,8 @@
 /**
- * `npm run suite -- admission`: three members with `--memory-limit 128MiB` and authentication. While each pattern runs against
- * the leader, and then all of them together, anonymous memory stays below the limit, the leader does not change, no lease is
- * lost, no request of a well-behaved client fails, and that client's p99 stays below one heartbeat interval. The last needs an
- * otherwise idle host.
+ * `npm run suite -- admission`: three members with `--memory-limit 128MiB` and authentication. While each
+ * pattern runs against the leader, and then all of them together, anonymous memory stays below the limit, the
+ * leader does not change, no lease is lost, no request of a well-behaved client fails, and that client's p99
+ * stays below one heartbeat interval. The last needs an otherwise idle host.
  */
 
 import assert from "node:assert/strict";
@@ -83,7 +83,9 @@ async function leadership(): Promise<{ at: number; term: bigint }> {
   return { at, term: all[at]!.raftTerm };
 }
 
-/** Calls `work` with pauses of `pauseMs` until `endMs`, and resolves to the sorted durations in milliseconds. */
+/**
+ * Calls `work` with pauses of `pauseMs` until `endMs`, and resolves to the sorted durations in milliseconds.
+ */
 async function repeat(endMs: number, pauseMs: number, work: () => Promise<unknown>): Promise<number[]> {
   const durations: number[] = [];
   while (performance.now() < endMs) {

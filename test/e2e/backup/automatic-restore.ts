@@ -1,4 +1,7 @@
-/** Executes the failure table of docs/operations/disaster-recovery.md, row by row, and the three values of `--recovery`. */
+/**
+ * Executes the failure table of docs/operations/disaster-recovery.md, row by row, and the three values of
+ * `--recovery`.
+ */
 
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -342,7 +345,8 @@ const others: Readonly<Record<string, Row>> = {
       for (let key = 0; key < 1000; key++) await site.first.client.put(`large/${key}`, value);
       await site.write("two");
       await site.loseDisks();
-      // The S3 client and the parts of an upload do not fit in the smallest limit. See docs/operations/memory.md.
+      // The S3 client and the parts of an upload do not fit in the smallest limit. See
+      // docs/operations/memory.md.
       const limitMiB = site.target.name.startsWith("s3:") ? 96 : 64;
       site.settings = { ...site.settings, "memory-limit": `${limitMiB}MiB` };
       await site.start();
@@ -380,7 +384,8 @@ const others: Readonly<Record<string, Row>> = {
       site.settings = { ...site.settings, witness: `${hub.urls[0]}/witness/site` };
       await site.start();
       await isProtected();
-      // The first restore replays the entry that added the witness, and the second one starts beside a record of a solo leader.
+      // The first restore replays the entry that added the witness, and the second one starts beside a record
+      // of a solo leader.
       for (const value of ["two", "three"]) {
         await eventually("a write", () => site.write(value, site.cluster.members[1]), { retryOnError: true });
         await site.loseDisks();

@@ -1,4 +1,7 @@
-/** Executes the failure table of docs/operations/encryption.md, row by row, on one cluster whose backup ages through all of them. */
+/**
+ * Executes the failure table of docs/operations/encryption.md, row by row, on one cluster whose backup ages
+ * through all of them.
+ */
 
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -137,7 +140,10 @@ class EncryptedBackupCluster {
     return exec(this.binary, ["utl", "drill", ...args]);
   }
 
-  /** Asserts that a member that lacks `key` starts no timeline as the leader, and that the alert's condition holds. */
+  /**
+   * Asserts that a member that lacks `key` starts no timeline as the leader, and that the alert's condition
+   * holds.
+   */
   async assertUploadsNothing(at: number, key: KeyFile): Promise<void> {
     const { name } = this.cluster.members[at]!;
     const timelines = async () =>

@@ -73,7 +73,10 @@ async function openBucket(dir: string): Promise<FaultyTarget> {
   };
 }
 
-/** Points this process's environment at the S3 server on `port`, creates a bucket, and returns a value for `--backup-to`. */
+/**
+ * Points this process's environment at the S3 server on `port`, creates a bucket, and returns a value for
+ * `--backup-to`.
+ */
 export async function createBucket(port: number): Promise<string> {
   Object.assign(process.env, {
     AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${port}`,

@@ -1,4 +1,7 @@
-/** Measures a server while it uploads a large snapshot and reads it back, without and with encryption. Linux only. */
+/**
+ * Measures a server while it uploads a large snapshot and reads it back, without and with encryption. Linux
+ * only.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** Backs up to an `rclone mount` with its default options, which has no hard links and accepts only sequential writes. */
+/**
+ * Backs up to an `rclone mount` with its default options, which has no hard links and accepts only sequential
+ * writes.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";

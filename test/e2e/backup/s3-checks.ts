@@ -1,4 +1,7 @@
-/** S3 checks of the `backup` suite: the contract against real servers, and the AWS settings in the compiled binary. */
+/**
+ * S3 checks of the `backup` suite: the contract against real servers, and the AWS settings in the compiled
+ * binary.
+ */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -21,7 +24,10 @@ import { pythonEnvironment } from "../../framework/tools.ts";
 import { createBucket } from "./faulty-targets.ts";
 import { listBackups } from "./restores.ts";
 
-/** LocalStack validates requests more strictly than SeaweedFS. It keeps no data across restarts, so it is never killed. */
+/**
+ * LocalStack validates requests more strictly than SeaweedFS. It keeps no data across restarts, so it is
+ * never killed.
+ */
 export async function checkLocalStack(report: Report, binary: string, dir: string): Promise<void> {
   const python = await pythonEnvironment("localstack", join(repository, "test", "tools", "localstack"));
   const port = await freePort();
@@ -115,7 +121,10 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
   console.log(`     the snapshot has ${snapshot.bytes} bytes`);
 }
 
-/** The binary bundles the SDK, which loads each credential source on demand, so the unit tests do not cover it. */
+/**
+ * The binary bundles the SDK, which loads each credential source on demand, so the unit tests do not cover
+ * it.
+ */
 export async function checkClientSettings(report: Report, binary: string, dir: string): Promise<void> {
   mkdirSync(dir, { recursive: true });
   const write = (name: string, text: string): string => {

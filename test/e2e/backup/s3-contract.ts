@@ -1,4 +1,6 @@
-/** The target contract against the S3 server in the environment. s3-checks.ts runs this file with `bun test`. */
+/**
+ * The target contract against the S3 server in the environment. s3-checks.ts runs this file with `bun test`.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {

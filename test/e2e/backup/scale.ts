@@ -32,7 +32,10 @@ const firstRevision = 1000;
 
 const spanMsOf = (files: number): number => (files / filesPerDay) * dayMs;
 
-/** Creates names only: all files are hard links to a few empty ones. `expiring` is the name of a file that is among the last to expire. */
+/**
+ * Creates names only: all files are hard links to a few empty ones. `expiring` is the name of a file that is
+ * among the last to expire.
+ */
 function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptions) {
   const spanMs = spanMsOf(files);
   const startMs = Date.now() - spanMs;
@@ -63,7 +66,10 @@ function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptio
   return { expiring, end };
 }
 
-/** Lets the server upload its first timeline, whose indexes are above those of the synthetic history. Returns its ID. */
+/**
+ * Lets the server upload its first timeline, whose indexes are above those of the synthetic history. Returns
+ * its ID.
+ */
 async function startOwnHistory({ binary, dir }: ScaleOptions, target: string): Promise<string> {
   const server = { binary, dir: join(dir, "server") };
   await (await ServerProcess.ready(server)).stop();

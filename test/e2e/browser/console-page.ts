@@ -89,7 +89,9 @@ export const node = (page: Page, name: string) =>
 export const screenshot = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
-/** Takes a screenshot at each screen size, after checking that nothing is too wide. Restores the desktop size. */
+/**
+ * Takes a screenshot at each screen size, after checking that nothing is too wide. Restores the desktop size.
+ */
 export async function screenshots(suite: ConsoleSuite, page: Page, name: string): Promise<void> {
   for (const screen of screens.toReversed()) {
     await page.setViewportSize(screen.viewport);

@@ -169,7 +169,9 @@ async function membership(scene: Scene): Promise<void> {
   const { suite, cluster, page, home } = scene;
   const added = await cluster.newMember();
   const dialog = page.getByRole("dialog");
-  /** The server rejects a change until the members have been connected for 5 s, or the learner has caught up. */
+  /**
+   * The server rejects a change until the members have been connected for 5 s, or the learner has caught up.
+   */
   const retryUntilAccepted = () =>
     eventually(
       "the change is accepted",

@@ -1,6 +1,6 @@
 /**
- * Follows docs/operations/production-deployment.md to give Chromium a client certificate. The console can use it, and a page from another origin
- * cannot.
+ * Follows docs/operations/production-deployment.md to give Chromium a client certificate. The console can use
+ * it, and a page from another origin cannot.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -71,7 +71,10 @@ export async function checkMutualTls(suite: ConsoleSuite): Promise<void> {
   );
 }
 
-/** Returns a page script that tries one put by each way in which a page can send a request. The key names the way. */
+/**
+ * Returns a page script that tries one put by each way in which a page can send a request. The key names the
+ * way.
+ */
 const putInEveryWay = (url: string): string => `(async (url) => {
   const json = (key) => JSON.stringify({ key: btoa(key) });
   const framed = (key) => new Uint8Array([0, 0, 0, 0, key.length + 2, 10, key.length, ...new TextEncoder().encode(key)]);

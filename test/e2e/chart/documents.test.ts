@@ -1,4 +1,7 @@
-/** The chart's README.md, schema and version agree with values.yaml and package.json. WRITE_TABLES=1 regenerates the first two. */
+/**
+ * The chart's README.md, schema and version agree with values.yaml and package.json. WRITE_TABLES=1
+ * regenerates the first two.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -71,7 +74,8 @@ describe("the Helm chart", () => {
     }
     const compare = (values: unknown, { properties }: Schema, path: string): void => {
       if (properties === undefined) return;
-      const known = Object.keys(properties).filter((name) => name !== "global" && path + name !== "enabled"); // set by a parent chart
+      // Set by a parent chart.
+      const known = Object.keys(properties).filter((name) => name !== "global" && path + name !== "enabled");
       const given = values as Record<string, unknown>;
       // A map that is empty by default has user-defined keys.
       if (Object.keys(given).length === 0) return;

@@ -35,7 +35,10 @@ export class Helm {
     return this.run(["lint", "--strict", chartDir], values);
   }
 
-  /** The objects that `helm template ARGS` renders; by default, the release `etclite` in the namespace `default`. */
+  /**
+   * The objects that `helm template ARGS` renders; by default, the release `etclite` in the namespace
+   * `default`.
+   */
   async objects(values: Values, args: readonly string[] = ["etclite", chartDir]): Promise<KubeObject[]> {
     const { status, stdout, stderr } = await this.run(["template", ...args], values);
     assert.equal(status, 0, stderr);

@@ -1,4 +1,6 @@
-/** The chart as a subchart, in other namespaces, with overridden settings, and upgraded over existing objects. */
+/**
+ * The chart as a subchart, in other namespaces, with overridden settings, and upgraded over existing objects.
+ */
 import assert from "node:assert/strict";
 import { cpSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -98,11 +98,15 @@ async function makeLeader(site: ScenarioContainers, member: string): Promise<voi
   );
 }
 
-/** A follower forwards renewals to the leader on a connection of its own, so writes can work while renewals fail. */
+/**
+ * A follower forwards renewals to the leader on a connection of its own, so writes can work while renewals
+ * fail.
+ */
 async function assertRenewsThrough(site: ScenarioContainers, follower: string): Promise<void> {
   const grant = async (ttl: number) => (await site.ctl(follower, `lease grant ${ttl}`)).split(" ")[1]!;
 
-  // Just after a move, etcd's follower often needs longer for a renewal than the 3 s that etcdctl waits. etclite gets no such allowance.
+  // Just after a move, etcd's follower often needs longer for a renewal than the 3 s that etcdctl waits.
+  // etclite gets no such allowance.
   if (!site.isEtclite) {
     const probe = await grant(600);
     const renews = async () => (await site.ctl(follower, `lease keep-alive --once ${probe}`)) !== "";

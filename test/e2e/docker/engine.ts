@@ -48,7 +48,10 @@ export class Engine {
     return engine;
   }
 
-  /** Runs a command line whose arguments contain no spaces, and returns its trimmed output. Rejects if it fails. */
+  /**
+   * Runs a command line whose arguments contain no spaces, and returns its trimmed output. Rejects if it
+   * fails.
+   */
   async run(line: string): Promise<string> {
     const { stdout } = await mustExec(this.#command, line.split(" ").filter(Boolean), { timeoutMs: 120_000 });
     return stdout.trim();

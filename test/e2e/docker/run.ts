@@ -1,4 +1,7 @@
-/** `npm run suite -- docker`: runs the same scenarios on an image of etcd and on etclite's, under real engines; see DESIGN.md. */
+/**
+ * `npm run suite -- docker`: runs the same scenarios on an image of etcd and on etclite's, under real
+ * engines; see DESIGN.md.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { dir as directory, file } from "../../../scripts/release/tar.ts";

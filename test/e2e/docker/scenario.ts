@@ -57,7 +57,10 @@ export class ScenarioContainers {
     return (await mustExec(this.setup.etcdctl, [endpoint, ...line.split(" ")])).stdout.trim();
   }
 
-  /** Waits until each container has accepted a write. The limit is far below the 600 s for which Docker's DNS responses may be cached. */
+  /**
+   * Waits until each container has accepted a write. The limit is far below the 600 s for which Docker's DNS
+   * responses may be cached.
+   */
   async untilWritable(...containers: readonly string[]): Promise<void> {
     for (const container of containers) {
       const accepts = async () => (await this.ctl(container, "--command-timeout=2s put probe 1")) === "OK";

@@ -1,4 +1,7 @@
-/** A release with TLS, authentication and encrypted backups to S3 goes through the chart's README.md while a client writes. */
+/**
+ * A release with TLS, authentication and encrypted backups to S3 goes through the chart's README.md while a
+ * client writes.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,4 +1,7 @@
-/** A release that starts with `initialClusterState=new`, as described under "Manual membership" in the chart's README.md. */
+/**
+ * A release that starts with `initialClusterState=new`, as described under "Manual membership" in the chart's
+ * README.md.
+ */
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { valueSets } from "../chart/values.ts";

@@ -1,4 +1,7 @@
-/** A Kubernetes cluster of one node: the control plane, containerd, a kubelet, kube-proxy, CoreDNS and local volumes. */
+/**
+ * A Kubernetes cluster of one node: the control plane, containerd, a kubelet, kube-proxy, CoreDNS and local
+ * volumes.
+ */
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -102,13 +105,18 @@ export class Node {
     );
   }
 
-  /** Makes the cluster's DNS return these addresses, by fully qualified name, whatever Kubernetes publishes. It takes up to a second. */
+  /**
+   * Makes the cluster's DNS return these addresses, by fully qualified name, whatever Kubernetes publishes.
+   * It takes up to a second.
+   */
   overrideDns(addresses: Readonly<Record<string, string>>): void {
     const lines = Object.entries(addresses).map(([name, address]) => `${address} ${name}\n`);
     this.writeFile("dns-overrides", lines.join(""));
   }
 
-  /** Keeps the routes of all Services as they are while `body` runs, as a busy node does for a few seconds. */
+  /**
+   * Keeps the routes of all Services as they are while `body` runs, as a busy node does for a few seconds.
+   */
   async withStalledProxy(body: () => Promise<void>): Promise<void> {
     const { pid } = this.#daemons.get("kube-proxy")!;
     process.kill(pid, "SIGSTOP");

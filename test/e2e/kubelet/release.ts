@@ -67,7 +67,10 @@ export class Release {
     await this.run(`helm upgrade etclite deploy/helm/etclite --reuse-values --set ${settings}`);
   }
 
-  /** Runs a shell script in the repository, with this namespace as the default, and returns its trimmed output. */
+  /**
+   * Runs a shell script in the repository, with this namespace as the default, and returns its trimmed
+   * output.
+   */
   run(script: string): Promise<string> {
     return this.#shell(script.replaceAll("-- etcdctl ", `-- etcdctl ${this.ctlFlags} `));
   }
@@ -154,7 +157,9 @@ export class Release {
 /** A step of a part. It continues with the state that the previous step has left. */
 export type Step = (name: string, body: () => Promise<unknown>) => Promise<void>;
 
-/** Requests a probe's path from a Pod, and returns whether the kubelet would count the response as a success. */
+/**
+ * Requests a probe's path from a Pod, and returns whether the kubelet would count the response as a success.
+ */
 export async function passesProbe({ address }: Pod, path: "/livez" | "/readyz"): Promise<boolean> {
   const signal = AbortSignal.timeout(5_000);
   const response = await fetch(`http://${address}:2381${path}`, { signal }).catch(() => undefined);

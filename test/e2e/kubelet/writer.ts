@@ -61,7 +61,10 @@ export class Writer {
     }
   }
 
-  /** Runs `body`, waits for further writes to succeed, and returns the outcomes of the writes that started meanwhile. */
+  /**
+   * Runs `body`, waits for further writes to succeed, and returns the outcomes of the writes that started
+   * meanwhile.
+   */
   async during(body: () => Promise<unknown>): Promise<Outcomes> {
     const outcomes: Outcomes = { acknowledged: 0, connectionErrors: [], writeErrors: [] };
     this.#outcomes = outcomes;

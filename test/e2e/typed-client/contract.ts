@@ -1,6 +1,6 @@
 /**
- * The behaviour of the public client on every transport and server. Each case gets an empty namespace. A name in
- * parentheses is the script in findings/ that records the mistake of another client or a surprise in etcd.
+ * The behaviour of the public client on every transport and server. Each case gets an empty namespace. A name
+ * in parentheses is the script in findings/ that records the mistake of another client or a surprise in etcd.
  */
 
 import {

@@ -195,7 +195,10 @@ export const failover: Readonly<Record<string, Case>> = {
   },
 };
 
-/** Runs the case with this name, from `contract`, `slowCases` or `failover`, with a new client and an empty namespace. */
+/**
+ * Runs the case with this name, from `contract`, `slowCases` or `failover`, with a new client and an empty
+ * namespace.
+ */
 export async function runCase(name: string, platform: Platform): Promise<void> {
   await using client = await platform.connect(platform.options);
   await (contract[name] ?? slowCases[name] ?? failover[name]!)(

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- typed-client` runs the cases of "etclite/client" against clusters of etclite and of etcd, and
- * in Chromium. `node` and `deno run -A` can run this file too.
+ * `npm run suite -- typed-client` runs the cases of "etclite/client" against clusters of etclite and of etcd,
+ * and in Chromium. `node` and `deno run -A` can run this file too.
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";

@@ -105,7 +105,10 @@ export class Cluster {
     await Promise.all(this.members.map((member) => member.ready()));
   }
 
-  /** Stops the member at index `at`, runs `between`, and starts the member with `binary`. Resolves once it is healthy. */
+  /**
+   * Stops the member at index `at`, runs `between`, and starts the member with `binary`. Resolves once it is
+   * healthy.
+   */
   async restart(
     at: number,
     binary: string,

@@ -168,8 +168,8 @@ export class ClusterMember {
   }
 
   /**
-   * Calls the JSON gateway, for tests that are not about elections: unlike `client`, it retries after timeouts and leader
-   * changes. Rejects with the server's error message.
+   * Calls the JSON gateway, for tests that are not about elections: unlike `client`, it retries after
+   * timeouts and leader changes. Rejects with the server's error message.
    */
   async post<T = Record<string, unknown>>(path: string, request: unknown = {}): Promise<T> {
     const endMs = performance.now() + timeoutMs;

@@ -1,6 +1,7 @@
 /**
- * A file system whose block device can stop completing writes: its image is on another file system, which is frozen. Unlike
- * strace, this works with Go binaries, and leaves the page cache working. It requires root on Linux.
+ * A file system whose block device can stop completing writes: its image is on another file system, which is
+ * frozen. Unlike strace, this works with Go binaries, and leaves the page cache working. It requires root on
+ * Linux.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

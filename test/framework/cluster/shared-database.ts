@@ -1,4 +1,7 @@
-/** The database of a cluster on a shared log: a PostgreSQL primary and a standby, which swap roles in each failover. */
+/**
+ * The database of a cluster on a shared log: a PostgreSQL primary and a standby, which swap roles in each
+ * failover.
+ */
 import { rmSync } from "node:fs";
 import { type PostgresOptions, PostgresServer, postgresUrl } from "../postgres.ts";
 import { PostgresLink } from "../postgres-link.ts";
@@ -30,7 +33,10 @@ export class SharedDatabase {
     return new SharedDatabase(primary, standby, options);
   }
 
-  /** The settings of the member `name`. Its URL lists the standby first, so the member must search for the primary. */
+  /**
+   * The settings of the member `name`. Its URL lists the standby first, so the member must search for the
+   * primary.
+   */
   async settingsFor(name: string): Promise<Settings> {
     const { primary, standby } = this;
     if (this.#options.hasLinks && !this.#links.has(name))
@@ -60,7 +66,10 @@ export class SharedDatabase {
     await this.promote();
   }
 
-  /** Stops the standby once it has everything that is committed now. `failOverToLagging` loses all later commits. */
+  /**
+   * Stops the standby once it has everything that is committed now. `failOverToLagging` loses all later
+   * commits.
+   */
   async stopReplication(): Promise<void> {
     await this.standby.catchUpWith(this.primary);
     await this.standby.stop();
@@ -73,7 +82,9 @@ export class SharedDatabase {
     await this.promote();
   }
 
-  /** Replaces the former primary with a new standby on the same port. Afterwards, a failover is safe again. */
+  /**
+   * Replaces the former primary with a new standby on the same port. Afterwards, a failover is safe again.
+   */
   async rebuildStandby(): Promise<void> {
     const { port, dir } = this.standby;
     await this.standby.kill();

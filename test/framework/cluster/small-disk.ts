@@ -21,7 +21,10 @@ export class SmallDisk {
     process.prependOnceListener("exit", this.#onExit);
   }
 
-  /** An ext4 disk is stored in the file `image`. Rejects with the output of `mount` if mounting is not permitted. */
+  /**
+   * An ext4 disk is stored in the file `image`. Rejects with the output of `mount` if mounting is not
+   * permitted.
+   */
   static async mount(
     dir: string,
     sizeBytes: number,

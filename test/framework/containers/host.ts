@@ -1,6 +1,7 @@
 /**
- * A private host for container engines and kubelets, which rewrite the firewall, the routes, /etc and kernel settings. It consists of
- * namespaces and a cgroup, so nothing remains when its first process exits. It has no route to the outside.
+ * A private host for container engines and kubelets, which rewrite the firewall, the routes, /etc and kernel
+ * settings. It consists of namespaces and a cgroup, so nothing remains when its first process exits. It has
+ * no route to the outside.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +15,10 @@ export const hostAddress = "198.51.100.1";
 const cgroupRoot = "/sys/fs/cgroup";
 const isCgroupV2 = existsSync(join(cgroupRoot, "cgroup.controllers"));
 
-/** Exits with status 2 unless this process is root and finds all commands. `packages` maps each command to its Debian package. */
+/**
+ * Exits with status 2 unless this process is root and finds all commands. `packages` maps each command to its
+ * Debian package.
+ */
 export function requireRootAnd(packages: Readonly<Record<string, string>>): void {
   const needed = Object.entries({ ip: "iproute2", iptables: "iptables", ...packages });
   const missing = needed.filter(([command]) => spawnSync("sh", ["-c", `command -v ${command}`]).status !== 0);
@@ -29,7 +33,8 @@ export function requireRootAnd(packages: Readonly<Record<string, string>>): void
 
 /**
  * Runs `script` on a new host, and resolves to its exit status. The script receives `setup` from `enterHost`.
- * The host keeps its files in `setup.dir`, which must be removed from outside, where none of the host's mounts exist.
+ * The host keeps its files in `setup.dir`, which must be removed from outside, where none of the host's
+ * mounts exist.
  */
 export async function runOnHost<Setup extends { readonly dir: string }>(
   script: string,
@@ -37,7 +42,8 @@ export async function runOnHost<Setup extends { readonly dir: string }>(
 ): Promise<number> {
   const groups = createCgroups(basename(setup.dir));
 
-  // The cgroup namespace starts at the group. In version 2, a group with processes cannot delegate controllers, so they move on to a leaf.
+  // The cgroup namespace starts at the group. In version 2, a group with processes cannot delegate
+  // controllers, so they move on to a leaf.
   const moveTo = (leaf: string) =>
     groups.map((group) => `echo $$ >'${join(group, leaf, "cgroup.procs")}'`).join(" && ");
   const command = [
@@ -69,7 +75,10 @@ export async function runOnHost<Setup extends { readonly dir: string }>(
   return status ?? 1;
 }
 
-/** The hierarchies of cgroup version 1, each with its controllers or name, its mount point and this process's group. */
+/**
+ * The hierarchies of cgroup version 1, each with its controllers or name, its mount point and this process's
+ * group.
+ */
 function hierarchies(): { readonly options: string; readonly mountPoint: string; readonly own: string }[] {
   const lines = readFileSync("/proc/self/cgroup", "utf8").matchAll(/^\d+:(.+?):(\/.*)$/gm);
   return [...lines].map(([, options = "", own = ""]) => {

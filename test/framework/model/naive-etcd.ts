@@ -1,7 +1,7 @@
 /**
- * A reference model of etcd's key space: one list of all changes, replayed from the start for each new state. It
- * is deliberately slow, so that it can be verified by reading. The real store is compared with it, and it was
- * itself compared with etcd 3.7.4 (see README.md).
+ * A reference model of etcd's key space: one list of all changes, replayed from the start for each new state.
+ * It is deliberately slow, so that it can be verified by reading. The real store is compared with it, and it
+ * was itself compared with etcd 3.7.4 (see README.md).
  */
 
 import { errors } from "../../../src/codec/errors/table.ts";
@@ -46,7 +46,9 @@ export class NaiveEtcd {
   compactRevision = -1;
   /** The number of rejected requests that would make etcd panic. */
   panicsAvoided = 0;
-  /** The last result of `stateAt`. Changes are only appended, so it is valid while their number is the same. */
+  /**
+   * The last result of `stateAt`. Changes are only appended, so it is valid while their number is the same.
+   */
   #lastState: { readonly revision: number; readonly changeCount: number; readonly state: State } | undefined;
 
   /**

@@ -1,6 +1,7 @@
 /**
- * A backup with one changed file, which is listed, verified and replayed as `utl restore` does. The first byte of an input selects
- * what the rest replaces: the entries file, the timeline's metadata, or the name of the entries file. Snapshots have their own target.
+ * A backup with one changed file, which is listed, verified and replayed as `utl restore` does. The first
+ * byte of an input selects what the rest replaces: the entries file, the timeline's metadata, or the name of
+ * the entries file. Snapshots have their own target.
  */
 import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";

@@ -1,4 +1,7 @@
-/** Connect and gRPC-web. The first byte of an input selects the method, the second the protocol and codec; the rest is the body. */
+/**
+ * Connect and gRPC-web. The first byte of an input selects the method, the second the protocol and codec; the
+ * rest is the body.
+ */
 
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, fromJsonString, toBinary, toJsonString } from "@bufbuild/protobuf";

@@ -1,6 +1,6 @@
 /**
- * Compares the gateway's stepwise JSON conversion with one call to the library. The first byte of an input selects the
- * message type; the rest is JSON.
+ * Compares the gateway's stepwise JSON conversion with one call to the library. The first byte of an input
+ * selects the message type; the rest is JSON.
  */
 
 import assert from "node:assert/strict";

@@ -24,7 +24,10 @@ const entry = (at: number, ofTerm: number): Entry => ({
   data: Uint8Array.of(at),
 });
 
-/** Matches the assertions that fail when the leader's entries conflict with committed ones. As in etcd, this is fatal by design. */
+/**
+ * Matches the assertions that fail when the leader's entries conflict with committed ones. As in etcd, this
+ * is fatal by design.
+ */
 const lostLog = /^raft: (?:the leader's append at|entry) \d+ conflicts with a committed entry/;
 
 /** Five entries, of which three are committed. */

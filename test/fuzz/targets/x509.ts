@@ -1,4 +1,7 @@
-/** Certificate chain validation. The first byte of an input selects the presented certificate that the rest of the input replaces. */
+/**
+ * Certificate chain validation. The first byte of an input selects the presented certificate that the rest of
+ * the input replaces.
+ */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";

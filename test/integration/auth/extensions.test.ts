@@ -1,5 +1,6 @@
 /**
- * Tests authorization of the Explore and Admin services, which matches that of the etcd calls that expose the same data.
+ * Tests authorization of the Explore and Admin services, which matches that of the etcd calls that expose the
+ * same data.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";

@@ -1,9 +1,10 @@
 /**
- * Checks authorization against its specification in docs/operations/authentication.md, with random permissions and requests.
+ * Checks authorization against its specification in docs/operations/authentication.md, with random
+ * permissions and requests.
  *
- * Two servers hold the same readable keys, and differ in all the others. A user sends both the same requests. The responses
- * must be equal, apart from the documented exceptions, and no key may change that the user may not write. A failure prints its
- * seed; reproduce it with `AUTH_SEED=… AUTH_RUNS=1`.
+ * Two servers hold the same readable keys, and differ in all the others. A user sends both the same requests.
+ * The responses must be equal, apart from the documented exceptions, and no key may change that the user may
+ * not write. A failure prints its seed; reproduce it with `AUTH_SEED=… AUTH_RUNS=1`.
  */
 import assert from "node:assert/strict";
 import { it } from "node:test";
@@ -152,7 +153,10 @@ class Run {
     await this.#onBoth(auth.authEnable, {});
   }
 
-  /** Writes a history with the same revisions on both servers. Each makes its own choices for the unreadable keys. */
+  /**
+   * Writes a history with the same revisions on both servers. Each makes its own choices for the unreadable
+   * keys.
+   */
   async setUpKeys(): Promise<void> {
     const random = this.#random;
     for (const ID of leases) await this.#onBoth(Lease.method.leaseGrant, { ID, TTL: 600n });
@@ -173,7 +177,9 @@ class Run {
     }
   }
 
-  /** Sends one request. Resolves to the outcome, or to undefined if the readable keys may differ from now on. */
+  /**
+   * Sends one request. Resolves to the outcome, or to undefined if the readable keys may differ from now on.
+   */
   async step(method: DescMethod): Promise<Outcome | undefined> {
     const ranges = [...this.#granted.values()].map(({ range }) => range);
     const single = keys

@@ -1,4 +1,6 @@
-/** Generates requests from their protobuf descriptors, so that a new field is covered without a change here. */
+/**
+ * Generates requests from their protobuf descriptors, so that a new field is covered without a change here.
+ */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import type { Prng } from "../../../src/lib/prng.ts";
 
@@ -20,7 +22,10 @@ export function randomRange(random: Prng): [key: string, rangeEnd: string] {
   return [key, random.pick(["", "", "\0", prefixEnd, prefixEnd, random.pick(keys), random.pick(keys)])];
 }
 
-/** Sets any subset of the fields. Most keys and ranges come from `likely`, so that many requests are permitted. */
+/**
+ * Sets any subset of the fields. Most keys and ranges come from `likely`, so that many requests are
+ * permitted.
+ */
 export function randomMessage(
   random: Prng,
   schema: DescMessage,

@@ -1,4 +1,6 @@
-/** Long-running calls end when their user is deleted or loses the permission, and survive every other change. */
+/**
+ * Long-running calls end when their user is deleted or loses the permission, and survive every other change.
+ */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { DescMethod, Message } from "@bufbuild/protobuf";

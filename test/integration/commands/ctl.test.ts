@@ -1,4 +1,7 @@
-/** Runs the less common commands of ctl against a real server. The `ctl` suite compares their output with etcdctl's. */
+/**
+ * Runs the less common commands of ctl against a real server. The `ctl` suite compares their output with
+ * etcdctl's.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

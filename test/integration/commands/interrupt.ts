@@ -1,4 +1,7 @@
-/** Interrupts a command that runs in the test's own process, without a signal that the test runner would also receive. */
+/**
+ * Interrupts a command that runs in the test's own process, without a signal that the test runner would also
+ * receive.
+ */
 
 const signals = ["SIGINT", "SIGTERM"] as const;
 

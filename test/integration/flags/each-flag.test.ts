@@ -1,6 +1,6 @@
 /**
- * Tests each flag in isolation: it is accepted, it is ignored only if docs/reference/configuration.md says so, and the
- * server starts with it.
+ * Tests each flag in isolation: it is accepted, it is ignored only if docs/reference/configuration.md says
+ * so, and the server starts with it.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

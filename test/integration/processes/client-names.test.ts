@@ -1,4 +1,7 @@
-/** The keys of `client-transport-security` for which etcd has no flag, and the address check of an https metrics port. */
+/**
+ * The keys of `client-transport-security` for which etcd has no flag, and the address check of an https
+ * metrics port.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { get } from "node:https";

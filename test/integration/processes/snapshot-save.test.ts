@@ -17,7 +17,8 @@ describe("snapshot save", () => {
     const sectors = 4096;
     const database = Buffer.alloc(sectors * 512, "data");
     const blob = Buffer.concat([database, createHash("sha256").update(database).digest()]);
-    // The limit is in sectors, so it can split the last write only if the checksum is not a message of its own.
+    // The limit is in sectors, so it can split the last write only if the checksum is not a message of its
+    // own.
     const snapshot: GrpcHandler = {
       kind: "single",
       onRequest: (call) => call.respond(encode("SnapshotResponse", { blob })),

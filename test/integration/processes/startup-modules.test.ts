@@ -1,4 +1,7 @@
-/** Tests that a server evaluates `@bufbuild/protobuf` only on first use. It runs on Bun, whose module cache lists ES modules too. */
+/**
+ * Tests that a server evaluates `@bufbuild/protobuf` only on first use. It runs on Bun, whose module cache
+ * lists ES modules too.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -45,7 +45,10 @@ export class MemberWithBackup {
     });
   }
 
-  /** Starts the member, writes `keys` until they are in the backup, and stops it. Resolves with the last revision. */
+  /**
+   * Starts the member, writes `keys` until they are in the backup, and stops it. Resolves with the last
+   * revision.
+   */
   async write(keys: readonly string[], options?: EtcdOptions): Promise<number> {
     await using etcd = await this.start(options);
     let revision = 0;

@@ -1,4 +1,7 @@
-/** An entry in a shared log is replayed by every member for ever, so the leader must not append one that cannot be applied. */
+/**
+ * An entry in a shared log is replayed by every member for ever, so the leader must not append one that
+ * cannot be applied.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ConfChange } from "../../../src/codec/conf-change.ts";

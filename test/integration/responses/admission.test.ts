@@ -1,4 +1,6 @@
-/** What a member admits from callers without an identity, and from a connection that has used up its share. */
+/**
+ * What a member admits from callers without an identity, and from a connection that has used up its share.
+ */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";

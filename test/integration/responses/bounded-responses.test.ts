@@ -160,7 +160,8 @@ describe("unread responses", () => {
     const { scheduler } = server.server.machine;
     const client = await server.stalledClient();
     const calls = 20;
-    // A stream always stops in the middle of its read. A unary read may finish first, or wait before it starts.
+    // A stream always stops in the middle of its read. A unary read may finish first, or wait before it
+    // starts.
     client.unary(1, "/etcdserverpb.KV/RangeStream", rangeMessage(all("l")));
     await eventually("the stream to block", () => server.ports.sendBudget.pendingBytes > 0);
     for (let i = 1; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));

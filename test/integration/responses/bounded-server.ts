@@ -80,8 +80,8 @@ export class BoundedServer {
   }
 
   /**
-   * Whether nothing is held, with `clients` still connected. The server counts a socket's backlog only when it writes to that socket, so
-   * each client first makes it write.
+   * Whether nothing is held, with `clients` still connected. The server counts a socket's backlog only when
+   * it writes to that socket, so each client first makes it write.
    */
   async holdsNothing(...clients: RawClient[]): Promise<boolean> {
     if (this.usedBytes > 0) await Promise.all(clients.map((client) => client.sync()));

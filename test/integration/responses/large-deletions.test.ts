@@ -1,4 +1,7 @@
-/** Deletions whose events or previous values exceed the send budget. The reference is a member that holds them in memory. */
+/**
+ * Deletions whose events or previous values exceed the send budget. The reference is a member that holds them
+ * in memory.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it, type TestContext } from "node:test";

@@ -1,7 +1,8 @@
 /**
- * The work of a request must not grow with data that it does not touch. Each request runs on two stores that differ only in such
- * data. The test counts the rows that SQLite returns to the reader and the writer. On Linux it also counts the bytes read from files,
- * which reveal a scan inside a statement. See src/api/grpc/DESIGN.md.
+ * The work of a request must not grow with data that it does not touch. Each request runs on two stores that
+ * differ only in such data. The test counts the rows that SQLite returns to the reader and the writer. On
+ * Linux it also counts the bytes read from files, which reveal a scan inside a statement. See
+ * src/api/grpc/DESIGN.md.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

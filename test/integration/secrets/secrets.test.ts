@@ -163,7 +163,10 @@ function hasSnapshot(target: string): boolean {
   }
 }
 
-/** Uses each secret in requests that succeed, are denied and are malformed. Returns the responses and the issued token. */
+/**
+ * Uses each secret in requests that succeed, are denied and are malformed. Returns the responses and the
+ * issued token.
+ */
 async function exercise(url: string, outputs: Map<string, string>): Promise<string> {
   const post = async (path: string, body: unknown, token?: string) => {
     const headers = { "content-type": "application/json", ...(token && { authorization: token }) };

@@ -1,4 +1,7 @@
-/** Revocation and retirement in a cluster with a cluster secret, as clients observe them. The members run in this process. */
+/**
+ * Revocation and retirement in a cluster with a cluster secret, as clients observe them. The members run in
+ * this process.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -131,7 +134,9 @@ class Host {
     await (await this.rootClient()).unary(retireSecrets, { ids: [idOf(secret)] });
   }
 
-  /** Sends a request on a new connection, whoever the server is. Resolves with the body, or with "rejected". */
+  /**
+   * Sends a request on a new connection, whoever the server is. Resolves with the body, or with "rejected".
+   */
   post(path: string, body: object, options: object): Promise<string> {
     const target = { host: "127.0.0.1", port: this.port, path, method: "POST", agent: false };
     return new Promise((resolve) => {
@@ -505,7 +510,9 @@ describe("a restore", () => {
 });
 
 describe("a snapshot from before a revocation", () => {
-  /** Returns a stopped host that has revoked one of two certificates, and issued a third, since the snapshot. */
+  /**
+   * Returns a stopped host that has revoked one of two certificates, and issued a third, since the snapshot.
+   */
   async function afterRevocation(options: EtcdOptions = {}) {
     const secret = generateSecret();
     const host = await Host.start(secret, { ...options, dataDir: newPath("data") });

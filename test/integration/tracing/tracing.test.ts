@@ -138,7 +138,8 @@ describe("distributed tracing", () => {
       samplingRatePerMillion: 1_000_000,
     });
     exporter.startSpan("the last", undefined, {})?.end(0);
-    // The flush has a time limit of one second, which a loaded host can exceed. The fake clock does not advance.
+    // The flush has a time limit of one second, which a loaded host can exceed. The fake clock does not
+    // advance.
     await withFakeTimers(() => exporter.stop());
     assert.equal(named("the last").length, 1);
   });

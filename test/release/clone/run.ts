@@ -114,7 +114,10 @@ await checkFresh("a clone can switch between runtimes", async () => {
 });
 report.finish();
 
-/** Runs `body` in a clone without ignored files. It must install the pinned versions and leave `git status` clean. */
+/**
+ * Runs `body` in a clone without ignored files. It must install the pinned versions and leave `git status`
+ * clean.
+ */
 function checkFresh(name: string, body: () => Promise<unknown>): Promise<void> {
   const check = async () => {
     await git("reset", "--hard");
@@ -126,7 +129,10 @@ function checkFresh(name: string, body: () => Promise<unknown>): Promise<void> {
   return report.check(name, check, timeoutMs);
 }
 
-/** Returns an environment whose PATH has `tools` and the system's commands, but no other runtime or package manager. */
+/**
+ * Returns an environment whose PATH has `tools` and the system's commands, but no other runtime or package
+ * manager.
+ */
 async function environmentWith(tools: readonly NpmBinary[]): Promise<NodeJS.ProcessEnv> {
   const bin = join(dir, `only-${tools[0]!.name}`);
   mkdirSync(bin);

@@ -1,6 +1,6 @@
 /**
- * Uses each feature that loads a library or a worker on demand, because a build can omit those or compile them incorrectly.
- * The `postgres` suite does the same for the shared log.
+ * Uses each feature that loads a library or a worker on demand, because a build can omit those or compile
+ * them incorrectly. The `postgres` suite does the same for the shared log.
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";

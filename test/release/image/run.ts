@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- image`: pushes a release's container image to a registry, and pulls it by digest. The `docker` and `kubelet` suites
- * run the image.
+ * `npm run suite -- image`: pushes a release's container image to a registry, and pulls it by digest. The
+ * `docker` and `kubelet` suites run the image.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

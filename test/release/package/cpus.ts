@@ -1,4 +1,6 @@
-/** Runs the npm package on Node on CPUs that the binary does not support, under QEMU's user-mode emulation. */
+/**
+ * Runs the npm package on Node on CPUs that the binary does not support, under QEMU's user-mode emulation.
+ */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -48,7 +50,10 @@ export async function checkCpus(dir: string, report: Report): Promise<void> {
   await report.check("serves on an x86-64 CPU without SSE4.2", onOldX64, timeoutMs);
 }
 
-/** Runs each command as the server of one data directory. Each must serve all earlier writes, and is killed after its own. */
+/**
+ * Runs each command as the server of one data directory. Each must serve all earlier writes, and is killed
+ * after its own.
+ */
 async function serveInTurns(dir: string, commands: readonly (readonly string[])[]): Promise<void> {
   const written = new Map<string, string>();
   const leases: bigint[] = [];
@@ -86,7 +91,10 @@ async function serveInTurns(dir: string, commands: readonly (readonly string[])[
   }
 }
 
-/** Returns a directory with Debian's `nodejs` for armhf and its dependencies. The host's own package database is not changed. */
+/**
+ * Returns a directory with Debian's `nodejs` for armhf and its dependencies. The host's own package database
+ * is not changed.
+ */
 async function debianNodeForArm(): Promise<string> {
   const root = join(toolsDir, `node-${debianRelease}-armhf`);
   await prepareOnce("Node for 32-bit ARM", root, async () => {

@@ -1,4 +1,7 @@
-/** Runs the examples and docs/clients/javascript-tooling.md as written, in a project that has the packed package installed. */
+/**
+ * Runs the examples and docs/clients/javascript-tooling.md as written, in a project that has the packed
+ * package installed.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync } from "node:fs";

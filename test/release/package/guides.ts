@@ -29,7 +29,10 @@ await client.kv.put("users/ada", "admin");
 setInterval(() => client.kv.put("config/color", "blue"), 100);
 `;
 
-/** By an excerpt of the block: its output, and whether it then keeps running. Other blocks only have to finish. */
+/**
+ * By an excerpt of the block: its output, and whether it then keeps running. Other blocks only have to
+ * finish.
+ */
 const expectations: Readonly<Record<string, readonly [output: RegExp, isEndless?: true]>> = {
   "// app.mts": [/KeyValue \{\n {2}key: 'greeting',\n {2}value: 'hello',[\s\S]*value: '10\.0\.0\.5:80'/],
   "// hello.mts": [/^put greeting hello from TypeScript$/m],

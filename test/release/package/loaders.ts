@@ -1,4 +1,7 @@
-/** Loads the package in each way that JavaScript projects do. Needs the esbuild and Jest of docs/clients/javascript-tooling.md. */
+/**
+ * Loads the package in each way that JavaScript projects do. Needs the esbuild and Jest of
+ * docs/clients/javascript-tooling.md.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** Runs examples/service on each runtime and as an executable, in a project that has the packed package installed. */
+/**
+ * Runs examples/service on each runtime and as an executable, in a project that has the packed package
+ * installed.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";

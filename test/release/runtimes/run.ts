@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- runtimes`: runs test files on Deno and on a current Node version; the tiers run them on Bun.
- * selection.ts lists the files that it runs by default. `deno task test` runs the fast tier with this script.
+ * `npm run suite -- runtimes`: runs test files on Deno and on a current Node version; the tiers run them on
+ * Bun. selection.ts lists the files that it runs by default. `deno task test` runs the fast tier with this
+ * script.
  */
 import { writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -34,10 +35,14 @@ interface Runtime extends NpmBinary {
   readonly counts: (output: string) => Counts | undefined;
 }
 
-/** The time limit of one process. It is shorter than the timeout in `.ci/run`, so that the files are named. */
+/**
+ * The time limit of one process. It is shorter than the timeout in `.ci/run`, so that the files are named.
+ */
 const fileMsMax = 600_000;
 
-/** Tests spend much of their time waiting for timers and disk I/O, so one process per core leaves cores idle. */
+/**
+ * Tests spend much of their time waiting for timers and disk I/O, so one process per core leaves cores idle.
+ */
 const concurrency = 2 * availableParallelism();
 
 const runtimes: readonly Runtime[] = [
@@ -51,8 +56,8 @@ const runtimes: readonly Runtime[] = [
     ...deno,
     test: ["test", "-A", "--no-check", "--quiet"],
     failures: /^ ERRORS $/m,
-    // Parses "ok | 12 passed (30 steps) | 0 failed | 1 ignored (1s)". Deno counts a `describe` as a test and its contents
-    // as steps.
+    // Parses "ok | 12 passed (30 steps) | 0 failed | 1 ignored (1s)". Deno counts a `describe` as a test and
+    // its contents as steps.
     counts: (output) => {
       const summary = output.match(/\d+ passed.* \| \d+ failed.*/g)?.at(-1);
       if (summary === undefined) return undefined;
@@ -150,7 +155,10 @@ for (const { runtime, batches } of runs) {
 if (options.fast) console.log("\nThis was the fast tier. The next one is: deno task test:integration");
 finishWith(sumOf(runs.flatMap(({ batches }) => batches)));
 
-/** Chooses the version of a runtime and installs it. The Bun or Deno that runs this script needs no installation, and so no npm. */
+/**
+ * Chooses the version of a runtime and installs it. The Bun or Deno that runs this script needs no
+ * installation, and so no npm.
+ */
 async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: string }> {
   const running = pinned.name === "node" ? undefined : process.versions[pinned.name];
   let version = running ?? pinned.version;

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { repository } from "../../framework/paths.ts";
 
 /**
- * The tests of the adapters to the runtime, and of complete servers, as path prefixes. The other code reaches the runtime through
- * these adapters. The e2e tier runs all files on Deno and Node.
+ * The tests of the adapters to the runtime, and of complete servers, as path prefixes. The other code reaches
+ * the runtime through these adapters. The e2e tier runs all files on Deno and Node.
  */
 export const runtimeDependent: readonly string[] = [
   "src/embed/npm/etcd",
@@ -25,15 +25,16 @@ export const dependsOnRuntime = (file: string): boolean =>
 
 const batchFilesMax = 12;
 /**
- * A top-level hook would also apply to other files' tests, those would start during a top-level `await`, and their memory
- * would be part of a measurement. Node starts the first tests while it still loads files, which would see a changed environment.
+ * A top-level hook would also apply to other files' tests, those would start during a top-level `await`, and
+ * their memory would be part of a measurement. Node starts the first tests while it still loads files, which
+ * would see a changed environment.
  */
 const needsOwnProcess =
   /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b|heapSnapshot|memoryUsage|process\.(env\S* = |chdir)/m;
 
 /**
- * Groups neighbouring files to run in one process, because loading the modules takes longer than most files' tests.
- * Integration tests take long and wait for their servers, so they run side by side.
+ * Groups neighbouring files to run in one process, because loading the modules takes longer than most files'
+ * tests. Integration tests take long and wait for their servers, so they run side by side.
  */
 export function batchesOf(files: readonly string[]): string[][] {
   const batches: string[][] = [];

@@ -1,4 +1,7 @@
-/** Loaded before the SQLite drivers' tests on Node, and in their workers: resolves better-sqlite3, which a clone does not install. */
+/**
+ * Loaded before the SQLite drivers' tests on Node, and in their workers: resolves better-sqlite3, which a
+ * clone does not install.
+ */
 import { registerHooks } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -1,4 +1,7 @@
-/** Three hosts follow the production guide, and then lose their quorum. Each check continues from the one before. */
+/**
+ * Three hosts follow the production guide, and then lose their quorum. Each check continues from the one
+ * before.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -49,7 +52,8 @@ const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
     for (const host of hosts)
       await host.must(installation.take("ReadWritePaths") + production.take(".aws/config"));
     for (const host of hosts) {
-      // Until all members have the setting, its absence is a problem, and the guide's advice for that applies.
+      // Until all members have the setting, its absence is a problem, and the guide's advice for that
+      // applies.
       await host.eventually("etclite ctl status || true", /quorum is not at risk|Any one member may stop/);
       await host.must("systemctl restart etclite");
     }

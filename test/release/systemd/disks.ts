@@ -1,4 +1,7 @@
-/** Disks that are missing at boot, or are pulled later. No check runs a command for the service after a disk is back. */
+/**
+ * Disks that are missing at boot, or are pulled later. No check runs a command for the service after a disk
+ * is back.
+ */
 import assert from "node:assert/strict";
 import { configFile, type Host } from "./host.ts";
 import { RemovableDisk } from "./removable-disk.ts";

@@ -18,7 +18,10 @@ export interface HostOptions {
   readonly share?: string;
 }
 
-/** Far above the 20 s for which a member may delay a start, and below systemd's timeouts, which must not be what ends a wait. */
+/**
+ * Far above the 20 s for which a member may delay a start, and below systemd's timeouts, which must not be
+ * what ends a wait.
+ */
 const commandTimeoutMs = 75_000;
 
 let hostCount = 0;

@@ -1,4 +1,7 @@
-/** What all hosts of a run share: the package, the root file system, a network without a route to the outside, and a cgroup. */
+/**
+ * What all hosts of a run share: the package, the root file system, a network without a route to the outside,
+ * and a cgroup.
+ */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
@@ -40,8 +43,8 @@ function cgroupOf(dir: string): string {
 }
 
 /**
- * Does what needs the network, and then runs the suite again with `--inside`, in namespaces whose end removes all of its processes,
- * mounts and links. Resolves with the exit status.
+ * Does what needs the network, and then runs the suite again with `--inside`, in namespaces whose end removes
+ * all of its processes, mounts and links. Resolves with the exit status.
  */
 export async function runInNamespaces(dir: string, binary: string, deb: string | undefined): Promise<number> {
   if (process.getuid?.() !== 0) throw new Error("the systemd suite must run as root");
@@ -69,7 +72,8 @@ export async function runInNamespaces(dir: string, binary: string, deb: string |
 
 /** Call it inside the namespaces. */
 export async function enterLab(dir: string): Promise<Lab> {
-  // systemd-nspawn keeps state in /run, and current versions of systemd need cgroup version 2 at the usual path.
+  // systemd-nspawn keeps state in /run, and current versions of systemd need cgroup version 2 at the usual
+  // path.
   await mustExec("mount", ["-t", "tmpfs", "run", "/run"]);
   if (existsSync(hybridCgroups)) await mustExec("mount", ["--bind", hybridCgroups, "/sys/fs/cgroup"]);
   await mustExec("ip", ["link", "add", "lan", "up", "type", "bridge"]);

@@ -9,7 +9,9 @@ const shortTimeouts = [`WatchdogSec=${periodMs}ms`, `TimeoutStartSec=${periodMs}
 /** A check that the watchdog stays silent must last this long. */
 const longMs = 2.5 * periodMs;
 
-/** Settings that delay every sync and positioned write of the server. `-D` keeps it the unit's main process. */
+/**
+ * Settings that delay every sync and positioned write of the server. `-D` keeps it the unit's main process.
+ */
 function slowDisk(delayMs: number): string[] {
   const calls = "fsync,fdatasync,pwrite64,pwritev,pwritev2";
   const strace = `strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=${calls} -e inject=${calls}:delay_enter=${delayMs}ms`;

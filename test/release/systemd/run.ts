@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the production guide and the disaster
- * recovery runbook, and injects faults. Needs root.
+ * `npm run suite -- systemd`: installs the Debian package in containers that run systemd, follows the
+ * production guide and the disaster recovery runbook, and injects faults. Needs root.
  */
 import { Report } from "../../framework/report.ts";
 import { select } from "../../framework/select.ts";

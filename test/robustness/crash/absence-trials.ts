@@ -1,4 +1,7 @@
-/** Fills the disks of cluster members, which close their client ports only while a peer serves. Mounting requires root on Linux. */
+/**
+ * Fills the disks of cluster members, which close their client ports only while a peer serves. Mounting
+ * requires root on Linux.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";

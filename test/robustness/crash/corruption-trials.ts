@@ -161,7 +161,8 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
     return await compare(api, prepared.model, Number(warning.exec(server.log())![1]));
   } catch (error) {
     if (error instanceof WrongDataError) return { kind: "wrong", why: error.message };
-    // A read has detected the corruption. The server must stay up and report it, and its log must name the file.
+    // A read has detected the corruption. The server must stay up and report it, and its log must name the
+    // file.
     if (!(await reportsCorruption(server))) {
       return {
         kind: "wrong",

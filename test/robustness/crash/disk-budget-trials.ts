@@ -1,4 +1,7 @@
-/** Runs members on small ext4 loop devices, and checks the formula for disk space in docs/operations/sizing.md. Requires root on Linux. */
+/**
+ * Runs members on small ext4 loop devices, and checks the formula for disk space in
+ * docs/operations/sizing.md. Requires root on Linux.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, writeFileSync } from "node:fs";
@@ -13,7 +16,9 @@ import { freePort } from "../../framework/ports.ts";
 import type { Report } from "../../framework/report.ts";
 
 const MiB = 1024 * 1024;
-/** The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes. */
+/**
+ * The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes.
+ */
 const spaceFor = (bytes: number, copies: 1 | 2, keys: number) =>
   1.25 * bytes + Math.max(4 * (10 + 32) * keys, (copies - 1) * bytes) + 8 * MiB;
 
@@ -159,7 +164,10 @@ async function databaseBytes({ member }: Host): Promise<number> {
   return Number((await member.post("maintenance/status"))["dbSize"]);
 }
 
-/** Writes the keys in scattered order from four clients, and compacts whenever the history has half of their size. */
+/**
+ * Writes the keys in scattered order from four clients, and compacts whenever the history has half of their
+ * size.
+ */
 async function overwrite(
   host: Host,
   { keys, valueBytes, writtenBytes, changesNothing }: Load,

@@ -87,7 +87,8 @@ export class Trial {
       model: this.model,
       leases: this.leases,
       journal,
-      // The number of the workload's draws depends on timing, and must not change the later choices of the trial.
+      // The number of the workload's draws depends on timing, and must not change the later choices of the
+      // trial.
       random: random.fork(),
       workers,
       round,

@@ -66,7 +66,9 @@ export class LeaseTracker {
     this.#leases.delete(id);
   }
 
-  /** Records that the server has just restarted, which gives each lease its full TTL and an election timeout. */
+  /**
+   * Records that the server has just restarted, which gives each lease its full TTL and an election timeout.
+   */
   restarted(): void {
     const now = performance.now();
     for (const lease of this.#leases.values()) lease.latest = now + 2 * secondMs + lease.ttlMs;

@@ -1,4 +1,7 @@
-/** A stopped cluster with copies of its data directories from three points in time, from which any cell of the table is built. */
+/**
+ * A stopped cluster with copies of its data directories from three points in time, from which any cell of the
+ * table is built.
+ */
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +12,9 @@ import type { ClusterMember, Settings } from "../../framework/cluster/member.ts"
 export type WalState = "intact" | "short" | "corrupt" | "missing";
 export type DatabaseState = "intact" | "behind" | "corrupt" | "missing";
 
-/** The number of keys in a database that is behind, in a short WAL, before the corrupt WAL entry, and in all. */
+/**
+ * The number of keys in a database that is behind, in a short WAL, before the corrupt WAL entry, and in all.
+ */
 export const keyCounts = { behind: 10, short: 15, corrupt: 17, all: 20 } as const;
 
 const valueFor = (n: number): string => `value of key ${n}.`;

@@ -1,4 +1,7 @@
-/** Builds every cell of the tables in src/server/datadir/DESIGN.md on the binary, takes the documented way out, and counts the keys. */
+/**
+ * Builds every cell of the tables in src/server/datadir/DESIGN.md on the binary, takes the documented way
+ * out, and counts the keys.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, truncateSync } from "node:fs";
@@ -21,8 +24,8 @@ import {
 } from "./recovery-copies.ts";
 
 /**
- * The way out, and the keys that a single member has afterwards. `continue`: it starts with a warning. `repair, loss`: the
- * repair must report a loss. `restore`: start and repair both fail, and name the backup.
+ * The way out, and the keys that a single member has afterwards. `continue`: it starts with a warning.
+ * `repair, loss`: the repair must report a loss. `restore`: start and repair both fail, and name the backup.
  */
 type SingleOutcome = readonly [
   way: "start" | "continue" | "repair" | "repair, loss" | "restore",
@@ -412,8 +415,8 @@ async function clusterLosses(check: Check): Promise<void> {
     assert.equal(await metric(member, "etclite_wal_losses_total"), 1);
   });
   await check("a member that its peers outvoted keeps its later writes", async (copies, member) => {
-    // Entries of one term and index cannot be distinguished, and peers that have lost elections repeat their terms. Their leader
-    // therefore needs a later term than any that the member has seen, and a shorter log.
+    // Entries of one term and index cannot be distinguished, and peers that have lost elections repeat their
+    // terms. Their leader therefore needs a later term than any that the member has seen, and a shorter log.
     await copies.startAll();
     await assertHealed(copies, all);
     let revision = "";

@@ -230,7 +230,8 @@ async function perform(
   try {
     revision = await call();
   } catch (error) {
-    if (!isIndeterminate(error)) journal.open.delete(operation); // rejected, so it must not appear in the history
+    // Rejected, so it must not appear in the history.
+    if (!isIndeterminate(error)) journal.open.delete(operation);
     throw error;
   }
   operation.revision = revision;

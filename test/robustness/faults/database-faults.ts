@@ -25,7 +25,10 @@ export class DatabaseFaults {
     return !this.#hasServerFault && !this.#cutMembers.has(name);
   }
 
-  /** Starts a fault of the servers, or of the links of the member `name`. Returns undefined if the chosen one has a fault. */
+  /**
+   * Starts a fault of the servers, or of the links of the member `name`. Returns undefined if the chosen one
+   * has a fault.
+   */
   async inject(name: string): Promise<StartedFault | undefined> {
     if (this.#random.chance(0.45)) return this.#cutMembers.has(name) ? undefined : this.#cut(name);
     if (this.#hasServerFault) return undefined;

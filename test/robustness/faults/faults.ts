@@ -1,4 +1,7 @@
-/** Seeded fault injection: kills, pauses, network partitions, full disks and database faults, several at a time. */
+/**
+ * Seeded fault injection: kills, pauses, network partitions, full disks and database faults, several at a
+ * time.
+ */
 import { rmSync } from "node:fs";
 import type { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
@@ -54,8 +57,9 @@ const exitWithinMs = 1_500;
 const leftBytesMax = 64 * 1024;
 
 /**
- * An interval during which a majority of members were running and connected in both directions. On a shared log, one
- * running member that can reach the database is enough. A witness counts while there is only one fault.
+ * An interval during which a majority of members were running and connected in both directions. On a shared
+ * log, one running member that can reach the database is enough. A witness counts while there is only one
+ * fault.
  */
 export interface QuorumTime {
   readonly fromMs: number;

@@ -6,7 +6,10 @@ export interface PartContext {
   readonly report: Report;
   /** The path of the server binary. Exits if there is none, so only the parts that start members call it. */
   binary(): string;
-  /** A temporary directory for this part. Only its owner can enter it, so PostgreSQL's files cannot be stored there. */
+  /**
+   * A temporary directory for this part. Only its owner can enter it, so PostgreSQL's files cannot be stored
+   * there.
+   */
   readonly dir: string;
   readonly seed: number;
 }

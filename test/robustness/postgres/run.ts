@@ -1,4 +1,6 @@
-/** `npm run suite -- postgres`: tests the shared log against PostgreSQL servers that the suite starts itself. */
+/**
+ * `npm run suite -- postgres`: tests the shared log against PostgreSQL servers that the suite starts itself.
+ */
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";

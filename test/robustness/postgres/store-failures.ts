@@ -1,4 +1,7 @@
-/** The log store under races, lost connections and failovers. Each check fails if the rule that it names is removed. */
+/**
+ * The log store under races, lost connections and failovers. Each check fails if the rule that it names is
+ * removed.
+ */
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { LogStore } from "../../../src/replication/shared/log-store.ts";
@@ -52,7 +55,9 @@ class LogStores {
     return link;
   }
 
-  /** Runs a script as the superuser in a transaction that stays open. Returns the function that commits it. */
+  /**
+   * Runs a script as the superuser in a transaction that stays open. Returns the function that commits it.
+   */
   async hold(script: string): Promise<() => Promise<unknown>> {
     const client = await this.primary.connect();
     this.cleanups.push(() => client.end());
@@ -342,7 +347,9 @@ const withSynchronousStandby: Checks<[standby: PostgresServer]> = {
   },
 };
 
-/** The standby has the log and a snapshot at index 3, and is down. `failOver` replaces the primary with it. */
+/**
+ * The standby has the log and a snapshot at index 3, and is down. `failOver` replaces the primary with it.
+ */
 const withLaggingStandby: Checks<[store: LogStore, failOver: () => Promise<void>]> = {
   async "publish guard: a failover during an upload publishes no incomplete snapshot"(
     _scene,

@@ -1,4 +1,7 @@
-/** Installs the host's tools, and builds the guest's kernel and initial RAM disk from the distribution's packages. */
+/**
+ * Installs the host's tools, and builds the guest's kernel and initial RAM disk from the distribution's
+ * packages.
+ */
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { exec, mustExec } from "../../framework/exec.ts";
@@ -19,8 +22,8 @@ const modules = [
 const guestTools = ["busybox", "strace", "nbd-client", "e2fsck"];
 
 /**
- * The loopback interface stays down and 127.0.0.1 is routed to the host, so that URLs mean the same on both sides. The guest
- * has no other route.
+ * The loopback interface stays down and 127.0.0.1 is routed to the host, so that URLs mean the same on both
+ * sides. The guest has no other route.
  */
 const init = `#!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -65,7 +68,10 @@ export async function installPackages(): Promise<void> {
   await onHost(`${aptGet} update; ${aptGet} install --yes --no-install-recommends ${missing.join(" ")}`);
 }
 
-/** Writes an initial RAM disk into `dir`, with `binary` as /bin/etclite. The kernel is downloaded once, and not installed. */
+/**
+ * Writes an initial RAM disk into `dir`, with `binary` as /bin/etclite. The kernel is downloaded once, and
+ * not installed.
+ */
 export async function buildBootFiles(kernelPackage: string, binary: string, dir: string): Promise<BootFiles> {
   const kernelDir = await unpackKernel(kernelPackage);
   const root = join(dir, "initrd-root");

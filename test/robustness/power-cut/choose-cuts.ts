@@ -16,7 +16,9 @@ export const isInside = (position: number, { from, to }: Span): boolean => from 
 
 const isDurable = ({ kind }: Request): boolean => kind !== "write";
 
-/** Returns cuts in the order of their positions. `samples` limits each kind of cut that is chosen at random. */
+/**
+ * Returns cuts in the order of their positions. `samples` limits each kind of cut that is chosen at random.
+ */
 export function chooseCuts(recorded: Recorded, samples: number, random: Random): Cut[] {
   const { requests, acknowledgements, phases } = recorded;
   const sample = (positions: readonly number[]) => sampleOf(positions, samples, random);
@@ -61,8 +63,9 @@ function suspiciousAcknowledgements({ requests, acknowledgements }: Recorded): n
 }
 
 /**
- * The ends of syncs: one for each distinct sequence of a sync and what was done since the previous one. A sync may commit
- * earlier renames and removals, but writes no other file's data, so this is where a missing sync shows.
+ * The ends of syncs: one for each distinct sequence of a sync and what was done since the previous one. A
+ * sync may commit earlier renames and removals, but writes no other file's data, so this is where a missing
+ * sync shows.
  */
 function afterDistinctSyncs({ calls, phases, acknowledgements }: Recorded): number[] {
   // Other scenarios would repeat the cuts of `store` during the start of their server.
@@ -84,7 +87,10 @@ function afterDistinctSyncs({ calls, phases, acknowledgements }: Recorded): numb
   return [...positions.values()];
 }
 
-/** The positions inside a span at which the cache is fullest: after a write, and before a flush or a FUA write. */
+/**
+ * The positions inside a span at which the cache is fullest: after a write, and before a flush or a FUA
+ * write.
+ */
 function beforeFlushes(requests: readonly Request[], { from, to }: Span): number[] {
   const positions: number[] = [];
   for (let position = from + 1; position < to; position++) {
@@ -94,7 +100,10 @@ function beforeFlushes(requests: readonly Request[], { from, to }: Span): number
   return positions;
 }
 
-/** Cuts that keep nothing of the cache leave the same disk until the next flush or FUA write. The last has the most to lose. */
+/**
+ * Cuts that keep nothing of the cache leave the same disk until the next flush or FUA write. The last has the
+ * most to lose.
+ */
 function withoutEquivalents(positions: readonly number[], requests: readonly Request[]): number[] {
   const sorted = positions.toSorted((a, b) => a - b);
   return sorted.filter((position, index) => {

@@ -1,4 +1,7 @@
-/** A disk with a volatile write cache, which records its requests so that the power can be cut at any of them afterwards. */
+/**
+ * A disk with a volatile write cache, which records its requests so that the power can be cut at any of them
+ * afterwards.
+ */
 import { closeSync, openSync, readSync } from "node:fs";
 import { Random } from "../../framework/random.ts";
 
@@ -7,7 +10,10 @@ const sectorBytes = 512;
 /** A power cut keeps or drops each aligned block of a write as a whole. F2FS and Btrfs rely on that. */
 const blockBytes = 4096;
 
-/** The contents of a disk, by sector number. Missing sectors hold zeros. Sectors are shared, and never modified. */
+/**
+ * The contents of a disk, by sector number. Missing sectors hold zeros. Sectors are shared, and never
+ * modified.
+ */
 export type Image = Map<number, Buffer>;
 
 export type Request =

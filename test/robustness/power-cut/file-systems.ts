@@ -17,7 +17,10 @@ export interface FileSystem {
   readonly isUnsafe?: boolean;
 }
 
-/** The defaults of a real disk, which is larger than this one. Lazy initialization would only add noise to the recording. */
+/**
+ * The defaults of a real disk, which is larger than this one. Lazy initialization would only add noise to the
+ * recording.
+ */
 const mke2fs = (options: string) =>
   `mke2fs -q -T default -E lazy_itable_init=0,lazy_journal_init=0 ${options}`;
 
@@ -38,7 +41,10 @@ function overlayOn(below: FileSystem): FileSystem {
   return { ...below, name: `overlay-${below.name}`, mount: mount.join("; "), unmount: "umount /data /under" };
 }
 
-/** A format or a mount option that reports the same `statfs` type as ext4, so that the WAL uses O_DSYNC on it too. */
+/**
+ * A format or a mount option that reports the same `statfs` type as ext4, so that the WAL uses O_DSYNC on it
+ * too.
+ */
 function likeExt4(name: string, formatOptions: string, mountOptions?: string): FileSystem {
   return { ...plain("ext4", mke2fs(formatOptions), mountOptions), name, isMain: false };
 }

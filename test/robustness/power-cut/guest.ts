@@ -1,4 +1,7 @@
-/** A Linux guest in QEMU, with a shell, a `Disk`, and a way to copy files in and out. It needs no hardware virtualization. */
+/**
+ * A Linux guest in QEMU, with a shell, a `Disk`, and a way to copy files in and out. It needs no hardware
+ * virtualization.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
@@ -12,8 +15,9 @@ import { Disk, diskBytes } from "./disk.ts";
 import { serveDisk } from "./nbd.ts";
 
 /**
- * Two paths to the same `Disk`. virtio-blk has no FUA, like most SD cards, so the kernel sends flushes instead. QEMU's other
- * controllers turn FUA into a flush themselves, which the kernel's own NBD client does not.
+ * Two paths to the same `Disk`. virtio-blk has no FUA, like most SD cards, so the kernel sends flushes
+ * instead. QEMU's other controllers turn FUA into a flush themselves, which the kernel's own NBD client does
+ * not.
  */
 export const devices = { withoutFua: "/dev/vda", withFua: "/dev/nbd0" } as const;
 
@@ -21,7 +25,10 @@ export const devices = { withoutFua: "/dev/vda", withFua: "/dev/nbd0" } as const
 const transferDevice = "/dev/vdb";
 const commandTimeoutMs = 300_000;
 
-/** Kernel options for emulation. Fixed addresses let QEMU reuse translated code, and a busy host must not discredit the fast clock. */
+/**
+ * Kernel options for emulation. Fixed addresses let QEMU reuse translated code, and a busy host must not
+ * discredit the fast clock.
+ */
 const speedOptions = "norandmaps mitigations=off init_on_alloc=0 tsc=reliable no_timer_check nowatchdog";
 
 /** Ports on 127.0.0.1 that lead to the same ports in the guest. */

@@ -25,8 +25,8 @@ export interface Recording {
   /** The phases that the scenario is about. The trial fails unless it cuts the power inside each. */
   readonly phases: Partial<Record<Phase, readonly Span[]>>;
   /**
-   * Does on the host what would follow the power cut, with the recovered contents of `filesDir` in `dir`, and returns what
-   * a client then finds.
+   * Does on the host what would follow the power cut, with the recovered contents of `filesDir` in `dir`, and
+   * returns what a client then finds.
    * @throws Error if the data is wrong or cannot be served.
    */
   readonly inspect: (dir: string) => Promise<Progress>;
@@ -73,7 +73,10 @@ export class RecordedServer {
     await this.guest.run(`${this.#command} ${args.join(" ")}`);
   }
 
-  /** Starts the server in the guest, and waits until it is healthy. Its data directory is `data` in `filesDir`, unless `flags` name another. */
+  /**
+   * Starts the server in the guest, and waits until it is healthy. Its data directory is `data` in
+   * `filesDir`, unless `flags` name another.
+   */
   async startServer(flags: readonly string[]): Promise<void> {
     const { client, peer } = this.guest.ports;
     const args = [

@@ -1,6 +1,6 @@
 /**
- * The syncs on the paths that this suite covers, and a build in which an environment variable removes any one of them. The
- * build is compiled from a patched copy of the sources, so the product has no such switch.
+ * The syncs on the paths that this suite covers, and a build in which an environment variable removes any one
+ * of them. The build is compiled from a patched copy of the sources, so the product has no such switch.
  */
 import assert from "node:assert/strict";
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -13,7 +13,10 @@ export interface SyncSite {
   readonly name: string;
   /** Relative to `src`. */
   readonly file: string;
-  /** A line or a part of one, in which `«` and `»` enclose the expression that syncs. It must occur once, or be the first after `below`. */
+  /**
+   * A line or a part of one, in which `«` and `»` enclose the expression that syncs. It must occur once, or
+   * be the first after `below`.
+   */
   readonly code: string;
   readonly below?: string;
   /** The expression that replaces it. Default: `undefined`. */

@@ -63,7 +63,9 @@ export const wal: Scenario = async (stage) => {
   return { phases: {}, inspect: (dir) => inspectMember(stage, dir) };
 };
 
-/** Grows the WAL until it has lost all its current entries. Only the trim itself syncs the database meanwhile. */
+/**
+ * Grows the WAL until it has lost all its current entries. Only the trim itself syncs the database meanwhile.
+ */
 async function fillUntilTrimmed(stage: RecordedServer): Promise<void> {
   const { calls } = stage.timeline;
   const earlierCalls = calls.length;
@@ -94,7 +96,8 @@ export const store: Scenario = async (stage) => {
     await workload.put(10, "page", "large");
   }
 
-  // A defragmentation includes checkpoints, which otherwise take ten seconds without a request or megabytes of rows.
+  // A defragmentation includes checkpoints, which otherwise take ten seconds without a request or megabytes
+  // of rows.
   await api.defragment();
   await workload.put(5, "small");
   await fillUntilTrimmed(stage);
@@ -174,7 +177,9 @@ export const restore: Scenario = async (stage) => {
   return { phases: { restore: [span] }, inspect };
 };
 
-/** An empty member restores the backup beside it, uploads a snapshot of the new history, and accepts writes. */
+/**
+ * An empty member restores the backup beside it, uploads a snapshot of the new history, and accepts writes.
+ */
 export const automaticRestore: Scenario = async (stage) => {
   const { binary, guest, workload, timeline } = stage;
   const flags = (dir: string) => [...backupFlags(dir), "--recovery=automatic"];

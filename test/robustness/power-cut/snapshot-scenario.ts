@@ -1,6 +1,7 @@
 /**
- * A lagging member in the guest installs a snapshot from a leader on the host. The third member then stops, so that the guest
- * must sync every later write. After a cut, the leader stays down, and the guest's data is the only source of those writes.
+ * A lagging member in the guest installs a snapshot from a leader on the host. The third member then stops,
+ * so that the guest must sync every later write. After a cut, the leader stays down, and the guest's data is
+ * the only source of those writes.
  */
 import { once } from "node:events";
 import { cpSync, rmSync } from "node:fs";

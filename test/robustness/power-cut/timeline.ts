@@ -33,7 +33,9 @@ export class Timeline {
   /** The completed calls that sync or change something below /data, in the order of completion. */
   readonly calls: Call[] = [];
   readonly #disk: Pick<Disk, "requests">;
-  /** The incomplete last line of the trace. strace writes the start of a line before it lets the call proceed. */
+  /**
+   * The incomplete last line of the trace. strace writes the start of a line before it lets the call proceed.
+   */
   #line = "";
   #lineFrom = 0;
   /** The calls whose lines another thread has interrupted, by thread. */
@@ -63,7 +65,10 @@ export class Timeline {
     }
   }
 
-  /** Returns the spans from a call that matches `first` to the next call that matches `last`, which may be the same one. */
+  /**
+   * Returns the spans from a call that matches `first` to the next call that matches `last`, which may be the
+   * same one.
+   */
   spans(first: RegExp, last: RegExp = first): Span[] {
     const spans: Span[] = [];
     let from: number | undefined;

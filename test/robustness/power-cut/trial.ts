@@ -38,7 +38,9 @@ export interface TrialResult {
 /** A power cut lost acknowledged data, or left data that is wrong or cannot be served. */
 export class DataLossError extends Error {}
 
-/** @throws DataLossError for the first cut that fails. Any other error means that the trial itself has failed. */
+/**
+ * @throws DataLossError for the first cut that fails. Any other error means that the trial itself has failed.
+ */
 export async function runTrial(options: TrialOptions): Promise<TrialResult> {
   const { dir, fileSystem, samples, random } = options;
   mkdirSync(dir, { recursive: true });

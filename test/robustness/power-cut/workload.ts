@@ -1,6 +1,6 @@
 /**
- * A client that sends one request at a time, so that each acknowledgement has a position on the disk, and the checks of what
- * a restarted server returns.
+ * A client that sends one request at a time, so that each acknowledgement has a position on the disk, and the
+ * checks of what a restarted server returns.
  */
 import { KV } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Random } from "../../framework/random.ts";
@@ -14,7 +14,9 @@ import type { Progress } from "./timeline.ts";
 const sizes = {
   /** Stored in SQLite's rows. */
   small: [1, 1_500],
-  /** Stored in the value file. Some of these WAL writes cover exactly one page, which F2FS treats differently. */
+  /**
+   * Stored in the value file. Some of these WAL writes cover exactly one page, which F2FS treats differently.
+   */
   page: [3_000, 4_000],
   /** Too large for direct I/O, so the WAL writes them through the page cache. */
   large: [66_000, 160_000],

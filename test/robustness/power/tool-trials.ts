@@ -1,4 +1,7 @@
-/** Cuts the power just after auxiliary files were replaced: a snapshot, a context file, a rotated log and the backup's position. */
+/**
+ * Cuts the power just after auxiliary files were replaced: a snapshot, a context file, a rotated log and the
+ * backup's position.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";

@@ -1,6 +1,6 @@
 /**
- * Three hosts on one network, set up according to docs/operations/clustering.md, docs/operations/tls.md and docs/operations/backup.md and then
- * left unattended.
+ * Three hosts on one network, set up according to docs/operations/clustering.md, docs/operations/tls.md and
+ * docs/operations/backup.md and then left unattended.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

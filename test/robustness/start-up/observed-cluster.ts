@@ -164,7 +164,10 @@ export class Member {
     return kvs.map(({ key }) => atob(key));
   }
 
-  /** Resolves with the keys of the first successful read, or with the message with which the member exits, halts or waits. */
+  /**
+   * Resolves with the keys of the first successful read, or with the message with which the member exits,
+   * halts or waits.
+   */
   async outcome(): Promise<string[] | string> {
     let result: string[] | string | undefined;
     await eventually(
@@ -276,7 +279,9 @@ export class ObservedCluster {
     };
   }
 
-  /** Starts the members that are not running, and requires all to serve the expected keys without an operator. */
+  /**
+   * Starts the members that are not running, and requires all to serve the expected keys without an operator.
+   */
   async serve(members = this.all): Promise<void> {
     for (const member of members) if (!member.isRunning) member.start();
     await Promise.all(
@@ -311,7 +316,10 @@ export class ObservedCluster {
     }
   }
 
-  /** Compares with the previous write only after a jump, because a test may go back to an image together with `issued`. */
+  /**
+   * Compares with the previous write only after a jump, because a test may go back to an image together with
+   * `issued`.
+   */
   #checkTerm({ revision, cluster_id: clusterId, raft_term: text }: Reply["header"]): void {
     const term = Number(text);
     const last = this.#lastWrite;

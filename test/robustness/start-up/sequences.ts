@@ -1,4 +1,7 @@
-/** Runs documented recoveries one after another, with writes in between. A lost disk must then restore the last served state. */
+/**
+ * Runs documented recoveries one after another, with writes in between. A lost disk must then restore the
+ * last served state.
+ */
 import assert from "node:assert/strict";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +20,10 @@ interface Context {
   readonly images: { readonly dir: string; readonly keys: readonly string[]; readonly revision: number }[];
 }
 
-/** Each begins with all members stopped and a complete backup. The members that it leaves stopped are then started. */
+/**
+ * Each begins with all members stopped and a complete backup. The members that it leaves stopped are then
+ * started.
+ */
 const steps = {
   force,
   async "forgotten-force"(context: Context) {
@@ -52,7 +58,10 @@ const steps = {
     site.first.notePrecious();
     if (site.shape.size === 1 && site.shape.backup !== "restore") await recover(context);
   },
-  /** The image has an ID that the cluster has removed since, and starts before any peer can report the removal. */
+  /**
+   * The image has an ID that the cluster has removed since, and starts before any peer can report the
+   * removal.
+   */
   async "removed-image"(context: Context): Promise<void> {
     const { site, images } = context;
     await steps.corrupt(context);

@@ -1,4 +1,7 @@
-/** Starts a member from real data directories in which one entry, or the database with the WAL, is missing, empty, zeroed or renamed. */
+/**
+ * Starts a member from real data directories in which one entry, or the database with the WAL, is missing,
+ * empty, zeroed or renamed.
+ */
 import assert from "node:assert/strict";
 import { existsSync, linkSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -144,7 +147,10 @@ function hasTriedToHeal(action: string, log: string, names: readonly string[]): 
   return action === "heal" && lacksPosition && log.includes("failed to repair or restore");
 }
 
-/** Whether the server did what `utl check` has announced. That does not contact the peers, which may replace the member. */
+/**
+ * Whether the server did what `utl check` has announced. That does not contact the peers, which may replace
+ * the member.
+ */
 function agrees(action: string, isServing: boolean, log: string, { size }: Shape): boolean {
   const [hasRestored, hasHealed] = [
     log.includes("restored the backup"),

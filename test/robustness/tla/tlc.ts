@@ -11,7 +11,9 @@ const timeoutMs = 1_800_000;
 
 export const downloadTlc = (): Promise<string> => mavenJar(artifact, sha256);
 
-/** Checks `module`.tla in `dir` with `module`.cfg, and returns the output. `javaFlags` are passed to the JVM. */
+/**
+ * Checks `module`.tla in `dir` with `module`.cfg, and returns the output. `javaFlags` are passed to the JVM.
+ */
 export async function runTlc(
   jar: string,
   dir: string,

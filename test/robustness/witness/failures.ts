@@ -1,4 +1,7 @@
-/** One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that no write was lost. */
+/**
+ * One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that
+ * no write was lost.
+ */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";

@@ -1,4 +1,7 @@
-/** `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the witness's traffic. */
+/**
+ * `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the
+ * witness's traffic.
+ */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, writeFileSync } from "node:fs";
@@ -20,7 +23,10 @@ const pauseMsMax = 3_000;
 const checksPerDay = 2 * 24;
 const bytesPerDayMax = 1_000_000;
 
-/** Checks that a healthy pair leaves the witness alone, and extrapolates the hourly checks from one `witness status`. */
+/**
+ * Checks that a healthy pair leaves the witness alone, and extrapolates the hourly checks from one
+ * `witness status`.
+ */
 async function traffic({ start }: Context): Promise<void> {
   const pair = await start();
   const [leader] = await pair.roles();
@@ -29,7 +35,8 @@ async function traffic({ start }: Context): Promise<void> {
     await eventually("the connections are closed", () => links.every((link) => link.openConnections === 0), {
       timeoutMs: 15_000,
     });
-    // Each segment and its acknowledgement have 66 bytes of headers. Opening and closing a connection takes 7 packets.
+    // Each segment and its acknowledgement have 66 bytes of headers. Opening and closing a connection takes 7
+    // packets.
     const packets = ({ shape }: (typeof links)[number]) =>
       2 * (shape.chunks + shape.bytes / 1_400) + 7 * shape.connections;
     return Math.round(links.reduce((sum, link) => sum + link.shape.bytes + 66 * packets(link), 0));
@@ -144,7 +151,8 @@ for (const kind of kinds) {
 
     for (const [name, scenario] of Object.entries(scenarios)) {
       const skip = name.endsWith("disk stalls") && !requiresTools ? stallsUnsupportedReason() : undefined;
-      // Bun ignores the timeout of a `before` hook, so the first selected scenario builds and starts the store.
+      // Bun ignores the timeout of a `before` hook, so the first selected scenario builds and starts the
+      // store.
       it(name, { timeout: 3_600_000, skip }, async () => {
         hub ??= await WitnessServer.start(kind, join(dir, kind));
         await withTimeout(run(scenario), 180_000);

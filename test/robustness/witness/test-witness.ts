@@ -1,4 +1,7 @@
-/** The server that stores a witness in a test: etcd with TLS and a password, or SeaweedFS ("s3") or MinIO with TLS. */
+/**
+ * The server that stores a witness in a test: etcd with TLS and a password, or SeaweedFS ("s3") or MinIO with
+ * TLS.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
@@ -132,7 +135,9 @@ export class WitnessServer {
     else await this.#s3.send(new PutObjectCommand({ ...objectOf(key), Body: value }));
   }
 
-  /** Returns a witness with a new key, for the members `n1` and `n2`, each `delayMs` away in each direction. */
+  /**
+   * Returns a witness with a new key, for the members `n1` and `n2`, each `delayMs` away in each direction.
+   */
   async newWitness(delayMs = 25): Promise<TestWitness> {
     const key = `/witness/${++this.#keyCount}`;
     const open = () => PostgresLink.open({ port: this.#port });

@@ -89,7 +89,10 @@ export class WitnessedCluster {
     await eventually("writes are acknowledged", isWritten, { timeoutMs: 30_000 });
   }
 
-  /** Runs `action`, waits for writes, and returns the longest time in milliseconds without an acknowledged write. */
+  /**
+   * Runs `action`, waits for writes, and returns the longest time in milliseconds without an acknowledged
+   * write.
+   */
   async pauseOf(action: () => unknown): Promise<number> {
     await this.untilWritten();
     const first = this.#acknowledged.length - 1;
@@ -121,7 +124,9 @@ export class WitnessedCluster {
     }
   }
 
-  /** Excuses the loss of the writes that were acknowledged after `sinceMs` on the `performance.now()` clock. */
+  /**
+   * Excuses the loss of the writes that were acknowledged after `sinceMs` on the `performance.now()` clock.
+   */
   forfeitWrites(sinceMs: number): void {
     this.#acknowledged = this.#acknowledged.filter(({ doneMs }) => doneMs <= sinceMs);
   }
@@ -134,7 +139,9 @@ export class WitnessedCluster {
     return { ...result, output: result.stdout + result.stderr };
   }
 
-  /** Runs the binary with `args` from a member's log, which are quoted for a shell. @throws Error if it fails. */
+  /**
+   * Runs the binary with `args` from a member's log, which are quoted for a shell. @throws Error if it fails.
+   */
   async runPrinted(args: string): Promise<void> {
     await mustExec("sh", ["-c", `"$0" ${args}`, this.#binary], { env: cleanEnvironment() });
   }

@@ -37,7 +37,10 @@ export class MembersCheck {
     this.#nowMs = nowMs;
   }
 
-  /** Checks that no term has two leaders, and that only a member with a loss recovers. Called for each Ready of each member. */
+  /**
+   * Checks that no term has two leaders, and that only a member with a loss recovers. Called for each Ready
+   * of each member.
+   */
   onReady(member: SimMember, node: RawNode, { softState }: Ready): void {
     if (node.isRecovering) {
       if (!member.hasLostWrites && !this.#recovered.has(member))

@@ -35,8 +35,8 @@ export class WatchCheck {
   }
 
   /**
-   * Call when the log has lost entries. The watcher may have received their events, or may still do so. From now on it is only
-   * checked that a revision jump cancels it.
+   * Call when the log has lost entries. The watcher may have received their events, or may still do so. From
+   * now on it is only checked that a revision jump cancels it.
    */
   logRolledBack(): void {
     this.#mayHaveLostEvents = true;

@@ -1,4 +1,7 @@
-/** A client that writes several keys at once, reads ranges, sends transactions with only compares, and compacts. */
+/**
+ * A client that writes several keys at once, reads ranges, sends transactions with only compares, and
+ * compacts.
+ */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
   CompactionRequestSchema,

@@ -7,7 +7,9 @@ import { KeyPool, RegisterClient } from "./register-client.ts";
 import { WatchClient } from "./watch-client.ts";
 import type { Workload } from "./workload.ts";
 
-/** Starts the clients of keys and leases. They, their registers and their leases are numbered from `first`. */
+/**
+ * Starts the clients of keys and leases. They, their registers and their leases are numbered from `first`.
+ */
 export function startKeyClients(workload: Workload, random: Prng, first = 0): void {
   const pool = new KeyPool(3 + random.below(4), first);
   const count = 3 + random.below(5);

@@ -1,4 +1,7 @@
-/** Checks that the equivalent of each etcd bug is detected, and that test/sim/etcd-bugs/RESULTS.md lists them all. */
+/**
+ * Checks that the equivalent of each etcd bug is detected, and that test/sim/etcd-bugs/RESULTS.md lists them
+ * all.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

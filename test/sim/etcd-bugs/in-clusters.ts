@@ -252,7 +252,8 @@ const eventsBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns old events",
   equivalent: "A watcher on a future revision receives the next event, regardless of its revision.",
-  // If the earlier revision is compacted before the watcher has read it, the watcher is wrongly cancelled instead.
+  // If the earlier revision is compacted before the watcher has read it, the watcher is wrongly cancelled
+  // instead.
   found: /watches are (ordered and unique: .* got an event of revision|complete: .* is compacted)/,
   firstSeed: 2,
   faults: ["partition", "freeze"],

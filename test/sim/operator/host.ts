@@ -1,4 +1,7 @@
-/** A simulated host with a cluster secret. Its secret file and its trust record outlast its member's data. TLS is modelled. */
+/**
+ * A simulated host with a cluster secret. Its secret file and its trust record outlast its member's data. TLS
+ * is modelled.
+ */
 import { createHmac } from "node:crypto";
 import { enableAuthAtStartup } from "../../../src/server/auth/enable-at-startup.ts";
 import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";

@@ -1,4 +1,7 @@
-/** What the commands have acknowledged, and which hosts must know it. It never reads a record, so that it can verify them. */
+/**
+ * What the commands have acknowledged, and which hosts must know it. It never reads a record, so that it can
+ * verify them.
+ */
 import type { ResponseHeader } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { Credential, Host } from "./host.ts";
 
@@ -34,7 +37,10 @@ export class Ledger {
     for (const entry of this.#entries.values()) for (const holder of holders) entry.holders.add(holder);
   }
 
-  /** Drops the entries of which none of `remaining` knows. Returns the retired credentials among them, which may work again. */
+  /**
+   * Drops the entries of which none of `remaining` knows. Returns the retired credentials among them, which
+   * may work again.
+   */
   keepOnly(remaining: readonly Holder[]): Credential[] {
     const lost = [...this.#entries.values()].filter(
       ({ holders }) => !remaining.some((one) => holders.has(one)),

@@ -1,6 +1,7 @@
 /**
- * Runs a random sequence of an operator's commands on three hosts with a cluster secret, while one host is off or cut off. No retired
- * credential may work, no honest member may be removed, and neither the term nor the revision may fall. See ../DESIGN.md.
+ * Runs a random sequence of an operator's commands on three hosts with a cluster secret, while one host is
+ * off or cut off. No retired credential may work, no honest member may be removed, and neither the term nor
+ * the revision may fall. See ../DESIGN.md.
  */
 import { revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { createText } from "../../../src/backup/target.ts";
@@ -188,7 +189,10 @@ export class OperatorSimulation {
     this.#ledger.checkHeader(fromBinary("PutResponse", response).header!);
   }
 
-  /** The holder of a retired credential tries the host that has missed the retirement, whose link then returns. */
+  /**
+   * The holder of a retired credential tries the host that has missed the retirement, whose link then
+   * returns.
+   */
   async #attack(credential: Credential): Promise<void> {
     const site = this.#site;
     const host = this.#absent;
@@ -215,7 +219,10 @@ export class OperatorSimulation {
     }
   }
 
-  /** A thief with a retired secret and the backup's credentials stores a record that would end the current secret and its certificates. */
+  /**
+   * A thief with a retired secret and the backup's credentials stores a record that would end the current
+   * secret and its certificates.
+   */
   async #forgeRecord(stolen: SecretFile): Promise<void> {
     const valid = this.#ledger.credentials({ isRetired: false }).filter((one) => one.kind === "certificate");
     const text = sealRecord(stolen, {
@@ -245,7 +252,8 @@ export class OperatorSimulation {
 
   async #revoke(): Promise<void> {
     const site = this.#site;
-    // Only a certificate that the cluster lists can be revoked, and the absent host may be the only one to know of another.
+    // Only a certificate that the cluster lists can be revoked, and the absent host may be the only one to
+    // know of another.
     const [host] = this.#present;
     const valid = this.#ledger.credentials({ isRetired: false }).filter((one) => one.kind === "certificate");
     const listed = valid.filter((one) => host!.admits(one));
@@ -262,7 +270,9 @@ export class OperatorSimulation {
     await this.#attack(credential);
   }
 
-  /** Marks everything from the current secret of `file` as retired, and returns an auth token of that secret. */
+  /**
+   * Marks everything from the current secret of `file` as retired, and returns an auth token of that secret.
+   */
   #retireAllOf(file: SecretFile, hosts: readonly Host[]): Credential {
     const token = tokenSignedWith(file.secrets[0]!);
     const signed = this.#ledger
@@ -362,7 +372,10 @@ export class OperatorSimulation {
     if (bytes !== undefined) this.#snapshots.push({ bytes, revision: this.#ledger.revision });
   }
 
-  /** Restores any earlier snapshot on all hosts. The absent one stays away, unless `--force-new-cluster` is in use. */
+  /**
+   * Restores any earlier snapshot on all hosts. The absent one stays away, unless `--force-new-cluster` is in
+   * use.
+   */
   async #restore(): Promise<void> {
     const site = this.#site;
     const restore = this.#pickRestore();
@@ -436,7 +449,10 @@ export class OperatorSimulation {
     await this.#growFrom(survivor, { mustRefuse: isSecondTime });
   }
 
-  /** Starts only `survivor`, which has `--force-new-cluster`, and then adds the other hosts without their data. */
+  /**
+   * Starts only `survivor`, which has `--force-new-cluster`, and then adds the other hosts without their
+   * data.
+   */
   async #growFrom(survivor: Host, { mustRefuse }: { readonly mustRefuse: boolean }): Promise<void> {
     const site = this.#site;
     const { member } = survivor;

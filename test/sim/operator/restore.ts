@@ -1,4 +1,7 @@
-/** Builds the disks of a restored member from a snapshot file, with the steps of `utl snapshot restore` and `utl restore`. */
+/**
+ * Builds the disks of a restored member from a snapshot file, with the steps of `utl snapshot restore` and
+ * `utl restore`.
+ */
 import { finalizeBackend } from "../../../src/backup/restore/restore-backup.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";

@@ -148,7 +148,10 @@ export class SimHosts {
     return this.#network.call(host.member, path, bytes, metadata, peer);
   }
 
-  /** Repeats a request of `etclite ctl` on the connected hosts until it succeeds, or fails with an error that `isDone` matches. */
+  /**
+   * Repeats a request of `etclite ctl` on the connected hosts until it succeeds, or fails with an error that
+   * `isDone` matches.
+   */
   async ctl([path, bytes]: Request, isDone?: RegExp): Promise<Uint8Array> {
     let result: CallResult | undefined;
     for (let attempt = 0; attempt < 60; attempt++) {

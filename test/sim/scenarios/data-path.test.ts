@@ -33,7 +33,10 @@ async function started() {
     );
     return client.wait(Promise.all(calls));
   };
-  /** Sends all requests on one stream. Returns the responses as [id, TTL] and the simulated time that they took. */
+  /**
+   * Sends all requests on one stream. Returns the responses as [id, TTL] and the simulated time that they
+   * took.
+   */
   const renew = async (member: SimMember, ids: readonly LeaseId[]) => {
     const startMs = cluster.events.nowMs;
     const responses: [bigint, number][] = [];

@@ -8,7 +8,10 @@ import { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
-/** Starts a cluster with the keys k0 to k2 in its stores and empty caches. `left` receives the members that stop. */
+/**
+ * Starts a cluster with the keys k0 to k2 in its stores and empty caches. `left` receives the members that
+ * stop.
+ */
 async function started(size: number, isAuto: boolean, hasWitness = false) {
   const left: SimMember[] = [];
   const onFatal = (member: SimMember, error: Error) => {

@@ -8,7 +8,9 @@ import { ClusterClient } from "./cluster-client.ts";
 
 const seeds = [1, 2, 3, 4, 5, 6];
 
-/** Returns three stopped members. Each has a disk image from before the value "late", which the backup has. */
+/**
+ * Returns three stopped members. Each has a disk image from before the value "late", which the backup has.
+ */
 async function stoppedCluster(seed: number) {
   const cluster = new SimCluster({ seed, size: 3 });
   const [backup, client] = [new SimBackup(cluster.random), new ClusterClient(cluster)];

@@ -1,6 +1,7 @@
 /**
- * Checks the members of a shared log against its store. `Truth` follows the durable records, and rewinds when the store loses
- * some. A member that has applied lost entries is exempt from comparisons until it has repaired the log or rebuilt its data.
+ * Checks the members of a shared log against its store. `Truth` follows the durable records, and rewinds when
+ * the store loses some. A member that has applied lost entries is exempt from comparisons until it has
+ * repaired the log or rebuilt its data.
  */
 import type { Entry, LogPosition } from "../../../src/codec/raftpb/entry.ts";
 import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";

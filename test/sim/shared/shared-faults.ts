@@ -126,7 +126,10 @@ export class SharedFaults {
     return true;
   }
 
-  /** A member that is up to date usually repairs the log at once, so all but `survivor` may be killed or paused first. */
+  /**
+   * A member that is up to date usually repairs the log at once, so all but `survivor` may be killed or
+   * paused first.
+   */
   #rollBack(survivor: SimMember, kind: "rollback" | "restore"): boolean {
     const { world, random, onRollback } = this.#options;
     const { version } = world.database;

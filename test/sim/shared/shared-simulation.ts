@@ -1,8 +1,10 @@
 /**
- * Simulates one to three members on a shared log from one seed: a phase with clients and faults, then a recovery phase.
+ * Simulates one to three members on a shared log from one seed: a phase with clients and faults, then a
+ * recovery phase.
  *
- * A store that loses entries breaks linearizability, so the clients run in epochs. A rollback ends the checks of the current
- * epoch, whose clients continue as load. The next epoch starts once no running member has read an entry that the log lacks.
+ * A store that loses entries breaks linearizability, so the clients run in epochs. A rollback ends the checks
+ * of the current epoch, whose clients continue as load. The next epoch starts once no running member has read
+ * an entry that the log lacks.
  */
 import { EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { Prng } from "../../../src/lib/prng.ts";
@@ -84,7 +86,8 @@ export class SharedSimulation {
     this.#network = new ClientNetwork(world.cluster.events, new Prng(seed, 4));
     this.#network.timeoutMs = 3_000;
     const { everyMs, weights } = faults ? planOf(faults.members) : planFaults(new Prng(seed, 8));
-    // There is no WAL to fail. With two sources of faults at the full rate, the cluster would hardly make progress.
+    // There is no WAL to fail. With two sources of faults at the full rate, the cluster would hardly make
+    // progress.
     const plan = {
       everyMs: 2 * everyMs,
       weights: new Map([...weights].filter(([kind]) => kind !== "disk error")),
@@ -187,14 +190,18 @@ export class SharedSimulation {
     for (const old of running.filter(({ staysDown }) => staysDown))
       if (running.some(({ peerUrl, id }) => peerUrl === old.peerUrl && id !== old.id)) old.crash("kill");
     if (!leader?.staysDown || !leader.isUp) return;
-    // The successor of a live leader joins through a follower. Without one, it would wait until the dead ones are removed.
+    // The successor of a live leader joins through a follower. Without one, it would wait until the dead ones
+    // are removed.
     const listed = leader.server!.cluster.members().filter(({ id }) => id !== leader.id);
     const isCutOff =
       listed.length > 0 && !listed.some(({ id }) => running.some((member) => member.id === id));
     if (isCutOff) leader.crash("kill");
   }
 
-  /** The recovery phase: all members must converge, all watchers must catch up, and a new member must be able to join. */
+  /**
+   * The recovery phase: all members must converge, all watchers must catch up, and a new member must be able
+   * to join.
+   */
   async #recover(): Promise<void> {
     const world = this.#world;
     const { cluster, check, runner } = world;

@@ -1,4 +1,7 @@
-/** Simulated members on a simulated shared log, with the checks of their state and the supervisor of their processes. */
+/**
+ * Simulated members on a simulated shared log, with the checks of their state and the supervisor of their
+ * processes.
+ */
 
 import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
@@ -99,7 +102,10 @@ export class SharedWorld {
     return member;
   }
 
-  /** Starts a new host with the name, the peer URL and the member ID of `old`, whose process is left alone but is never restarted. */
+  /**
+   * Starts a new host with the name, the peer URL and the member ID of `old`, whose process is left alone but
+   * is never restarted.
+   */
   replace(old: SimMember): SimMember {
     old.staysDown = true;
     const host = this.#hosts.get(old)!;

@@ -1,6 +1,6 @@
 /**
- * The store of a simulated shared log: a model of a PostgreSQL primary with a synchronous standby, and of the members'
- * connections to it.
+ * The store of a simulated shared log: a model of a PostgreSQL primary with a synchronous standby, and of the
+ * members' connections to it.
  */
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { LogStore, LogSummary } from "../../../src/replication/shared/log-store.ts";
@@ -132,7 +132,10 @@ export class SimDatabase {
 
   // Faults.
 
-  /** Calls `action` just before the member sends its next statement of this name, and applies the fault that it returns. */
+  /**
+   * Calls `action` just before the member sends its next statement of this name, and applies the fault that
+   * it returns.
+   */
   beforeNext(member: SimMember, name: Statement<unknown>["name"], action: () => StatementFault): void {
     const trap = (from: SimMember, sent: string) =>
       from === member && sent === name && this.#traps.delete(trap) ? action() : undefined;
@@ -169,7 +172,10 @@ export class SimDatabase {
     }
   }
 
-  /** Promotes the synchronous standby. With `oldResponds`, the old primary keeps its connections, without a standby. */
+  /**
+   * Promotes the synchronous standby. With `oldResponds`, the old primary keeps its connections, without a
+   * standby.
+   */
   failOver(oldResponds = false): void {
     const old = this.#primary;
     old.isStandbyAway = true;
@@ -183,8 +189,8 @@ export class SimDatabase {
   }
 
   /**
-   * Returns to `version`: on a lagging replica, by a restore, or by a restore that the store does not reveal. No response that
-   * was in transit arrives.
+   * Returns to `version`: on a lagging replica, by a restore, or by a restore that the store does not reveal.
+   * No response that was in transit arrives.
    */
   rollBack(version: number, how: Rollback): void {
     this.#versions.length = version + 1;
@@ -299,7 +305,10 @@ export class SimDatabase {
     advance();
   }
 
-  /** Unless the standby is away, makes the primary's state durable and completes the commits that wait for that. */
+  /**
+   * Unless the standby is away, makes the primary's state durable and completes the commits that wait for
+   * that.
+   */
   #replicate(primary: Primary): void {
     if (primary.isStandbyAway) return;
     if (primary.tables !== this.tables) {

@@ -82,7 +82,10 @@ export class SimSharedLogCluster extends SharedWorld {
     }
   }
 
-  /** Sends a put without advancing time. Resolves to "ok", to the error's message, or to the kind of transport failure. */
+  /**
+   * Sends a put without advancing time. Resolves to "ok", to the error's message, or to the kind of transport
+   * failure.
+   */
   async startPut(member: SimMember, key: string, value = "v", requiresLeader = false): Promise<string> {
     const request = toBinary(
       PutRequestSchema,

@@ -116,8 +116,9 @@ export class Network {
   }
 
   /**
-   * Sends a request to the station that `there` returns on arrival, and awaits the response. If either is lost, rejects
-   * after a delay, like a timeout. `isThere` decides whether a station can receive the request or the response.
+   * Sends a request to the station that `there` returns on arrival, and awaits the response. If either is
+   * lost, rejects after a delay, like a timeout. `isThere` decides whether a station can receive the request
+   * or the response.
    */
   requestAt<T>(
     from: Station,

@@ -55,7 +55,10 @@ export class SimAutoHost {
     this.#options = options;
   }
 
-  /** Resolves with undefined if the member is stopped first. Rejects with the error that a process would exit with. */
+  /**
+   * Resolves with undefined if the member is stopped first. Rejects with the error that a process would exit
+   * with.
+   */
   bootstrap(
     makeOptions: () => Promise<RaftServerOptions>,
     cause: Error | undefined,

@@ -1,4 +1,7 @@
-/** A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests the real files. */
+/**
+ * A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests
+ * the real files.
+ */
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";

@@ -1,6 +1,7 @@
 /**
- * Runs the recovery loop for one simulated process. A running member that fails ends its process, as if it had no loop, and passes the
- * error to the next one. A repair needs real files, so the simulated members never heal.
+ * Runs the recovery loop for one simulated process. A running member that fails ends its process, as if it
+ * had no loop, and passes the error to the next one. A repair needs real files, so the simulated members
+ * never heal.
  */
 import type { Clock } from "../../../src/lib/clock.ts";
 import type { Logger } from "../../../src/lib/logger.ts";

@@ -1,4 +1,7 @@
-/** The witness's store. A request can be lost, take effect long after its sender has timed out or died, or lose its response. */
+/**
+ * The witness's store. A request can be lost, take effect long after its sender has timed out or died, or
+ * lose its response.
+ */
 import type { Prng } from "../../../src/lib/prng.ts";
 import { finalTerm } from "../../../src/replication/raft/witness/register.ts";
 import type { Versioned, WitnessRecord, WitnessStore } from "../../../src/replication/raft/witness/store.ts";
@@ -19,7 +22,9 @@ export class SimWitness {
   storeId = "hub";
   /** Members that use a copy of the store, with the same ID. */
   readonly copies = new Map<SimMember, { stored: Stored }>();
-  /** The time between the check of a condition and the write, during which another write can pass the check. */
+  /**
+   * The time between the check of a condition and the write, during which another write can pass the check.
+   */
   raceMs = 0;
   /** Whether writes are acknowledged and dropped. */
   forgets = false;

@@ -1,4 +1,7 @@
-/** The binaries that `npm run prove` tests: those for this host, in the archives that `npm run release` has built. */
+/**
+ * The binaries that `npm run prove` tests: those for this host, in the archives that `npm run release` has
+ * built.
+ */
 import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { extract } from "tar";

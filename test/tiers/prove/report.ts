@@ -1,4 +1,7 @@
-/** The report of `npm run prove`. It is stored beside the candidate's archives, and is valid only for the binaries that it names. */
+/**
+ * The report of `npm run prove`. It is stored beside the candidate's archives, and is valid only for the
+ * binaries that it names.
+ */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";

@@ -1,6 +1,7 @@
 /**
- * `npm run prove`: runs the compat, e2e and robustness tiers on a release candidate, and writes the report beside its archives. An
- * interrupted run continues where it stopped, also on another host, for as long as the binaries are the same.
+ * `npm run prove`: runs the compat, e2e and robustness tiers on a release candidate, and writes the report
+ * beside its archives. An interrupted run continues where it stopped, also on another host, for as long as
+ * the binaries are the same.
  */
 import { chmodSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,6 @@
-/** Merges the files that Node writes to `NODE_V8_COVERAGE`, of which each process and each thread has its own. */
+/**
+ * Merges the files that Node writes to `NODE_V8_COVERAGE`, of which each process and each thread has its own.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

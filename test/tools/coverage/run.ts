@@ -1,6 +1,7 @@
 /**
- * `npm run coverage`: lists the product code that no test reaches. The tests run on Node, which also counts calls in child
- * processes and worker threads. Code that runs only on Bun or Deno therefore appears among the functions that never ran.
+ * `npm run coverage`: lists the product code that no test reaches. The tests run on Node, which also counts
+ * calls in child processes and worker threads. Code that runs only on Bun or Deno therefore appears among the
+ * functions that never ran.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -17,7 +18,10 @@ const usage = `usage: npm run coverage [-- PATH...]
 The exit status is 1 if a test fails or a file is unreached. Test that file, delete it, or add it to
 test/tools/coverage/suite-only.ts. ${functionsFile} lists the functions that never ran.`;
 
-/** Simulations of many seeds or crash points can time out when every call is counted. The other simulated scenarios do run. */
+/**
+ * Simulations of many seeds or crash points can time out when every call is counted. The other simulated
+ * scenarios do run.
+ */
 const slowTests = /^src\/raft\/simulation|^test\/sim\/(?!scenarios\/(?!snapshot)|shared\/scenarios)/;
 
 const prefixes = process.argv.slice(2);

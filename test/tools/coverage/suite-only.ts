@@ -1,4 +1,7 @@
-/** The product files that only a suite can reach. The report lists them separately, and does not run these suites. */
+/**
+ * The product files that only a suite can reach. The report lists them separately, and does not run these
+ * suites.
+ */
 
 export interface SuiteOnly {
   /** The arguments of `npm run suite`. */

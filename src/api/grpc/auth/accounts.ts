@@ -1,4 +1,6 @@
-/** The Auth methods that validate a name or hash a password before proposing. Passwords are never replicated. */
+/**
+ * The Auth methods that validate a name or hash a password before proposing. Passwords are never replicated.
+ */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";

@@ -1,7 +1,7 @@
 /**
  * Auth.Authenticate: exchanges a user name and password for a token. The password is verified here and never
- * replicated. The entry contains only the user name and the token prefix or its digest, so that every member accepts the
- * token.
+ * replicated. The entry contains only the user name and the token prefix or its digest, so that every member
+ * accepts the token.
  */
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";

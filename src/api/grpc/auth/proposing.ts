@@ -28,7 +28,10 @@ const statusFields = ({ enabled, revision }: { enabled: boolean; revision: numbe
 });
 const statusMethod = proposingMethod("AuthStatus", authStatus, "AuthStatusResponse", statusFields);
 
-/** etcd proposes this request. While authentication is enabled it is a read here, so that no anonymous caller writes to the log. */
+/**
+ * etcd proposes this request. While authentication is enabled it is a read here, so that no anonymous caller
+ * writes to the log.
+ */
 const statusHandler: RpcMethod["handler"] = (server, dependencies) => {
   const proposing = statusMethod.handler(server, dependencies);
   const reading = unaryMessages(authStatus.schema, "AuthStatusResponse", async (_, call) => {

@@ -1,4 +1,6 @@
-/** The methods of the Admin service that read and change the trust state of a cluster with a cluster secret. */
+/**
+ * The methods of the Admin service that read and change the trust state of a cluster with a cluster secret.
+ */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { type LocalTrust, possibleEtcdUrl } from "../../../server/auth/authentication.ts";
@@ -28,7 +30,8 @@ function requireTrust({ auth, cluster }: RpcServer): LocalTrust {
 }
 
 /**
- * Adds the facts that `factsIn` derives from the latest state, and resolves when this host's record has them too.
+ * Adds the facts that `factsIn` derives from the latest state, and resolves when this host's record has them
+ * too.
  * @throws EtcdError, also those of `factsIn`.
  */
 async function merge(

@@ -23,7 +23,10 @@ export class HealthStatus {
     for (const check of this.#watchers) check();
   }
 
-  /** Reports an external service under its own name. While it is unavailable, the server as a whole is not serving either. */
+  /**
+   * Reports an external service under its own name. While it is unavailable, the server as a whole is not
+   * serving either.
+   */
   setDependency(service: string, isAvailable: boolean): void {
     this.#dependencies.set(service, isAvailable ? Status.SERVING : Status.NOT_SERVING);
     for (const check of this.#watchers) check();

@@ -1,4 +1,7 @@
-/** Sends the response of a write whose previous values were too large to keep. They are read from the revision before the write. */
+/**
+ * Sends the response of a write whose previous values were too large to keep. They are read from the revision
+ * before the write.
+ */
 
 import { asPrevKvs, type ResponseChunk } from "../../../codec/delete-range.ts";
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";

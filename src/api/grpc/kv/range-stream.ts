@@ -57,7 +57,8 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
   const reservation = new ReadReservation(call, request.key.length + request.rangeEnd.length);
-  // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other reads.
+  // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other
+  // reads.
   const meter = isKeyOrdered(request) ? undefined : (bytes: number) => reservation.add(bytes);
   const heldBytesMax = server.settings.heldResponseBytesMax;
   const batches = server.store.rangeBatches(

@@ -34,7 +34,9 @@ import type { RpcServer } from "../rpc-server.ts";
 
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
-/** A get of a larger value, which does not fit into one frame, is sent without a copy and can be read again. */
+/**
+ * A get of a larger value, which does not fit into one frame, is sent without a copy and can be read again.
+ */
 const largeValueBytes = 16 * 1024;
 /** A value of this size takes no more memory than the call that it completes. */
 const alwaysSentBytes = 1024;

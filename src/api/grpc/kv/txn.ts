@@ -108,8 +108,9 @@ function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reserva
 }
 
 /**
- * Rejects a transaction with an oversized response before it is proposed, so that the rejection has no effect and apply stays
- * the same as in etcd. Every other error is left to apply, which reports them in etcd's order.
+ * Rejects a transaction with an oversized response before it is proposed, so that the rejection has no effect
+ * and apply stays the same as in etcd. Every other error is left to apply, which reports them in etcd's
+ * order.
  */
 function checkResponseSize(
   server: RpcServer,
@@ -198,9 +199,9 @@ function highestRevision(request: TxnRequest): number {
 const isRead = (op: RequestOp) => op.kind === "range";
 
 /**
- * Whether a read-only transaction may be served from local data: it has reads, and all of them are serializable. A compare has no
- * such flag, so a transaction without reads, nested or not, is linearizable. etcd's `IsTxnSerializable` is true for a top-level
- * transaction with only compares.
+ * Whether a read-only transaction may be served from local data: it has reads, and all of them are
+ * serializable. A compare has no such flag, so a transaction without reads, nested or not, is linearizable.
+ * etcd's `IsTxnSerializable` is true for a top-level transaction with only compares.
  */
 export function isSerializable({ success, failure }: TxnRequest): boolean {
   const allows = (op: RequestOp) =>

@@ -1,4 +1,7 @@
-/** Lease.LeaseKeepAlive. The renewals of a stream run concurrently, and their responses are sent in request order. */
+/**
+ * Lease.LeaseKeepAlive. The renewals of a stream run concurrently, and their responses are sent in request
+ * order.
+ */
 
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
@@ -45,7 +48,10 @@ function keepAliveHandler(server: LeaseSource): StreamRequestHandler {
   return { kind: "stream", open: (call) => new KeepAliveStream(server, call, active) };
 }
 
-/** A renewal that has started and whose response has not been written; a node of a linked list in request order. */
+/**
+ * A renewal that has started and whose response has not been written; a node of a linked list in request
+ * order.
+ */
 interface Renewal {
   readonly id: LeaseId;
   readonly header: HeaderFields;
@@ -71,7 +77,10 @@ class KeepAliveStream {
   #latest: Renewal | undefined;
   #inFlight = 0;
   #latestId: LeaseId | undefined;
-  /** Set when no further request is accepted. The stream closes with this status after the preceding responses. */
+  /**
+   * Set when no further request is accepted. The stream closes with this status after the preceding
+   * responses.
+   */
   #closing: { readonly error?: EtcdError } | undefined;
   #isClosed = false;
   #isPaused = false;
@@ -156,8 +165,9 @@ class KeepAliveStream {
   }
 
   /**
-   * Retires the oldest renewal if it has completed. The response is written even if the client is not reading: it then
-   * counts against the connection's send budget instead of the window that the streams share.
+   * Retires the oldest renewal if it has completed. The response is written even if the client is not
+   * reading: it then counts against the connection's send budget instead of the window that the streams
+   * share.
    */
   #respond(): boolean {
     const renewal = this.#oldest;
@@ -215,7 +225,10 @@ class KeepAliveStream {
     return true;
   }
 
-  /** Checks the permissions for the queued requests in one job. Every renewal is checked, because streams are long-lived. */
+  /**
+   * Checks the permissions for the queued requests in one job. Every renewal is checked, because streams are
+   * long-lived.
+   */
   async #authorize(): Promise<void> {
     const server = this.#server;
     const ids = this.#queued.slice();

@@ -52,8 +52,8 @@ function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
 }
 
 /**
- * Extends a request to this member's alarms that have not been replicated. `replicated` is the result of the proposal.
- * Returns the alarms of the response.
+ * Extends a request to this member's alarms that have not been replicated. `replicated` is the result of the
+ * proposal. Returns the alarms of the response.
  */
 function applyLocally(server: MaintenanceSource, request: AlarmRequest, replicated: Alarm[]): Alarm[] {
   if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
@@ -63,7 +63,8 @@ function applyLocally(server: MaintenanceSource, request: AlarmRequest, replicat
     const ownCorruption = { memberID: server.cluster.localId, alarm: AlarmType.CORRUPT };
     if (isRequested(ownCorruption)) server.corruption.disarm();
 
-    // The response lists the alarms that the request has cleared. A local one may remain, for example while the disk is full.
+    // The response lists the alarms that the request has cleared. A local one may remain, for example while
+    // the disk is full.
     if (replicated.length > 0) return replicated;
     const isStillRaised = server.status.alarms().some(isRequested);
     return isStillRaised ? [] : raisedBefore;

@@ -24,7 +24,10 @@ export function isClusterMethod(path: string): boolean {
   return clusterMaintenance.includes(path) || clusterServices.some((prefix) => path.startsWith(prefix));
 }
 
-/** Whether a request to such a method needs only local data. So does a malformed one, which its handler rejects. */
+/**
+ * Whether a request to such a method needs only local data. So does a malformed one, which its handler
+ * rejects.
+ */
 export function isLocalRequest(path: string, message: Uint8Array, maxTxnOps: number): boolean {
   try {
     switch (path) {

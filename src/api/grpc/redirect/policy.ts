@@ -35,11 +35,15 @@ export interface Rejection {
 
 /** A keep-alive stream moves after this many heartbeat intervals, because its leases are running out. */
 const keepAliveGraceTicks = 3;
-/** While a call waits for an election, it spends at most this part of its remaining time, because its client may have another member. */
+/**
+ * While a call waits for an election, it spends at most this part of its remaining time, because its client
+ * may have another member.
+ */
 const electionWaitFraction = 0.25;
 /**
- * clientv3 repeats a redirected call 100 times, almost without backoff. Each attempt is therefore held, for this long or for that part of
- * the call's remaining time. The attempts then last for about 50 s, or until the deadline.
+ * clientv3 repeats a redirected call 100 times, almost without backoff. Each attempt is therefore held, for
+ * this long or for that part of the call's remaining time. The attempts then last for about 50 s, or until
+ * the deadline.
  */
 const redirectHoldMsMax = 500;
 const redirectHoldFraction = 0.04;
@@ -53,8 +57,9 @@ export const observePath = "/v3electionpb.Election/Observe";
 const isWatch = ({ path }: GrpcCall): boolean => path === watchPath || path === observePath;
 
 /**
- * Whether this is the stream on which clientv3 renews all its leases, and which it reopens after any error. A client with a token
- * must log in for that. Without a quorum it could not, and so would never learn that there is no leader.
+ * Whether this is the stream on which clientv3 renews all its leases, and which it reopens after any error. A
+ * client with a token must log in for that. Without a quorum it could not, and so would never learn that
+ * there is no leader.
  */
 function isSessionStream(call: GrpcCall): boolean {
   const isOfSessions = call.path === keepAlivePath && followsRedirects(call) && requiresLeader(call);
@@ -67,7 +72,10 @@ function hasNewerToken({ auth }: RedirectingServer, { metadata }: Credentials): 
   return token !== undefined && auth.tokens.isAhead?.(token) === true;
 }
 
-/** The transport identifies the sender of a large request before it reads it. Redirects a call that would wait there. */
+/**
+ * The transport identifies the sender of a large request before it reads it. Redirects a call that would wait
+ * there.
+ */
 export function withRedirects(server: RedirectingServer, authenticator: Authenticator): Authenticator {
   return {
     check(call) {
@@ -111,8 +119,8 @@ export class RedirectPolicy {
     // The hold prevents a busy loop: clientv3's KeepAliveOnce retries without any backoff.
     if (this.#movesStream(call)) return { error: this.#redirectError(call), holdMs: settings.tickMs };
 
-    // A stream that has left a stopping leader arrives during the election of the next one. A session stream may have been redirected,
-    // where etcd would have kept it open.
+    // A stream that has left a stopping leader arrives during the election of the next one. A session stream
+    // may have been redirected, where etcd would have kept it open.
     const graceMs = isSessionStream(call) ? lastingMs(settings) : electionTimeoutMs(settings);
     if (log.leaderAgeMs < graceMs) return undefined;
 
@@ -153,15 +161,18 @@ export class RedirectPolicy {
     return Math.max(electionMs, attemptMs);
   }
 
-  /** An in-process caller has no other member, and an internal call belongs to one that may have had an effect. */
+  /**
+   * An in-process caller has no other member, and an internal call belongs to one that may have had an
+   * effect.
+   */
   #mayRedirect(call: GrpcCall): boolean {
     const isRemote = call.peer.account !== undefined && call.parentPath === undefined;
     return this.#server.availability.impairment !== undefined && isRemote && isClusterMethod(call.path);
   }
 
   /**
-   * Whether a stream is ended so that its client opens it elsewhere. That can cost a watch its position, or its client its login, so a
-   * member that runs on keeps the streams that etcd would keep.
+   * Whether a stream is ended so that its client opens it elsewhere. That can cost a watch its position, or
+   * its client its login, so a member that runs on keeps the streams that etcd would keep.
    */
   #movesStream(call: GrpcCall): boolean {
     if (!this.#mayRedirect(call)) return false;
@@ -178,12 +189,17 @@ export class RedirectPolicy {
     return this.#server.availability.impairment === "starting";
   }
 
-  /** Whether this member is starting or leaving. An etcd member would not serve, so it has no response to imitate. */
+  /**
+   * Whether this member is starting or leaving. An etcd member would not serve, so it has no response to
+   * imitate.
+   */
   get #isInTransit(): boolean {
     return this.#isStarting || this.#server.availability.impairment === "leaving";
   }
 
-  /** For how much longer a call does better to wait than to fail. A client that may not retry waits longer. */
+  /**
+   * For how much longer a call does better to wait than to fail. A client that may not retry waits longer.
+   */
   #graceMs(call: GrpcCall): number {
     const { availability, settings } = this.#server;
     if (availability.absence !== undefined) return 0;

@@ -8,9 +8,15 @@ import type { GrpcCall, OpenStream } from "../../../transport/grpc.ts";
 import { statusOf } from "../handler.ts";
 import { type RedirectingServer, RedirectPolicy, type Rejection } from "./policy.ts";
 
-/** While the member is healthy, the open streams are checked only at this interval, to forget those that have completed. */
+/**
+ * While the member is healthy, the open streams are checked only at this interval, to forget those that have
+ * completed.
+ */
 const healthySweepMs = 10_000;
-/** No connection ends before an impairment has lasted this many election timeouts, or before it is that old itself. */
+/**
+ * No connection ends before an impairment has lasted this many election timeouts, or before it is that old
+ * itself.
+ */
 const drainTimeouts = 2;
 
 type StreamHandler = Pick<OpenStream, "renewsLeases" | "beforeEnd">;
@@ -96,7 +102,9 @@ export class Redirector {
     call.fail(error);
   }
 
-  /** Ends the connection of a call that this member does not serve, so that a load balancer can choose again. */
+  /**
+   * Ends the connection of a call that this member does not serve, so that a load balancer can choose again.
+   */
   #drain({ peer }: GrpcCall): void {
     const { availability, settings } = this.#server;
     const drainMs = drainTimeouts * electionTimeoutMs(settings);

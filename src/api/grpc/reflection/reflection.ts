@@ -1,6 +1,6 @@
 /**
- * gRPC server reflection, an etclite extension. It needs no credentials, because it reveals only the published API.
- * The descriptors are loaded when the first stream opens.
+ * gRPC server reflection, an etclite extension. It needs no credentials, because it reveals only the
+ * published API. The descriptors are loaded when the first stream opens.
  */
 
 import { ServerReflection } from "../../../codec/gen/services.ts";

@@ -24,7 +24,8 @@ export class Reflector {
   }
 
   /**
-   * Returns the encoded response to an encoded request. An unknown name is reported in the response, as NotFound.
+   * Returns the encoded response to an encoded request. An unknown name is reported in the response, as
+   * NotFound.
    * @throws DecodeError if the request is malformed, EtcdError InvalidArgument if it is empty.
    */
   respond(message: Uint8Array): Uint8Array {

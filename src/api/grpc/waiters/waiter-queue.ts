@@ -191,7 +191,8 @@ export class WaiterQueue {
 /** Converts an error to code Unknown with the same message, as etcd does for all errors in these services. */
 export function asUnknown(error: unknown): EtcdError {
   const { message, reason } = EtcdError.from(error);
-  // The write that would have enqueued the waiter was not proposed, and the client retries only with the original code.
+  // The write that would have enqueued the waiter was not proposed, and the client retries only with the
+  // original code.
   if (reason === "noConnection") return errors.noConnection();
   return new EtcdError(GrpcCode.unknown, message, { reason });
 }

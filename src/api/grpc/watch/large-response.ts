@@ -19,7 +19,9 @@ export interface LargeResponse {
   readonly fragmentBytes: number;
 }
 
-/** The steps throw what `LargeRevision.read` throws, unless a message is incomplete. They then fail the call. */
+/**
+ * The steps throw what `LargeRevision.read` throws, unless a message is incomplete. They then fail the call.
+ */
 export function writeLargeResponse(response: LargeResponse): WriteSteps {
   const isOneMessage = response.fragmentBytes === Number.POSITIVE_INFINITY;
   const { startMessage, writeInBatches } = response.call;

@@ -28,7 +28,10 @@ const largeResponseBytesMin = 1024;
 /** The size from which a revision is large for an in-process caller, which has no send budget. */
 const localBatchBytesMax = 4 * 1024 * 1024;
 
-/** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */
+/**
+ * The responses of one watcher to one batch. They are shared with other watchers and only get a header when
+ * written.
+ */
 interface EventResponses {
   readonly watchId: bigint;
   readonly responses: readonly ResponseEvents[];
@@ -68,8 +71,8 @@ export class WatchResponseWriter implements WatchSink {
   #kept: WeakRef<EventBatch> | undefined;
 
   /**
-   * `onCapacity` is called when the connection has send budget again after a capacity check failed or a pause ends, and
-   * `onEnd` before this writer fails the call.
+   * `onCapacity` is called when the connection has send budget again after a capacity check failed or a pause
+   * ends, and `onEnd` before this writer fails the call.
    */
   constructor(server: WatchService, call: GrpcCall, onCapacity: () => void, onEnd = () => {}) {
     this.#onEnd = onEnd;
@@ -87,7 +90,9 @@ export class WatchResponseWriter implements WatchSink {
     return this.#sendBudget.hasCapacity;
   }
 
-  /** The next events may be a large batch from the store, for example because a watcher starts in the past. */
+  /**
+   * The next events may be a large batch from the store, for example because a watcher starts in the past.
+   */
   expectReplay(): void {
     this.#sendBudget.isReplaying = true;
   }
@@ -160,7 +165,8 @@ export class WatchResponseWriter implements WatchSink {
     const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, combineUpTo, fragmentBytes });
     const last = responses.at(-1)!.revision;
     this.#sendBudget.isReplaying = last <= replayUpTo;
-    // As in etcd, a synced watcher's header has the event's revision, and that of a watcher that is behind may have a later one.
+    // As in etcd, a synced watcher's header has the event's revision, and that of a watcher that is behind
+    // may have a later one.
     this.#send({ watchId, responses, lastRevision: isBehind ? revision : last, replayUpTo, next: 0 });
     if (this.isFull) this.#kept = new WeakRef(batch);
     return !this.isFull;
@@ -189,7 +195,10 @@ export class WatchResponseWriter implements WatchSink {
     });
   }
 
-  /** Continues while there is capacity and time. Returns true once the revision is sent, or its watcher has ended. */
+  /**
+   * Continues while there is capacity and time. Returns true once the revision is sent, or its watcher has
+   * ended.
+   */
   #writeLarge(output: LargeOutput): boolean {
     this.#sendBudget.isReplaying = true;
     try {
@@ -255,8 +264,8 @@ export class WatchResponseWriter implements WatchSink {
   }
 
   /**
-   * Whether the stream continues above its high-water mark after a new event. One group commit of large values
-   * exceeds that mark, and a watcher that falls behind has to read them from the backend again.
+   * Whether the stream continues above its high-water mark after a new event. One group commit of large
+   * values exceeds that mark, and a watcher that falls behind has to read them from the backend again.
    */
   #absorbs(parts: readonly Uint8Array[]): boolean {
     if (this.#call.peer.sendBudget?.isNearlyEmpty !== true) return false;

@@ -24,8 +24,9 @@ export const watchMethod: RpcStreamMethod<WatchService> = {
   path: "/etcdserverpb.Watch/Watch",
   access: "in the handler",
   keptBytes: 512,
-  // A learner never notices that it has lost its leader, so its watches would fall silent. But etcd's rejection ends a watch
-  // for good, which must not happen to the clients of a member that replaces its lost data by itself.
+  // A learner never notices that it has lost its leader, so its watches would fall silent. But etcd's
+  // rejection ends a watch for good, which must not happen to the clients of a member that replaces its lost
+  // data by itself.
   learnerServes: "if self-promoting",
   handler: watchHandler,
 };
@@ -120,8 +121,9 @@ class WatchHandler {
   }
 
   /**
-   * A create request takes four steps: identify the caller, authorize the range, reserve memory, and start the watcher. The first and
-   * the third may have to wait. Later requests then wait too, so that they are handled in order.
+   * A create request takes four steps: identify the caller, authorize the range, reserve memory, and start
+   * the watcher. The first and the third may have to wait. Later requests then wait too, so that they are
+   * handled in order.
    */
   #createIfAllowed(create: WatchCreateRequest, bytes: number): void {
     const pending = this.#identifyAndCreate(create, true);
@@ -150,7 +152,8 @@ class WatchHandler {
     this.#waiting = [];
     this.#call.pause();
 
-    // The request stays in memory while it waits. It is charged as urgent, because it has already been accepted.
+    // The request stays in memory while it waits. It is charged as urgent, because it has already been
+    // accepted.
     const { account } = this.#call.peer;
     const request = account && AdmittedRequest.of(account, bytes, true);
     pending
@@ -176,7 +179,8 @@ class WatchHandler {
     this.#username = caller?.username;
     const key = create.key.length === 0 ? smallestKey : create.key;
 
-    // A negative revision creates no watcher: `WatchStream.create` rejects it as compacted, whatever the caller may read.
+    // A negative revision creates no watcher: `WatchStream.create` rejects it as compacted, whatever the
+    // caller may read.
     if (create.startRevision >= 0) checkRange(this.#server.auth.state, caller, key, create.rangeEnd);
     return this.#reserveAndStart(create, caller, mustReserve);
   }
@@ -303,7 +307,10 @@ class WatchHandler {
     this.#syncCharge();
   }
 
-  /** Adjusts the connection's charge to what the watchers hold now, which also releases a reservation that no watcher has used. */
+  /**
+   * Adjusts the connection's charge to what the watchers hold now, which also releases a reservation that no
+   * watcher has used.
+   */
   #syncCharge(): void {
     const { heldBytes } = this.#stream;
     this.#call.peer.account?.keep(heldBytes - this.#chargedBytes);

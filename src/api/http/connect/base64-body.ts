@@ -1,6 +1,6 @@
 /**
- * The bodies of `application/grpc-web-text`. Both sides pad whenever they flush, so a body is a concatenation of base64
- * strings, and the network may split it anywhere.
+ * The bodies of `application/grpc-web-text`. Both sides pad whenever they flush, so a body is a concatenation
+ * of base64 strings, and the network may split it anywhere.
  */
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 

@@ -1,9 +1,9 @@
 /**
- * Connect and gRPC-web as a framing layer over the gRPC handlers. Protobuf messages pass through as bytes; JSON is
- * converted in steps, as in the gateway.
+ * Connect and gRPC-web as a framing layer over the gRPC handlers. Protobuf messages pass through as bytes;
+ * JSON is converted in steps, as in the gateway.
  *
- * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request and then read,
- * so it calls them as server-streaming methods, which is identical on the wire.
+ * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request
+ * and then read, so it calls them as server-streaming methods, which is identical on the wire.
  */
 
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
@@ -117,8 +117,8 @@ interface Exchange {
 }
 
 /**
- * The message of a unary request whose entire `body` has arrived and needs no waiting. Returns undefined for any other
- * request, including every invalid one, which `forwardSingleRequest` then reads.
+ * The message of a unary request whose entire `body` has arrived and needs no waiting. Returns undefined for
+ * any other request, including every invalid one, which `forwardSingleRequest` then reads.
  */
 function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8Array | undefined {
   const { call, method, protocol, options } = exchange;
@@ -241,7 +241,10 @@ function responseOf(exchange: Exchange, first: ResponseMessage | undefined): Htt
   return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
 }
 
-/** Every message is one HTTP chunk. A message counts against the connection's send budget until its last part is read. */
+/**
+ * Every message is one HTTP chunk. A message counts against the connection's send budget until its last part
+ * is read.
+ */
 async function* responseChunks(
   exchange: Exchange,
   first: ResponseMessage | undefined,
@@ -292,7 +295,10 @@ function* prefixed(prefix: Uint8Array, parts: Iterable<Uint8Array>): Generator<U
   yield* parts;
 }
 
-/** Joins small parts into chunks. Large parts pass through without being copied, and so do empty ones, which are pauses. */
+/**
+ * Joins small parts into chunks. Large parts pass through without being copied, and so do empty ones, which
+ * are pauses.
+ */
 function* coalesce(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
   let held: Uint8Array[] = [];
   let heldBytes = 0;

@@ -23,8 +23,8 @@ export interface Protocol {
   /** Returns milliseconds, or undefined if the header's value is malformed. */
   parseTimeout(value: string): number | undefined;
   /**
-   * Encodes the last envelope of a response, which carries the status. Undefined for unary Connect calls, which have no
-   * envelopes and report errors with the HTTP status.
+   * Encodes the last envelope of a response, which carries the status. Undefined for unary Connect calls,
+   * which have no envelopes and report errors with the HTTP status.
    */
   readonly trailer: ((error: EtcdError | undefined) => Uint8Array) | undefined;
 }
@@ -84,7 +84,9 @@ function byContentType(connect: Family, connectPrefix: string): ReadonlyMap<stri
 const unaryProtocols = byContentType(connectUnary, "application/");
 const streamingProtocols = byContentType(connectStreaming, "application/connect+");
 
-/** The protocol that a `Content-Type` selects for a unary or a streaming method; undefined if there is none. */
+/**
+ * The protocol that a `Content-Type` selects for a unary or a streaming method; undefined if there is none.
+ */
 export function protocolOf(contentType: string, isUnary: boolean): Protocol | undefined {
   const protocols = isUnary ? unaryProtocols : streamingProtocols;
   return (

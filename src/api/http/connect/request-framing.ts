@@ -51,7 +51,10 @@ export class EnvelopeReader {
   }
 }
 
-/** Reads the body of a method that takes exactly one request. Its methods throw an EtcdError if the body is invalid. */
+/**
+ * Reads the body of a method that takes exactly one request. Its methods throw an EtcdError if the body is
+ * invalid.
+ */
 export interface SingleMessageReader {
   readonly heldBytes: number;
   append(chunk: Uint8Array): void;

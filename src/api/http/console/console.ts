@@ -33,9 +33,10 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 `;
 
 /**
- * Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page explains why.
- * @param controlUrl In `etclite dev`, the origin of the control server, which enables the fault panel. The control server
- *   itself passes "", and its page has only that panel.
+ * Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page
+ * explains why.
+ * @param controlUrl In `etclite dev`, the origin of the control server, which enables the fault panel. The
+ *   control server itself passes "", and its page has only that panel.
  */
 export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string): void {
   // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
@@ -50,7 +51,8 @@ export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string):
 
   const handlers = new Map<string, (context: Context) => Response>();
   const serve = async (context: Context) => {
-    // Loaded at the first request, so that a server whose console is not used does not hold the assets in memory.
+    // Loaded at the first request, so that a server whose console is not used does not hold the assets in
+    // memory.
     const { consoleAssets } = await import("../../../codec/gen/console-assets.ts");
     const name = context.req.param("name") ?? "index.html";
     if (!Object.hasOwn(consoleAssets, name)) return context.notFound();

@@ -60,7 +60,10 @@ async function profile(context: Context, profiles: Profiles): Promise<Response> 
   }
 }
 
-/** A connection is charged for a whole chunk as soon as it is written, and a profile can exceed the connection's share. */
+/**
+ * A connection is charged for a whole chunk as soon as it is written, and a profile can exceed the
+ * connection's share.
+ */
 const inPieces = (body: ReadableStream<Uint8Array>) =>
   body.pipeThrough(
     new TransformStream<Uint8Array, Uint8Array>({

@@ -8,8 +8,9 @@ import { runSteps } from "../text-stream.ts";
 import { isSmall } from "./requests.ts";
 
 /**
- * The waiting conversions of each size class in which one is running. They run one at a time, because parsed JSON takes many times
- * the memory of its text. Connections take turns, and the text of a waiting request stays charged to its connection.
+ * The waiting conversions of each size class in which one is running. They run one at a time, because parsed
+ * JSON takes many times the memory of its text. Connections take turns, and the text of a waiting request
+ * stays charged to its connection.
  */
 const queues = new Map<number, FairQueue<() => void>>();
 
@@ -31,7 +32,8 @@ export class RequestConverter {
 
   /**
    * Runs the `steps` that convert `json`.
-   * @throws EtcdError if `json` is not small and the caller has no identity, or if the request is aborted while it waits.
+   * @throws EtcdError if `json` is not small and the caller has no identity, or if the request is aborted
+   * while it waits.
    */
   async convert(json: Uint8Array, steps: Steps<Uint8Array>): Promise<Uint8Array> {
     if (isSmall(json)) return runSteps(steps);

@@ -271,7 +271,8 @@ class GatewayExchange {
     const next = async (): Promise<string | Uint8Array | undefined> => {
       if (hasFailed) return undefined;
 
-      // A long line is sent in pieces, which precede the next message. An error among them can only abort the response.
+      // A long line is sent in pieces, which precede the next message. An error among them can only abort the
+      // response.
       const piece = pieces?.next().value;
       if (piece !== undefined) return piece;
       pieces = undefined;
@@ -322,7 +323,10 @@ class GatewayExchange {
   }
 }
 
-/** etcd always sends one chunk. Net::Etcd reassembles a chunk, but of any other body it keeps only one socket read. */
+/**
+ * etcd always sends one chunk. Net::Etcd reassembles a chunk, but of any other body it keeps only one socket
+ * read.
+ */
 const unchunkedBytesMax = 1024;
 const base64Options: WriteOptions = {};
 const plainOptions: WriteOptions = { textOf: plainTextOf };

@@ -1,4 +1,7 @@
-/** `JSON.parse` cannot pause, and takes up to 0.6 s for the largest request. This module passes it a few members at a time. */
+/**
+ * `JSON.parse` cannot pause, and takes up to 0.6 s for the largest request. This module passes it a few
+ * members at a time.
+ */
 import type { Steps } from "../../../lib/steps.ts";
 
 /** Stands for a container that is already parsed. A client cannot guess it. */

@@ -1,7 +1,7 @@
 /**
- * Converts JSON requests to protobuf with `@bufbuild/protobuf`. Where the library and Go's protojson differ, this module
- * follows protojson: 64-bit integers keep their precision without quotes and may have an exponent, and other integer
- * notations and irregular base64 are rejected.
+ * Converts JSON requests to protobuf with `@bufbuild/protobuf`. Where the library and Go's protojson differ,
+ * this module follows protojson: 64-bit integers keep their precision without quotes and may have an
+ * exponent, and other integer notations and irregular base64 are rejected.
  */
 import {
   type DescField,
@@ -34,7 +34,10 @@ const passBytesMax = 256 * 1024;
  */
 export const jsonBytesMax = (maxReceiveBytes: number): number => 2 * maxReceiveBytes + 64 * 1024;
 
-/** Whether `json` is cheap to convert. The time depends on the number of values, each of which follows `,`, `[` or `{`. */
+/**
+ * Whether `json` is cheap to convert. The time depends on the number of values, each of which follows `,`,
+ * `[` or `{`.
+ */
 export function isSmall(json: Uint8Array): boolean {
   if (json.length > small.bytes) return false;
 
@@ -61,7 +64,8 @@ export function parseIfSmall(desc: DescMessage, json: Uint8Array, bytesOf?: Byte
 
 /**
  * Like `parseMessage`, for bytes that must hold exactly one JSON object.
- * @throws EtcdError InvalidArgument, or ResourceExhausted if the object exceeds the limits that follow from `bytesMax`.
+ * @throws EtcdError InvalidArgument, or ResourceExhausted if the object exceeds the limits that follow from
+ * `bytesMax`.
  */
 export function* parseDocument(
   desc: DescMessage,
@@ -85,7 +89,8 @@ export function* parseDocument(
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Converts a JSON object to protobuf. Both .proto and camelCase names are accepted, and unknown fields are ignored.
+ * Converts a JSON object to protobuf. Both .proto and camelCase names are accepted, and unknown fields are
+ * ignored.
  * @throws EtcdError InvalidArgument.
  */
 export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromBase64): Steps<Uint8Array> {
@@ -112,7 +117,9 @@ export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromB
 /** Matches wherever a number of 16 or more characters may start. */
 const longNumberPattern = /[:,[\s]-?[\d.]{16}/;
 
-/** Like `JSON.parse`, but a long integer becomes a bigint. A reviver is slow, so it is used only where needed. */
+/**
+ * Like `JSON.parse`, but a long integer becomes a bigint. A reviver is slow, so it is used only where needed.
+ */
 function parseExactly(text: string): unknown {
   const reviver = longNumberPattern.test(text) ? keepPrecision : undefined;
   return JSON.parse(text, reviver);
@@ -145,7 +152,8 @@ class Conversion {
     if (this.#messageCount % messagesPerStep === 0) yield;
     if (!isObject(json)) throw new Error(`expected an object for ${desc.typeName}`);
 
-    // Nested messages and lists are left empty in `shallow`, so that the library still checks their shape and oneofs.
+    // Nested messages and lists are left empty in `shallow`, so that the library still checks their shape and
+    // oneofs.
     const shallow: Record<string, unknown> = {};
     const nested: [DescField, unknown[]][] = [];
     for (const name of Object.keys(json)) {

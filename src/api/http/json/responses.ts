@@ -1,7 +1,7 @@
 /**
- * Converts protobuf responses to JSON with `@bufbuild/protobuf`, as protojson does for etcd: 64-bit integers as strings, bytes
- * in base64, default values omitted. A large response is converted a few fields at a time, so it needs little memory and does
- * not block the event loop.
+ * Converts protobuf responses to JSON with `@bufbuild/protobuf`, as protojson does for etcd: 64-bit integers
+ * as strings, bytes in base64, default values omitted. A large response is converted a few fields at a time,
+ * so it needs little memory and does not block the event loop.
  */
 import { type DescField, type DescMessage, fromBinary, ScalarType, toJson } from "@bufbuild/protobuf";
 import { messageDepthLimit, Reader } from "../../../codec/protowire-read.ts";
@@ -28,8 +28,8 @@ export interface WriteOptions {
 }
 
 /**
- * Yields the JSON of the message that is the concatenation of `parts`, which it reads only as far as it needs them. An empty part
- * is a pause, for which it yields a chunk that may be empty.
+ * Yields the JSON of the message that is the concatenation of `parts`, which it reads only as far as it needs
+ * them. An empty part is a pause, for which it yields a chunk that may be empty.
  */
 export function* writeMessage(
   desc: DescMessage,
@@ -89,7 +89,9 @@ function stringify(json: unknown, options: WriteOptions): string {
   return options.escapeHtml ? escapeHtml(text) : text;
 }
 
-/** Yields the JSON of a message in fragments. The elements of a repeated field must be adjacent in `parts`. */
+/**
+ * Yields the JSON of a message in fragments. The elements of a repeated field must be adjacent in `parts`.
+ */
 function* textsOf(desc: DescMessage, parts: Iterable<Uint8Array>, options: WriteOptions): Generator<string> {
   let previous: DescField | undefined;
   yield "{";
@@ -112,13 +114,17 @@ function* textsOf(desc: DescMessage, parts: Iterable<Uint8Array>, options: Write
   yield `${closerOf(previous)}}`;
 }
 
-/** The JSON of a batch's values, without the brackets of a list. Undefined for a default value, which is omitted. */
+/**
+ * The JSON of a batch's values, without the brackets of a list. Undefined for a default value, which is
+ * omitted.
+ */
 function valueTextsOf(field: DescField, batch: Batch, options: WriteOptions): Iterable<string> | undefined {
   const { encoded, largeValue } = batch;
   if (largeValue && field.message) return textsOf(field.message, largeValue, options);
 
   if (largeValue && field.scalar === ScalarType.BYTES) {
-    // Where Uint8Array lacks `toBase64`, as on Node 22, the library builds the string one character at a time.
+    // Where Uint8Array lacks `toBase64`, as on Node 22, the library builds the string one character at a
+    // time.
     const bytes = Buffer.concat([...largeValue]);
     if (options.textOf) return [stringify(options.textOf(bytes), options)];
     return [`"${bytes.toString("base64")}"`];
@@ -147,7 +153,10 @@ interface Batch {
   readonly number: number;
   /** The occurrences with their tags, but without `largeValue`. */
   readonly encoded: Uint8Array[];
-  /** Set for a value larger than `chunkBytes`, which is always alone in its batch. It can be read once, before the next batch. */
+  /**
+   * Set for a value larger than `chunkBytes`, which is always alone in its batch. It can be read once, before
+   * the next batch.
+   */
   readonly largeValue?: Iterable<Uint8Array>;
 }
 

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { streamJson } from "./stream-json.ts";
 
-/** Converts a message for each of 100 streams at once. Resolves to the number of conversions, in total and at one time. */
+/**
+ * Converts a message for each of 100 streams at once. Resolves to the number of conversions, in total and at
+ * one time.
+ */
 async function fanOut(formatOf: (at: number) => string, textOf: (at: number) => string) {
   const counts = { total: 0, concurrent: 0 };
   let running = 0;

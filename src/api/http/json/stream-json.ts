@@ -1,6 +1,6 @@
 /**
- * Converts the large messages of streams. One event can go to thousands of watchers, so equal messages share their JSON, and few
- * others are under construction at once.
+ * Converts the large messages of streams. One event can go to thousands of watchers, so equal messages share
+ * their JSON, and few others are under construction at once.
  */
 import { WorkSlots } from "../../../server/work-slots.ts";
 import type { MessageParts } from "../../../transport/local/local-call.ts";
@@ -22,7 +22,10 @@ interface Conversion {
 /** A stream has at most one conversion waiting, so admission limits the queue. */
 const slots = new WorkSlots(4, Number.POSITIVE_INFINITY);
 let recent: WeakRef<Conversion>[] = [];
-/** Keeps unfinished conversions in `recent`. Otherwise, each garbage collection would start another one for the same message. */
+/**
+ * Keeps unfinished conversions in `recent`. Otherwise, each garbage collection would start another one for
+ * the same message.
+ */
 const unfinished = new Set<Conversion>();
 
 function isEqual(a: MessageParts, b: MessageParts): boolean {

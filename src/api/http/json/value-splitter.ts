@@ -1,6 +1,6 @@
 /**
- * Splits a request body into JSON objects as it arrives. It only tracks strings and brackets, and enforces the limits
- * that bound the cost of `JSON.parse`, which validates the syntax.
+ * Splits a request body into JSON objects as it arrives. It only tracks strings and brackets, and enforces
+ * the limits that bound the cost of `JSON.parse`, which validates the syntax.
  */
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { goQuote } from "../../../lib/go-quote.ts";
@@ -8,8 +8,8 @@ import { goQuote } from "../../../lib/go-quote.ts";
 /** Maximum nesting depth, the same as Go's. */
 const depthMax = 10_000;
 /**
- * A parsed value takes far more memory than its text, so an object may contain one value per this many bytes of its size
- * limit. By default, that allows a transaction of 65,000 puts.
+ * A parsed value takes far more memory than its text, so an object may contain one value per this many bytes
+ * of its size limit. By default, that allows a transaction of 65,000 puts.
  */
 const bytesPerValue = 16;
 const bytesPerStep = 16 * 1024;

@@ -11,7 +11,9 @@ import type { LocalMember } from "../local-member.ts";
  */
 export const reportPath = "/etclite/report";
 
-/** Set by a member that has closed its client ports: the reason, a space, and the member in percent-encoding. */
+/**
+ * Set by a member that has closed its client ports: the reason, a space, and the member in percent-encoding.
+ */
 export const absenceHeader = "X-Etclite-Absent";
 
 export function handleReport(exchange: Exchange, member: Pick<LocalMember, "status" | "absentPeers">): void {

@@ -1,6 +1,6 @@
 /**
- * Lease requests that followers forward to the leader: etcd's POST /leases (one renewal) and /leases/internal (TimeToLive), and
- * the etclite extension POST /etclite/leases (a batch of renewals).
+ * Lease requests that followers forward to the leader: etcd's POST /leases (one renewal) and /leases/internal
+ * (TimeToLive), and the etclite extension POST /etclite/leases (a batch of renewals).
  */
 
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
@@ -16,7 +16,10 @@ import type { LocalMember } from "../local-member.ts";
 
 export const leasesPath = "/leases";
 export const leasesInternalPath = "/leases/internal";
-/** The request lists lease IDs and the response their TTLs in seconds (0: not found), both as big-endian int64 values. */
+/**
+ * The request lists lease IDs and the response their TTLs in seconds (0: not found), both as big-endian int64
+ * values.
+ */
 export const leaseBatchPath = "/etclite/leases";
 /** etcd's error texts. */
 export const leaseTexts = {
@@ -119,7 +122,8 @@ function decoded<T>(exchange: Exchange, decode: () => T): T | undefined {
 /**
  * Waits until all committed entries are applied, then resolves to the result of `work`. The caller starts
  * `work` first, so that both share one ReadIndex round.
- * @throws EtcdError `timeoutWaitAppliedIndex` if the committed entries are not applied within `leaseWaitMs`, as in etcd.
+ * @throws EtcdError `timeoutWaitAppliedIndex` if the committed entries are not applied within `leaseWaitMs`,
+ * as in etcd.
  */
 function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<T>): Promise<T> {
   return new Promise((resolve, fail) => {

@@ -24,7 +24,10 @@ class NoSpaceError extends Error {}
 /** The size of the sender's store, as the request declares it. Empty if the sender is etcd. */
 const storeBytesText = (exchange: Exchange): string => exchange.header(storeBytesHeader.toLowerCase());
 
-/** Receives one snapshot at a time. A new one aborts its predecessor, whose sender is gone or no longer the leader. */
+/**
+ * Receives one snapshot at a time. A new one aborts its predecessor, whose sender is gone or no longer the
+ * leader.
+ */
 export class SnapshotHandler {
   readonly #transport: PeerTransport;
   readonly #clock: Clock;
@@ -75,7 +78,9 @@ export class SnapshotHandler {
     if (!hasSpace) throw new NoSpaceError(space.problem);
   }
 
-  /** etclite's sender waits with the body until it is read, so a rejection at this point costs no transfer. */
+  /**
+   * etclite's sender waits with the body until it is read, so a rejection at this point costs no transfer.
+   */
   async #admit(exchange: Exchange): Promise<void> {
     const declared = storeBytesText(exchange);
     const storeBytes = /^\d{1,15}$/.test(declared) ? Number(declared) : 0;

@@ -14,7 +14,10 @@ const peerUrls = ["http://dead:1", "http://unrelated:1", "http://etcd:1", "http:
 const leader = { id: 2n as MemberId, name: "", peerUrls, clientUrls: [], isLearner: false };
 const text = (status: number, body: string) => ({ status, body: new TextEncoder().encode(body) });
 
-/** Responds as an etcd leader with authentication enabled, in which the odd lease IDs exist and have their ID as TTL. */
+/**
+ * Responds as an etcd leader with authentication enabled, in which the odd lease IDs exist and have their ID
+ * as TTL.
+ */
 function etcd({ path, headers, body }: ClientRequest) {
   if (path.startsWith("/members/promote/")) {
     if (headers["Authorization"] !== "secret") return text(500, "Internal Server Error");

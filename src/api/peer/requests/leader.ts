@@ -1,4 +1,7 @@
-/** Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all peer URLs. */
+/**
+ * Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all
+ * peer URLs.
+ */
 
 import { parseReason } from "../../../codec/errors/reasons.ts";
 import { errors } from "../../../codec/errors/table.ts";
@@ -27,8 +30,8 @@ const singleRenewalsMax = 128;
 const protobuf = { "Content-Type": "application/protobuf" };
 
 /**
- * Renews leases and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. A leader without
- * the batch endpoint, such as etcd, receives one request per lease.
+ * Renews leases and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist.
+ * A leader without the batch endpoint, such as etcd, receives one request per lease.
  */
 export function renewLeases(
   leader: Member,

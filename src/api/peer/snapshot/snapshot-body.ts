@@ -38,7 +38,10 @@ export class SnapshotBody {
     return this.#message;
   }
 
-  /** Yields the rest of the body, and then reports its size. Throws if it is incomplete or its digest does not match. */
+  /**
+   * Yields the rest of the body, and then reports its size. Throws if it is incomplete or its digest does not
+   * match.
+   */
   async *chunks(onVerified: (bytes: number) => void): AsyncGenerator<Uint8Array> {
     const hash = createHash("sha256");
     let totalBytes = 0;

@@ -1,6 +1,6 @@
 /**
- * Stores the incoming snapshots that cannot be imported from a stream as `<index>.snap.db`, etcd's file name. A file is named `<index>.<n>.part` until
- * it is complete and verified.
+ * Stores the incoming snapshots that cannot be imported from a stream as `<index>.snap.db`, etcd's file name.
+ * A file is named `<index>.<n>.part` until it is complete and verified.
  *
  * Nothing is fsynced. A file exists only for the seconds it takes to load a store from it, and after a crash
  * the leader sends another. On a shared disk, syncing it would needlessly delay WAL syncs.

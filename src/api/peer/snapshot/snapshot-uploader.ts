@@ -19,7 +19,10 @@ export const snapshotPath = "/raft/snapshot";
 export const snapshotDigestTrailer = "X-Etclite-Snapshot-Sha256";
 /** The header with the disk space in bytes that the imported snapshot needs. etcd ignores it. */
 export const storeBytesHeader = "X-Etclite-Store-Bytes";
-/** Time for the peer to reject the snapshot. The data is then sent even without `100 Continue`, which a proxy may drop. */
+/**
+ * Time for the peer to reject the snapshot. The data is then sent even without `100 Continue`, which a proxy
+ * may drop.
+ */
 const continueTimeoutMs = 10_000;
 
 export class SnapshotUploader {

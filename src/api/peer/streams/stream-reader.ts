@@ -34,7 +34,10 @@ const oldestWithStreams = { major: 2, minor: 1 };
 const errorTextBytes = 4 * 1024;
 /** A shorter read that completes no message may consist of link heartbeats. */
 const partialBytesMin = 256;
-/** Appends can fill a slow link's queue, and TCP then needs that queue's delay, or several times it, to repair a loss. */
+/**
+ * Appends can fill a slow link's queue, and TCP then needs that queue's delay, or several times it, to repair
+ * a loss.
+ */
 const partialGraceMs = 15_000;
 
 /** The peer does not support this stream, which does not make it inactive. */
@@ -93,12 +96,13 @@ export class StreamReader {
   wake(): void {
     const dialling = this.#dialling;
     if (dialling !== undefined) {
-      // In a rotation, both members replace their streams at once. The peer may have accepted this dial and sent
-      // proposals on it, which an abort would lose.
+      // In a rotation, both members replace their streams at once. The peer may have accepted this dial and
+      // sent proposals on it, which an abort would lose.
       if (this.#isReplacing) return;
 
       // A dial that started before the peer was up may hang until its timeout if a middlebox dropped its
-      // packets, so abort it and dial again. Do so only once: on a slow link, each side's dial would abort the other's.
+      // packets, so abort it and dial again. Do so only once: on a slow link, each side's dial would abort
+      // the other's.
       if (!this.#hasAborted)
         this.#options.clock.after(this.#options.limits.redialMinMs, () => dialling.abort());
       this.#hasAborted = true;

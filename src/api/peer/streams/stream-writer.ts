@@ -23,8 +23,8 @@ export interface StreamWriterOptions
 }
 
 /**
- * The largest buffer that a completed write has returned, shared by all writers. Encoding into newly allocated memory
- * takes a page fault per 4 KiB, which costs several times as much as the copy.
+ * The largest buffer that a completed write has returned, shared by all writers. Encoding into newly
+ * allocated memory takes a page fault per 4 KiB, which costs several times as much as the copy.
  */
 let spareBuffer: Buffer | undefined;
 /** Fits a full batch that ends with an append of the default maximum size. */
@@ -103,8 +103,8 @@ export class StreamWriter {
   }
 
   /**
-   * Extends the write timeout. On a slow link, the socket stays blocked for much longer while the kernel sends its buffer, and
-   * a peer that is alive replaces a stream on which it receives nothing.
+   * Extends the write timeout. On a slow link, the socket stays blocked for much longer while the kernel
+   * sends its buffer, and a peer that is alive replaces a stream on which it receives nothing.
    */
   peerIsAlive(): void {
     if (this.#isBlocked) this.#stall.touch();

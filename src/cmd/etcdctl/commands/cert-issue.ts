@@ -89,7 +89,10 @@ async function issueOffline(order: Order): Promise<void> {
   await writeFiles(order, await issueFor(order, isRetired));
 }
 
-/** The files are written last, so an interruption leaves at most a listed certificate whose key no longer exists. */
+/**
+ * The files are written last, so an interruption leaves at most a listed certificate whose key no longer
+ * exists.
+ */
 async function issueAndAdd(order: Order, call: CtlCall): Promise<void> {
   const isRecorded = await retiredOnHost(order.secretFile);
   const clientOptions = await call.clientOptions();

@@ -35,7 +35,9 @@ export async function lock(call: CtlCall): Promise<undefined> {
   await orExit(mutex.leave());
 }
 
-/** Waits until the session's key is the first under `name`. Removes the key if that fails or `signal` aborts. */
+/**
+ * Waits until the session's key is the first under `name`. Removes the key if that fails or `signal` aborts.
+ */
 export async function acquire(
   session: Session,
   name: string,

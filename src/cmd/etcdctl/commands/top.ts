@@ -85,8 +85,8 @@ function untilEnded(screen: Screen | undefined): { readonly signal: AbortSignal;
 }
 
 /**
- * Polls all members. A member is looked up among --endpoints if its client URLs would give up TLS, or if it has none: a new
- * member publishes them only once there is a leader.
+ * Polls all members. A member is looked up among --endpoints if its client URLs would give up TLS, or if it
+ * has none: a new member publishes them only once there is a leader.
  */
 async function pollAll(
   members: readonly Member[],
@@ -148,8 +148,9 @@ class WatchedMember {
   }
 
   /**
-   * Requests the member's status, which fails after `timeoutMs` or as soon as a connection attempt fails. A member
-   * that is already shown as down does not hold up the screen: its request continues in the background.
+   * Requests the member's status, which fails after `timeoutMs` or as soon as a connection attempt fails. A
+   * member that is already shown as down does not hold up the screen: its request continues in the
+   * background.
    */
   async poll(timeoutMs: number, signal: AbortSignal): Promise<EndpointSample> {
     if (this.#request === undefined) {
@@ -175,7 +176,8 @@ class WatchedMember {
       const response = await this.#client.unary(status, {}, { timeoutMs, signal });
       const tookMs = performance.now() - base.atMs;
 
-      // `clusterState` is an etclite extension. If the call fails, as it does on etcd, the errors in the status are shown instead.
+      // `clusterState` is an etclite extension. If the call fails, as it does on etcd, the errors in the
+      // status are shown instead.
       const state = await this.#client
         .unary(clusterState, { alone: true }, { timeoutMs, signal })
         .catch(() => undefined);

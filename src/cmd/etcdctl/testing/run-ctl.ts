@@ -17,7 +17,10 @@ export interface CtlResult {
   readonly err: string;
 }
 
-/** Removes the hints that any command prints when it has waited 700 ms for a connection, as it may on a loaded host. */
+/**
+ * Removes the hints that any command prints when it has waited 700 ms for a connection, as it may on a loaded
+ * host.
+ */
 export const withoutWaitHints = (stderr: string): string => stderr.replaceAll(/^waiting: .*\n/gm, "");
 
 export async function ctl(

@@ -1,4 +1,7 @@
-/** `etclite utl drill`: restores a backup into a temporary directory, checks the result, and removes it. It only reads the target. */
+/**
+ * `etclite utl drill`: restores a backup into a temporary directory, checks the result, and removes it. It
+ * only reads the target.
+ */
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Catalog, readCatalog } from "../../../backup/catalog.ts";
@@ -54,7 +57,10 @@ interface Verdict {
   readonly isProblem: boolean;
 }
 
-/** The restore may share a disk with a running member, which must not run out of space. Its entries may also enlarge the database. */
+/**
+ * The restore may share a disk with a running member, which must not run out of space. Its entries may also
+ * enlarge the database.
+ */
 const spacePerSnapshotByte = 2;
 
 export async function drill({ flags, output }: CommandCall): Promise<number> {
@@ -65,7 +71,8 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
       await verifyBackup(source.target, files, (line) => output.err(`${line}\n`));
     }
 
-    // Reading every file can take hours, in which retention deletes some. The restore therefore has its own listing.
+    // Reading every file can take hours, in which retention deletes some. The restore therefore has its own
+    // listing.
     const startMs = performance.now();
     const settings = { ...source, catalog: await readCatalog(source.target, { skipSizes: true }) };
     const { target, catalog, goal, timeline } = settings;
@@ -120,7 +127,10 @@ async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catal
   return { config, target, keyFile, goal, timeline, allowsPlaintext };
 }
 
-/** Returns the directory in which the temporary one is created. @throws Error with the reason to reject each candidate. */
+/**
+ * Returns the directory in which the temporary one is created. @throws Error with the reason to reject each
+ * candidate.
+ */
 async function chooseParent(given: string, { config, target }: Drill, plan: RestorePlan): Promise<string> {
   const { bytes } = await snapshotSize(target, plan);
   const neededBytes = spaceToRun(spacePerSnapshotByte * bytes);

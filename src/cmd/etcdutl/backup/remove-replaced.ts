@@ -21,7 +21,8 @@ export function describeReplaced({ history, successor, bytes }: ReplacedHistory)
 
 /**
  * Calls `report` with one line per deleted history. It can be repeated after an interruption.
- * @throws Error before any deletion if the listing is incomplete or a successor cannot be read, or if a file cannot be deleted.
+ * @throws Error before any deletion if the listing is incomplete or a successor cannot be read, or if a file
+ * cannot be deleted.
  */
 export async function removeReplaced(target: BackupTarget, report: (line: string) => void): Promise<void> {
   const listed = replacedHistories(await readCompleteCatalog(target));
@@ -30,7 +31,8 @@ export async function removeReplaced(target: BackupTarget, report: (line: string
   const successors = new Set(listed.map(({ successor }) => successor));
   for (const successor of successors) await verifyLatestPoint(target, successor);
 
-  // The verification may have taken hours. A history that has grown meanwhile is in use, and no longer counts as replaced.
+  // The verification may have taken hours. A history that has grown meanwhile is in use, and no longer counts
+  // as replaced.
   const replaced = replacedHistories(await readCompleteCatalog(target));
   if (tipsOf(replaced) !== tipsOf(listed)) {
     throw new Error("nothing was removed, because the histories have changed meanwhile: list them again");

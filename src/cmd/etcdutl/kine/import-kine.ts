@@ -73,7 +73,9 @@ export async function importKine(source: KineSource, to: string, output: Command
   });
 }
 
-/** A snapshot of a running kine would lack its later writes, and the new cluster would reuse their revisions. */
+/**
+ * A snapshot of a running kine would lack its later writes, and the new cluster would reuse their revisions.
+ */
 async function rejectIfWritten(source: KineSource, location: string, revision: number): Promise<void> {
   const latest = await source(latestId);
   if (latest <= revision) return;

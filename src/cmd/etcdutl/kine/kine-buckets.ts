@@ -106,7 +106,8 @@ async function* changesOf(
     count += rows.length;
     onRows(count);
   }
-  // If the latest row is not a key, the revision must still not decrease. etcdutl bumps it with the same empty row.
+  // If the latest row is not a key, the revision must still not decrease. etcdutl bumps it with the same
+  // empty row.
   if (reached < revision)
     yield [{ revisionKey: encodeRevisionKey(revision, 0), kv: noFields, valueBytes: 0 }];
 }
@@ -117,8 +118,8 @@ function isKey({ id, name, isDeleted }: KineRow): boolean {
 }
 
 /**
- * Counts a key's rows since its creation. If compaction has removed the create row, the first update counts as
- * version 2. `versions` holds only the existing keys that have been updated, by create revision.
+ * Counts a key's rows since its creation. If compaction has removed the create row, the first update counts
+ * as version 2. `versions` holds only the existing keys that have been updated, by create revision.
  */
 function nextVersion({ id, createRevision, isDeleted }: KineRow, versions: Map<number, number>): number {
   if (isDeleted) {

@@ -8,7 +8,9 @@ import { maxLeaseTtlSeconds } from "../../../state/lease/lessor.ts";
 export interface KineDatabase {
   /** The path or address, without a password. */
   readonly location: string;
-  /** SQL expressions for the bytes of the `name` and `value` columns, and for the length of `value` in bytes. */
+  /**
+   * SQL expressions for the bytes of the `name` and `value` columns, and for the length of `value` in bytes.
+   */
   readonly columns: { readonly key: string; readonly value: string; readonly valueBytes: string };
   /**
    * Integers may be returned as numbers or as decimal strings.

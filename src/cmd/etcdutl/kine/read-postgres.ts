@@ -52,7 +52,10 @@ export function postgresSource(endpoint: string, passwordFile: string, logger: L
   };
 }
 
-/** Like kine, defaults to the database "kubernetes", converts its name to lower case, and accepts `search_path`. */
+/**
+ * Like kine, defaults to the database "kubernetes", converts its name to lower case, and accepts
+ * `search_path`.
+ */
 function parseEndpoint(endpoint: string): { url: PostgresUrl; searchPath: string | undefined } {
   const [, server, path, query = ""] = /^(\w+:\/\/[^/?]*)\/?([^?]*)\??(.*)$/s.exec(endpoint)!;
   const others = query.split("&").filter((pair) => !/^(?:search_path|schema)=/.test(pair));

@@ -17,8 +17,8 @@ import { goFileError } from "../exit-codes.ts";
 import { hashBytes } from "../hash-trailer.ts";
 
 /**
- * Creates `path` atomically and durably, readable only by its owner, and returns its size in bytes. `verify` is
- * called when all rows have been read; if it rejects, no file is created.
+ * Creates `path` atomically and durably, readable only by its owner, and returns its size in bytes. `verify`
+ * is called when all rows have been read; if it rejects, no file is created.
  * @throws Error if `path` exists or its disk has too little space. Errors of the buckets are passed through.
  */
 export async function writeSnapshot(
@@ -70,7 +70,9 @@ async function fill(file: FileHandle, part: string, buckets: readonly BucketSour
   return plan.bytes + hashBytes;
 }
 
-/** Unlike a rename, a hard link fails if `path` has been created in the meantime. Some file systems have none. */
+/**
+ * Unlike a rename, a hard link fails if `path` has been created in the meantime. Some file systems have none.
+ */
 async function publish(part: string, path: string): Promise<void> {
   await link(part, path).catch(async () => {
     await rejectExisting(path);

@@ -6,7 +6,10 @@ import { keepInSync } from "./endpoints.ts";
 
 const timeoutMs = 60_000;
 
-/** Syncs once for each list of `memberUrls`. Returns the final endpoints, and the messages and endpoints that were logged. */
+/**
+ * Syncs once for each list of `memberUrls`. Returns the final endpoints, and the messages and endpoints that
+ * were logged.
+ */
 async function sync(given: readonly string[], memberUrls: readonly string[][]) {
   let requests = 0;
   let endpoints: readonly string[] = given;

@@ -23,7 +23,10 @@ export async function endpointsFrom(flags: FlagValues): Promise<readonly string[
   return (await discoveredServers(flags)).map(urlOfServer);
 }
 
-/** Implements `--endpoints-auto-sync-interval`. URLs that would give up TLS are skipped. Returns a function that stops the sync. */
+/**
+ * Implements `--endpoints-auto-sync-interval`. URLs that would give up TLS are skipped. Returns a function
+ * that stops the sync.
+ */
 export function keepInSync(
   client: Client,
   given: GivenEndpoints,

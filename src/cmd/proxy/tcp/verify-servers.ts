@@ -1,6 +1,6 @@
 /**
- * The gateway's `--trusted-ca-file`: keeps the discovered servers whose certificates verify. The gateway does not
- * terminate TLS, so this is a check at startup only, and clients must still verify the server.
+ * The gateway's `--trusted-ca-file`: keeps the discovered servers whose certificates verify. The gateway does
+ * not terminate TLS, so this is a check at startup only, and clients must still verify the server.
  */
 import { isIP } from "node:net";
 import type { Logger } from "../../../lib/logger.ts";

@@ -1,6 +1,7 @@
 /**
  * Objects as Kubernetes stores and prints them. `stored` is the base64 output of the protobuf serializer of
- * k8s.io/apimachinery v0.37.4, and `yaml` is what sigs.k8s.io/yaml, which kubectl uses, printed for the same Go value.
+ * k8s.io/apimachinery v0.37.4, and `yaml` is what sigs.k8s.io/yaml, which kubectl uses, printed for the same
+ * Go value.
  */
 
 export const deployment = {
@@ -140,7 +141,10 @@ status:
 `,
 };
 
-/** Base64 of what `compression.WithCompression` of k8s.io/apiserver v0.38.0 stores, with the algorithm Deflate. */
+/**
+ * Base64 of what `compression.WithCompression` of k8s.io/apiserver v0.38.0 stores, with the algorithm
+ * Deflate.
+ */
 export const compressed = {
   /** From `deployment.stored`. */
   deployment: `

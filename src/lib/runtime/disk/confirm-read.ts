@@ -1,6 +1,6 @@
 /**
- * Distinguishes a transient read error from corruption. A disk may fail reads for a few seconds, or return wrong bytes once, so the
- * result of one read proves nothing.
+ * Distinguishes a transient read error from corruption. A disk may fail reads for a few seconds, or return
+ * wrong bytes once, so the result of one read proves nothing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Clock } from "../../clock.ts";
@@ -9,12 +9,18 @@ import { systemClock } from "../system-clock.ts";
 /** A read that has failed for this long is not a transient error. */
 export const transientMsMax = 10_000;
 
-/** The delay before the next attempt at a read that has been failing for `failingMs`: from 20 ms to 10 minutes. */
+/**
+ * The delay before the next attempt at a read that has been failing for `failingMs`: from 20 ms to 10
+ * minutes.
+ */
 export const retryDelayMs = (failingMs: number): number => Math.min(Math.max(20, failingMs / 2), 600_000);
 
 export interface ConfirmOptions<T> {
   readonly clock?: Clock | undefined;
-  /** Makes the next attempt read the disk instead of a cache. It counts as a failed attempt if it rejects with EIO. */
+  /**
+   * Makes the next attempt read the disk instead of a cache. It counts as a failed attempt if it rejects with
+   * EIO.
+   */
   readonly dropCaches?: (() => Promise<unknown> | undefined) | undefined;
   /** Selects the errors that need no confirmation. */
   readonly isFinal?: (error: unknown) => boolean;
@@ -23,8 +29,8 @@ export interface ConfirmOptions<T> {
 }
 
 /**
- * Repeats `read` until it succeeds, or has the same error or finding twice in a row. EIO confirms nothing. After
- * `transientMsMax`, the last outcome stands.
+ * Repeats `read` until it succeeds, or has the same error or finding twice in a row. EIO confirms nothing.
+ * After `transientMsMax`, the last outcome stands.
  */
 export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOptions<T> = {}): Promise<T> {
   const { clock = systemClock, dropCaches, findingOf = () => undefined, isFinal } = options;
@@ -46,7 +52,8 @@ export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOpt
     if (clock.monotonicMs() - startMs >= transientMsMax) return attempt;
     previous = finding;
 
-    // Drop the caches before the next attempt. Wait after each I/O error, from the read or from dropping them.
+    // Drop the caches before the next attempt. Wait after each I/O error, from the read or from dropping
+    // them.
     do {
       if (isIoError) {
         previous = undefined;

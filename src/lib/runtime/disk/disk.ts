@@ -8,7 +8,8 @@
  *
  * Windows: `fdatasync` is FlushFileBuffers. sync-dir.ts describes directories.
  *
- * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. drive-cache.ts adds it where the runtime does not.
+ * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. drive-cache.ts adds it
+ * where the runtime does not.
  */
 
 import {
@@ -41,15 +42,17 @@ const fileMode = 0o600;
 const dirMode = 0o700;
 
 /**
- * The file systems on which the `power-cut` suite shows that an O_DSYNC write is durable, with and without O_DIRECT.
- * open(2) promises that everywhere, but F2FS in Linux 6.1 and 6.12 completes some direct writes without flushing the
- * drive's cache. A stacked file system such as overlayfs does not report what is below it.
+ * The file systems on which the `power-cut` suite shows that an O_DSYNC write is durable, with and without
+ * O_DIRECT. open(2) promises that everywhere, but F2FS in Linux 6.1 and 6.12 completes some direct writes
+ * without flushing the drive's cache. A stacked file system such as overlayfs does not report what is below
+ * it.
  */
 const writeThroughFileSystems: readonly FileSystem[] = ["ext4", "xfs"];
 
 /** Whether durable writes to the file at `path` may use O_DSYNC instead of `fdatasync`. */
 async function mayWriteThrough(path: string): Promise<boolean> {
-  // Deno's `fs.write` would block the event loop until the drive responds, whereas its `fdatasync` runs in a thread.
+  // Deno's `fs.write` would block the event loop until the drive responds, whereas its `fdatasync` runs in a
+  // thread.
   if (process.versions["deno"] !== undefined) return false;
 
   return writeThroughFileSystems.includes(await fileSystemOf(path));

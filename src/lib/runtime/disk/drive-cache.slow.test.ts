@@ -12,7 +12,10 @@ import { loadFullSync } from "./full-sync.ts";
 const run = promisify(execFile);
 const isBun = "bun" in process.versions;
 
-/** Records each call with the file's name and size, and then fails once with FAIL_WITH. A call for `stalled` waits for the file `segment`. */
+/**
+ * Records each call with the file's name and size, and then fails once with FAIL_WITH. A call for `stalled`
+ * waits for the file `segment`.
+ */
 const standIn = String.raw`
 #include <errno.h>
 #include <libgen.h>

@@ -1,8 +1,10 @@
 /**
- * Flushes the drive's write cache where a sync does not. That is only on macOS, where it takes fcntl(F_FULLFSYNC), and only on Bun,
- * because Node (libuv) and Deno (Rust) already use that call for every sync.
+ * Flushes the drive's write cache where a sync does not. That is only on macOS, where it takes
+ * fcntl(F_FULLFSYNC), and only on Bun, because Node (libuv) and Deno (Rust) already use that call for every
+ * sync.
  *
- * The flush follows a plain sync of the same descriptor. It does nothing on other platforms, or if the C library cannot be loaded.
+ * The flush follows a plain sync of the same descriptor. It does nothing on other platforms, or if the C
+ * library cannot be loaded.
  */
 import { fdatasyncSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
@@ -12,7 +14,10 @@ import { type FullSync, fullSyncError, loadFullSync } from "./full-sync.ts";
 
 const syncLeavesCache = process.platform === "darwin" && "bun" in process.versions;
 
-/** Several threads, so that the WAL does not wait for the sync of a snapshot. The same number as in libuv's pool. */
+/**
+ * Several threads, so that the WAL does not wait for the sync of a snapshot. The same number as in libuv's
+ * pool.
+ */
 const threadsMax = 4;
 
 let loaded: { readonly fullSync: FullSync | undefined } | undefined;
@@ -22,7 +27,9 @@ function fullSync(): FullSync | undefined {
   return loaded.fullSync;
 }
 
-/** False if a power failure can lose data that has been synced, because it may still be in the drive's cache. */
+/**
+ * False if a power failure can lose data that has been synced, because it may still be in the drive's cache.
+ */
 export const flushesDriveCache = (): boolean => !syncLeavesCache || fullSync() !== undefined;
 
 /**
@@ -42,7 +49,10 @@ export async function flushDriveCache(fd: number): Promise<void> {
   if (error !== undefined) throw error;
 }
 
-/** Makes the data of a file durable on every platform. Blocks the thread, so do not call it on the main thread. */
+/**
+ * Makes the data of a file durable on every platform. Blocks the thread, so do not call it on the main
+ * thread.
+ */
 export function syncDataBlocking(fd: number): void {
   fdatasyncSync(fd);
   flushDriveCacheBlocking(fd);

@@ -34,7 +34,10 @@ export function loadFullSync(): FullSync | undefined {
   }
 }
 
-/** Converts the result of `FullSync`. A file system without the call, such as SMB, is no error: the plain sync is all that it offers. */
+/**
+ * Converts the result of `FullSync`. A file system without the call, such as SMB, is no error: the plain sync
+ * is all that it offers.
+ */
 export function fullSyncError(errno: number): NodeJS.ErrnoException | undefined {
   if (errno === 0) return undefined;
 

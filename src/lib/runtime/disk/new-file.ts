@@ -3,8 +3,8 @@
  *
  * Large files use direct I/O (O_DIRECT), which leaves the page cache to other data and needs a quarter of the
  * CPU time: writing and syncing 16 MiB on ext4 takes 6 ms instead of 26 ms. Linux requires block alignment
- * for it, in the file and in memory, so the rest goes through a second descriptor. Only local file systems get
- * direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
+ * for it, in the file and in memory, so the rest goes through a second descriptor. Only local file systems
+ * get direct I/O: mounts of object stores accept just one descriptor that writes in sequence.
  *
  * Direct writes are paced (../../disk-pacer.ts), because the Raft WAL may be on the same disk.
  */

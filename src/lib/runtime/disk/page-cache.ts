@@ -1,4 +1,6 @@
-/** The kernel's page cache keeps wrong bytes that a disk returned once, and serves them to every later read. */
+/**
+ * The kernel's page cache keeps wrong bytes that a disk returned once, and serves them to every later read.
+ */
 import type { FileHandle } from "node:fs/promises";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { openLibc } from "../libc.ts";
@@ -15,8 +17,8 @@ const bind = () =>
 let binding: ReturnType<typeof bind> | undefined;
 
 /**
- * Drops the clean cached pages of a file from the offset `from` on. Does nothing on Node and outside Linux, where the call is
- * unavailable.
+ * Drops the clean cached pages of a file from the offset `from` on. Does nothing on Node and outside Linux,
+ * where the call is unavailable.
  */
 export async function dropCachedPages(file: FileHandle, from = 0): Promise<void> {
   if (process.platform !== "linux") return;
@@ -31,7 +33,10 @@ export async function dropCachedPages(file: FileHandle, from = 0): Promise<void>
   }
 }
 
-/** Returns a counter that increases when a read of this process misses the page cache, or undefined if the runtime has none. */
+/**
+ * Returns a counter that increases when a read of this process misses the page cache, or undefined if the
+ * runtime has none.
+ */
 export function diskReadCount(): number | undefined {
   return process.resourceUsage?.().fsRead;
 }

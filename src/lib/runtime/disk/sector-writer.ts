@@ -5,8 +5,9 @@
  * affected sectors are sent. Measured on ext4 with 2,000 individually synced 160-byte records: 878 bytes per
  * record reached the device instead of 4448, at the same speed. This reduces flash wear per put.
  *
- * Linux requires sector alignment for it, in the file and in memory. Where that is not supported, as on drives
- * with 4096-byte sectors, the kernel rejects the entire call, and the caller falls back to the page cache.
+ * Linux requires sector alignment for it, in the file and in memory. Where that is not supported, as on
+ * drives with 4096-byte sectors, the kernel rejects the entire call, and the caller falls back to the page
+ * cache.
  *
  * Such a write is not durable on every file system. disk.ts decides where it is used.
  */

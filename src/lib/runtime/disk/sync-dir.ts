@@ -1,8 +1,9 @@
 /**
  * Makes the creations, renames and removals in a directory durable.
  *
- * Windows flushes a directory only through a handle that is open for writing, which not every runtime and file system
- * provides. A failure is ignored there, and NTFS then makes the change durable with its next journal commit.
+ * Windows flushes a directory only through a handle that is open for writing, which not every runtime and
+ * file system provides. A failure is ignored there, and NTFS then makes the change durable with its next
+ * journal commit.
  * @see etcd's `fileutil.OpenDir`.
  */
 

@@ -1,6 +1,6 @@
 /**
- * Sends the dirty pages of a file to the disk in paced chunks (../../disk-pacer.ts). A sync would queue all of
- * them at once.
+ * Sends the dirty pages of a file to the disk in paced chunks (../../disk-pacer.ts). A sync would queue all
+ * of them at once.
  *
  * This makes nothing durable, so every sync stays where it is, and merely has less left to write. It needs
  * Linux's sync_file_range(2), and therefore Bun or Deno.
@@ -39,8 +39,8 @@ export async function loadWriteBack(stopFlag?: SharedArrayBuffer): Promise<Write
 }
 
 /**
- * Ends the write-back that has `stopFlag`, from any thread and also in the middle of a file. The syncs then write
- * everything at once, which is faster once nothing else waits for the disk.
+ * Ends the write-back that has `stopFlag`, from any thread and also in the middle of a file. The syncs then
+ * write everything at once, which is faster once nothing else waits for the disk.
  */
 export function stopWriteBack(stopFlag: SharedArrayBuffer): void {
   Atomics.store(new Int32Array(stopFlag), 0, 1);

@@ -1,4 +1,7 @@
-/** Sends one DNS query to one server: over UDP, and again over TCP if the response is truncated (RFC 1035, 4.2). */
+/**
+ * Sends one DNS query to one server: over UDP, and again over TCP if the response is truncated (RFC 1035,
+ * 4.2).
+ */
 import { randomInt } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { connect, isIP, isIPv6 } from "node:net";
@@ -16,7 +19,8 @@ const noError = 0;
 const nameError = 3;
 
 /**
- * Returns the records of `type` for a fully qualified `name`. The result is empty if the server knows that there are none.
+ * Returns the records of `type` for a fully qualified `name`. The result is empty if the server knows that
+ * there are none.
  * @throws Error with a `node:dns` or system error code if the server is unreachable, silent or failing.
  */
 export async function query(
@@ -105,7 +109,10 @@ function responseTo(request: Packet, bytes: Buffer): DecodedPacket | undefined {
   return isMatch ? response : undefined;
 }
 
-/** A truncated message may end within a record. Its record counts are therefore cleared, and only the question is decoded. */
+/**
+ * A truncated message may end within a record. Its record counts are therefore cleared, and only the question
+ * is decoded.
+ */
 function withoutTruncatedRecords(bytes: Buffer): Buffer {
   const isTruncated = (bytes.readUInt16BE(2) & dnsPacket.TRUNCATED_RESPONSE) !== 0;
   return isTruncated ? Buffer.from(bytes).fill(0, recordCountsOffset, headerBytes) : bytes;
@@ -119,7 +126,8 @@ const overUdp: Send = ({ address, port }, request, { onMessage, onError }) => {
   });
   socket.on("error", onError);
   socket.on("message", (bytes, from) => {
-    // Deno does not connect the socket, so the kernel does not filter by source. A wildcard address means this host.
+    // Deno does not connect the socket, so the kernel does not filter by source. A wildcard address means
+    // this host.
     const isFromServer = isSameAddress(from.address, address) || /^[0.:]+$/.test(address);
     if (from.port === port && isFromServer) onMessage(bytes);
   });

@@ -1,8 +1,9 @@
 /**
- * Name resolution for all outgoing connections, certificate checks and URL comparisons. No result is kept, because a container that
- * restarts has a new address under its old name.
+ * Name resolution for all outgoing connections, certificate checks and URL comparisons. No result is kept,
+ * because a container that restarts has a new address under its old name.
  *
- * Like etcd, this uses a stub resolver on Linux, and elsewhere the system's resolver, which alone knows that system's configuration.
+ * Like etcd, this uses a stub resolver on Linux, and elsewhere the system's resolver, which alone knows that
+ * system's configuration.
  */
 import type { LookupAddress } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
@@ -56,7 +57,8 @@ const lookupForSocket: LookupFunction = (hostname, { all, family }, callback) =>
 };
 
 /**
- * Options for a socket that the runtime connects by name, such as that of `node:http`. The runtime abandons an address when it tries
- * the next one, by default after 250 ms, which a slow link needs for the handshake. Prefer `dialHost`, which abandons none.
+ * Options for a socket that the runtime connects by name, such as that of `node:http`. The runtime abandons
+ * an address when it tries the next one, by default after 250 ms, which a slow link needs for the handshake.
+ * Prefer `dialHost`, which abandons none.
  */
 export const socketLookup = { lookup: lookupForSocket, autoSelectFamilyAttemptTimeout: 2_000 } as const;

@@ -1,5 +1,6 @@
 /**
- * Interprets /etc/resolv.conf, /etc/hosts and /etc/nsswitch.conf by the rules of Go's resolver, which etcd's Linux builds use.
+ * Interprets /etc/resolv.conf, /etc/hosts and /etc/nsswitch.conf by the rules of Go's resolver, which etcd's
+ * Linux builds use.
  * @see resolv.conf(5), hosts(5) and nsswitch.conf(5).
  */
 import { isIP, isIPv4 } from "node:net";
@@ -34,7 +35,10 @@ const nameLengthMax = 254;
 const rooted = (name: string): string => (name.endsWith(".") ? name : `${name}.`);
 const fieldsOf = (line: string): string[] => line.trim().split(/\s+/);
 
-/** Parses resolv.conf. Without search domains, the domain of `hostname` is the only one. Unknown lines are ignored. */
+/**
+ * Parses resolv.conf. Without search domains, the domain of `hostname` is the only one. Unknown lines are
+ * ignored.
+ */
 export function parseResolvConf(text: string, hostname: string): ResolverConfig {
   const addresses: string[] = [];
   const options: string[] = [];
@@ -73,7 +77,10 @@ export function parseResolvConf(text: string, hostname: string): ResolverConfig 
   };
 }
 
-/** Returns the fully qualified names to query for `name`, in order. There are none if it is not a valid DNS name. */
+/**
+ * Returns the fully qualified names to query for `name`, in order. There are none if it is not a valid DNS
+ * name.
+ */
 export function searchList(name: string, { search, ndots }: ResolverConfig): string[] {
   const hasValidLabels = /^(?:[\w-]{1,63}\.)+$/.test(rooted(name));
   const isNumeric = /^[\d.]+$/.test(name);

@@ -199,7 +199,8 @@ describe("StubResolver", () => {
     const testEnded = Promise.withResolvers<void>();
     t.after(() => testEnded.resolve());
 
-    // Each search has two questions. The first search ends once the second has started, and the second does not end.
+    // Each search has two questions. The first search ends once the second has started, and the second does
+    // not end.
     const server = await startServer(t, async (question) => {
       const count = server.questions.length;
       if (count === 2) firstReceived.resolve();

@@ -1,10 +1,10 @@
 /**
- * A stub resolver that behaves like Go's, and so like etcd on Linux: it keeps no response, reads its files again for each lookup, and
- * tries the next search domain after any failure.
+ * A stub resolver that behaves like Go's, and so like etcd on Linux: it keeps no response, reads its files
+ * again for each lookup, and tries the next search domain after any failure.
  *
- * None of the runtimes' resolvers can replace it. getaddrinfo occupies the threads that sync the WAL while a DNS server is silent.
- * c-ares keeps each response for its TTL, which is 10 minutes under Docker, and Deno's resolver rejects the underscore in the name of a
- * Swarm service.
+ * None of the runtimes' resolvers can replace it. getaddrinfo occupies the threads that sync the WAL while a
+ * DNS server is silent. c-ares keeps each response for its TTL, which is 10 minutes under Docker, and Deno's
+ * resolver rejects the underscore in the name of a Swarm service.
  */
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
@@ -35,8 +35,8 @@ export interface StubResolverOptions {
 const readSystemFile = (name: string): Promise<string> => readFile(`/etc/${name}`, "utf8").catch(() => "");
 
 /**
- * A lookup shares a search for at most this long. A server can take seconds to give up on a missing name, as Docker's does when its
- * upstream is silent, and would meanwhile resolve the name at once for a new query.
+ * A lookup shares a search for at most this long. A server can take seconds to give up on a missing name, as
+ * Docker's does when its upstream is silent, and would meanwhile resolve the name at once for a new query.
  */
 const shareMsMax = 500;
 
@@ -104,8 +104,9 @@ export class StubResolver {
   }
 
   /**
-   * The first search for a name that finds records resolves all pending lookups of that name. A search that takes longer than its
-   * caller's dial timeout, as when the first server is silent, thereby serves the next dial.
+   * The first search for a name that finds records resolves all pending lookups of that name. A search that
+   * takes longer than its caller's dial timeout, as when the first server is silent, thereby serves the next
+   * dial.
    */
   #share(name: string, types: readonly RecordType[]): Promise<readonly Answer[]> {
     const key = `${name} ${types}`;

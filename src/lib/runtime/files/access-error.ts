@@ -10,8 +10,8 @@ export interface AccessFailure {
 }
 
 /**
- * Describes a system error that occurred at `path`. For EACCES, adds the user ID and the remedy, because in a container it is often
- * unclear which user runs the process and which one owns a volume.
+ * Describes a system error that occurred at `path`. For EACCES, adds the user ID and the remedy, because in a
+ * container it is often unclear which user runs the process and which one owns a volume.
  */
 export function describeAccessError(cause: unknown, path: string): string {
   const isDenied = (cause as NodeJS.ErrnoException).code === "EACCES";

@@ -25,8 +25,8 @@ export async function isFileLocked(path: string): Promise<boolean> {
 }
 
 /**
- * Whether `locks`, the text of /proc/locks, has a flock(2) lock on the file. It names a file by its inode number and the device of
- * its mount. On Btrfs and overlayfs, `stat` reports another device.
+ * Whether `locks`, the text of /proc/locks, has a flock(2) lock on the file. It names a file by its inode
+ * number and the device of its mount. On Btrfs and overlayfs, `stat` reports another device.
  */
 export async function isListedAsLocked(path: string, locks: string): Promise<boolean> {
   const { ino } = statSync(path, { bigint: true });

@@ -1,6 +1,7 @@
 /**
- * Detects that the disk of a directory is not mounted. Its path then leads to the file system below the mount point, where the
- * directory appears empty and would be created again. Linux only: elsewhere the tables are missing, and nothing is detected.
+ * Detects that the disk of a directory is not mounted. Its path then leads to the file system below the mount
+ * point, where the directory appears empty and would be created again. Linux only: elsewhere the tables are
+ * missing, and nothing is detected.
  */
 
 import { readdir, readFile, readlink, realpath } from "node:fs/promises";
@@ -16,7 +17,10 @@ export interface MountTables {
   readonly fstab: string;
   /** The directory of the administrator's systemd.mount(5) units. */
   readonly units: string;
-  /** The mount points that `recordMounts` has seen, one per line. It covers disks that a script or udev mounts. */
+  /**
+   * The mount points that `recordMounts` has seen, one per line. It covers disks that a script or udev
+   * mounts.
+   */
   readonly record: string | undefined;
 }
 
@@ -66,7 +70,10 @@ export const isWithin = (path: string, dir: string): boolean =>
 export const unescapeMountField = (field: string): string =>
   field.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
 
-/** Resolves with an error for a mount point that is on the path to one of `dirs` and has no disk. Never rejects. */
+/**
+ * Resolves with an error for a mount point that is on the path to one of `dirs` and has no disk. Never
+ * rejects.
+ */
 export async function findMissingDisk(
   dirs: readonly string[],
   tables = systemTables(),
@@ -90,7 +97,8 @@ export async function findMissingDisk(
     const hasInnerDisk = pointsOnPath.some((inner) => isWithin(inner, point));
     if (hasInnerDisk || hasDisk(point, mounts)) continue;
 
-    // Files at the path are the live data, unless the disk that would cover them is still declared and has been in use.
+    // Files at the path are the live data, unless the disk that would cover them is still declared and has
+    // been in use.
     const isListed = (list: ExpectedMount[]) => list.some((other) => other.point === expected.point);
     const isCertain = isListed(declared) && isListed(recorded);
     if (isCertain) return new MissingDiskError(dir, expected);
@@ -120,7 +128,10 @@ function pointsOn(path: string, mounts: readonly Mount[]): string[] {
     .sort();
 }
 
-/** Replaces the record, if the service has one, with the current mount points of `dirs`. Rejects with the system's error. */
+/**
+ * Replaces the record, if the service has one, with the current mount points of `dirs`. Rejects with the
+ * system's error.
+ */
 export async function recordMounts(dirs: readonly string[], tables = systemTables()): Promise<void> {
   const { record } = tables;
   if (record === undefined) return;
@@ -157,7 +168,10 @@ export async function resolveLinks(path: string, linksLeft = linksMax): Promise<
   return resolveLinks(resolve(parent, target), linksLeft - 1);
 }
 
-/** systemd's `ReadWritePaths=` binds a directory to itself, so that even a bare mount point is listed as a mount. */
+/**
+ * systemd's `ReadWritePaths=` binds a directory to itself, so that even a bare mount point is listed as a
+ * mount.
+ */
 function hasDisk(point: string, mounts: readonly Mount[]): boolean {
   const above = mounts.filter((mount) => mount.point !== point && isWithin(point, mount.point));
   const isBoundToItself = ({ device, root }: Mount) =>

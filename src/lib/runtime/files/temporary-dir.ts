@@ -28,8 +28,9 @@ export async function withTemporaryDir<T>(prefix: string, body: (dir: string) =>
 }
 
 /**
- * Returns an unpredictable path for a temporary directory, without creating it. If the system's temporary directory is not writable, the
- * path is in /dev/shm, which container engines keep writable under a read-only root file system.
+ * Returns an unpredictable path for a temporary directory, without creating it. If the system's temporary
+ * directory is not writable, the path is in /dev/shm, which container engines keep writable under a read-only
+ * root file system.
  */
 export async function temporaryPath(prefix: string): Promise<string> {
   const usesSharedMemory = !(await isWritable(tmpdir())) && (await isWritable("/dev/shm"));

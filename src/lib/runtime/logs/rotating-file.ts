@@ -283,7 +283,10 @@ export class RotatingFile {
   }
 }
 
-/** Compresses a file. At every step, and after a power failure, a complete copy exists under one of its two names. */
+/**
+ * Compresses a file. At every step, and after a power failure, a complete copy exists under one of its two
+ * names.
+ */
 async function gzip(path: string): Promise<void> {
   const { mode, atime, mtime } = statSync(path);
   const part = path + compressed + unfinished;

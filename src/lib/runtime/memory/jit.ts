@@ -1,4 +1,7 @@
-/** Turns off Bun's JIT compiler for the calling thread, because its code does not fit into the smallest memory limits. */
+/**
+ * Turns off Bun's JIT compiler for the calling thread, because its code does not fit into the smallest memory
+ * limits.
+ */
 import { isAotBuild } from "../../build.ts";
 
 const engine = (globalThis as { Bun?: { readonly unsafe: { setJITPolicy?(scale: number): void } } }).Bun;
@@ -12,7 +15,10 @@ export function disableJit(): void {
   engine?.unsafe.setJITPolicy?.(1_000_000);
 }
 
-/** Call it before a small amount of code that would block the event loop if it were interpreted, such as a cipher. */
+/**
+ * Call it before a small amount of code that would block the event loop if it were interpreted, such as a
+ * cipher.
+ */
 export function compileBriefly(): void {
   if (!isDisabled) return;
   isDisabled = false;

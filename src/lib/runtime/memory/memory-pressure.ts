@@ -1,6 +1,7 @@
 /**
- * Keeps garbage from pushing the process over its memory limit. The runtime schedules collections by the size of
- * the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does nothing.
+ * Keeps garbage from pushing the process over its memory limit. The runtime schedules collections by the size
+ * of the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does
+ * nothing.
  */
 import type { Clock } from "../../clock.ts";
 import { memoryUsage, residentBytes } from "../process/process-stats.ts";
@@ -11,18 +12,26 @@ import { readOrEmpty } from "./reservation-limit.ts";
 const allocatedBytesPerMs = 512 * 1024;
 const pollIntervalMsMin = 10;
 const pollIntervalMsMax = 10_000;
-/** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
+/**
+ * Memory must grow by this fraction of the limit between collections, so that live data alone causes none.
+ */
 const growthFraction = 1 / 64;
 /** A collection is effective if it frees this fraction of the limit. */
 const effectiveFraction = 1 / 16;
 /** Blocking collections that are not effective take at most this fraction of the time. */
 const blockingFractionMax = 1 / 2;
-/** They may run ahead of that schedule by this much, because a burst of garbage can follow a collection that found none. */
+/**
+ * They may run ahead of that schedule by this much, because a burst of garbage can follow a collection that
+ * found none.
+ */
 const creditMs = 200;
 
 export interface PressureLimits {
   readonly limitBytes: number;
-  /** Above this, collections run concurrently. They block from a third of the way between this, or the live data, and the limit. */
+  /**
+   * Above this, collections run concurrently. They block from a third of the way between this, or the live
+   * data, and the limit.
+   */
   readonly collectAboveBytes: number;
 }
 
@@ -56,7 +65,10 @@ const polls = new Set<() => void>();
 const bytesPerPoll = 2 * 1024 * 1024;
 let unpolledBytes = 0;
 
-/** Reports bytes that will soon be garbage. One event-loop iteration can read a thousand sockets before any timer runs. */
+/**
+ * Reports bytes that will soon be garbage. One event-loop iteration can read a thousand sockets before any
+ * timer runs.
+ */
 export function noteGarbage(bytes: number): void {
   unpolledBytes += bytes;
   if (unpolledBytes < bytesPerPoll) return;
@@ -65,9 +77,9 @@ export function noteGarbage(bytes: number): void {
 }
 
 /**
- * Returns a function that measures anonymous memory after any collection that is due. Returns undefined unless
- * `collectUnderPressure` is running: the figure would include any amount of garbage, or an application that embeds the server.
- * Also returns undefined if this host has no such measurement.
+ * Returns a function that measures anonymous memory after any collection that is due. Returns undefined
+ * unless `collectUnderPressure` is running: the figure would include any amount of garbage, or an application
+ * that embeds the server. Also returns undefined if this host has no such measurement.
  */
 export function memoryGauge(): (() => number) | undefined {
   if (polls.size === 0 || anonymousBytes() === 0) return undefined;
@@ -108,7 +120,8 @@ export function collectUnderPressure(
     if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
       memory.collectNow();
       lowestBytes = memory.anonymousBytes();
-      // Live data just above the threshold would otherwise block the event loop many times a second, for nothing.
+      // Live data just above the threshold would otherwise block the event loop many times a second, for
+      // nothing.
       blockAboveBytes = thresholdOver(Math.min(Math.max(collectAboveBytes, lowestBytes), limitBytes));
       // After an effective collection, a delay would only let new garbage exceed the limit.
       const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;

@@ -1,7 +1,7 @@
 /**
- * Returns memory to the system while the load is light. The runtime collects young objects every second, but old ones only when
- * the heap has doubled, and a dead socket holds far more native memory than the heap accounts for. Buffers and caches also keep
- * the size that the last burst gave them.
+ * Returns memory to the system while the load is light. The runtime collects young objects every second, but
+ * old ones only when the heap has doubled, and a dead socket holds far more native memory than the heap
+ * accounts for. Buffers and caches also keep the size that the last burst gave them.
  */
 import type { Clock } from "../../clock.ts";
 import type { ProcessMemory } from "./memory-pressure.ts";
@@ -12,12 +12,20 @@ const MiB = 1024 * 1024;
 const windowMs = 5_000;
 /** Above this fraction of a core, the memory is still in use, and a collection would delay many requests. */
 const busyCpuFraction = 1 / 3;
-/** A release is due when the heap has grown by this much and by `growthFraction`. An idle heap does not grow. */
+/**
+ * A release is due when the heap has grown by this much and by `growthFraction`. An idle heap does not grow.
+ */
 const heapGrowthBytes = MiB;
-/** It is also due when the process has grown by more than the young garbage of an idle member, and by `growthFraction`. */
+/**
+ * It is also due when the process has grown by more than the young garbage of an idle member, and by
+ * `growthFraction`.
+ */
 const processGrowthBytes = 8 * MiB;
 const growthFraction = 1 / 4;
-/** A second release follows after this time, because some memory becomes garbage only later: cached rows, and the last memtable. */
+/**
+ * A second release follows after this time, because some memory becomes garbage only later: cached rows, and
+ * the last memtable.
+ */
 const followUpMs = 30_000;
 /** Releases take at most this fraction of the time, so a large heap is collected rarely. */
 const cpuFractionMax = 1 / 500;

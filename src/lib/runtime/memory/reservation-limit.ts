@@ -1,8 +1,10 @@
 /**
- * Hosts that limit reserved memory, even if it is never used: Linux with `vm.overcommit_memory=2`, and `ulimit -d`.
+ * Hosts that limit reserved memory, even if it is never used: Linux with `vm.overcommit_memory=2`, and
+ * `ulimit -d`.
  *
- * Bun reserves about 6 GiB at startup. If that fails, it halves the largest part, the heap for object shapes, until it fits.
- * What remains can be too little to start a thread. Only environment variables set those sizes.
+ * Bun reserves about 6 GiB at startup. If that fails, it halves the largest part, the heap for object shapes,
+ * until it fits. What remains can be too little to start a thread. Only environment variables set those
+ * sizes.
  */
 import { readFileSync } from "node:fs";
 
@@ -21,7 +23,10 @@ const objectsMebibytesMax = 32_768;
 /** The approximate reservations of an idle server. */
 const idleMebibytes = 128;
 
-/** Returns the limit that leaves this process the least, if there is any. `read` returns a file's text, or "" if it is missing. */
+/**
+ * Returns the limit that leaves this process the least, if there is any. `read` returns a file's text, or ""
+ * if it is missing.
+ */
 export function reservationLimit(read = readOrEmpty): ReservationLimit | undefined {
   const limits = [commitLimit(read), dataLimit(read)].filter((limit) => limit !== undefined);
   return limits.toSorted((a, b) => a.availableBytes - b.availableBytes)[0];
@@ -59,17 +64,21 @@ function dataLimit(read: (path: string) => string): ReservationLimit | undefined
   };
 }
 
-/** Returns the environment variables that make Bun's reservations fit into `availableBytes`. Bun requires powers of two. */
+/**
+ * Returns the environment variables that make Bun's reservations fit into `availableBytes`. Bun requires
+ * powers of two.
+ */
 export function reservationVariables(availableBytes: number): Record<string, string> {
   const availableMebibytes = availableBytes / mebibyte;
 
-  // Each thread of machine code reserves its whole object heap, up to 1 GiB, if it can. Otherwise it reserves on demand.
+  // Each thread of machine code reserves its whole object heap, up to 1 GiB, if it can. Otherwise it reserves
+  // on demand.
   const reservesOnDemand = availableMebibytes < 1024;
   const objectsShare = reservesOnDemand ? objectsMebibytesMax : availableMebibytes / 4;
   const objectsMebibytes = powerOfTwoWithin(objectsShare, 256, objectsMebibytesMax);
 
-  // Each distinct set of keys in a JSON request takes a shape, and Bun crashes if their heap is full. A small host also
-  // needs space for an idle server, and a large one for the object heaps of three threads.
+  // Each distinct set of keys in a JSON request takes a shape, and Bun crashes if their heap is full. A small
+  // host also needs space for an idle server, and a large one for the object heaps of three threads.
   const shapesShare = reservesOnDemand ? (availableMebibytes - idleMebibytes) / 4 : availableMebibytes / 8;
   const shapesMebibytes = powerOfTwoWithin(shapesShare, 16, 4096);
 
@@ -87,10 +96,12 @@ function powerOfTwoWithin(value: number, min: number, max: number): number {
 }
 
 /**
- * On Bun under a limit, replaces this process with one whose reservations suit the limit, and does not return. The PID and
- * the arguments stay the same. Call it early, because this process may be unable to start a thread.
+ * On Bun under a limit, replaces this process with one whose reservations suit the limit, and does not
+ * return. The PID and the arguments stay the same. Call it early, because this process may be unable to start
+ * a thread.
  *
- * Bun can also fail before it runs any JavaScript. The systemd unit prevents that with minimal sizes, which this replaces.
+ * Bun can also fail before it runs any JavaScript. The systemd unit prevents that with minimal sizes, which
+ * this replaces.
  */
 export function restartWithinReservationLimit(): void {
   const isRestarted = process.env["ETCLITE_RESERVATIONS"] === "sized";
@@ -104,7 +115,8 @@ export function restartWithinReservationLimit(): void {
     ETCLITE_RESERVATIONS: "sized",
   };
   try {
-    // Unlike process.argv, this has the runtime's own arguments and the name under which the binary was invoked.
+    // Unlike process.argv, this has the runtime's own arguments and the name under which the binary was
+    // invoked.
     const args = readFileSync("/proc/self/cmdline", "utf8").split("\0").slice(0, -1);
     process.execve?.(process.execPath, args, env);
   } catch {

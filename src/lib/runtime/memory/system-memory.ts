@@ -10,7 +10,10 @@ export interface SystemMemory {
 
 let detected: SystemMemory | undefined;
 
-/** Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit. The first result is cached. */
+/**
+ * Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit. The first
+ * result is cached.
+ */
 export function systemMemory(): SystemMemory {
   detected ??= detect();
   return detected;

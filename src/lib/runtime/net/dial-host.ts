@@ -1,4 +1,7 @@
-/** Connects to a host that may have several addresses, of which some may be unreachable (Happy Eyeballs, RFC 8305). */
+/**
+ * Connects to a host that may have several addresses, of which some may be unreachable (Happy Eyeballs, RFC
+ * 8305).
+ */
 import { isIP, type Socket } from "node:net";
 import { abortable } from "../../aborted.ts";
 import type { Clock } from "../../clock.ts";
@@ -34,7 +37,10 @@ export async function dialHost(host: string, dialer: Dialer): Promise<Socket> {
   return dialAddresses(addresses, dialer);
 }
 
-/** Dials each address when the previous one has failed or had its head start. A slow attempt continues, and can still win. */
+/**
+ * Dials each address when the previous one has failed or had its head start. A slow attempt continues, and
+ * can still win.
+ */
 export async function dialAddresses(addresses: readonly string[], dialer: Dialer): Promise<Socket> {
   const { open, readyEvent, signal } = dialer;
   const race = new AbortController();
@@ -110,7 +116,10 @@ export interface DialLimits {
   readonly clock?: Pick<Clock, "after">;
 }
 
-/** Runs `dial` with a signal whose reason is Go's error: "i/o timeout" after the timeout, or "operation was canceled". */
+/**
+ * Runs `dial` with a signal whose reason is Go's error: "i/o timeout" after the timeout, or "operation was
+ * canceled".
+ */
 export async function withDialLimits<T>(
   { timeoutMs, signal, clock }: DialLimits,
   dial: (signal: AbortSignal) => Promise<T>,

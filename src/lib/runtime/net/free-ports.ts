@@ -1,9 +1,10 @@
 /**
- * Chooses TCP ports on the loopback interface for servers that bind them later, or bind them again after a restart.
+ * Chooses TCP ports on the loopback interface for servers that bind them later, or bind them again after a
+ * restart.
  *
- * The kernel can give an unbound ephemeral port to any other socket, so the ports come from below the ephemeral range. Each
- * is reserved by binding the UDP port with the same number, which excludes other processes that use this module, and ends
- * with the process.
+ * The kernel can give an unbound ephemeral port to any other socket, so the ports come from below the
+ * ephemeral range. Each is reserved by binding the UDP port with the same number, which excludes other
+ * processes that use this module, and ends with the process.
  */
 import { createSocket, type Socket } from "node:dgram";
 import { createServer } from "node:net";
@@ -23,7 +24,8 @@ export class FreePorts {
   }
 
   /**
-   * Returns `preferred` if it is free, otherwise a free port in the range. No port is returned twice before `release`.
+   * Returns `preferred` if it is free, otherwise a free port in the range. No port is returned twice before
+   * `release`.
    * @throws Error if the range has no free port, or a system error.
    */
   async take(preferred = 0): Promise<number> {

@@ -1,17 +1,22 @@
 /**
- * The only code that uses private interfaces of a runtime. Their meaning can change in any release, so sockets are modified only
- * on versions that have passed transport/listen/socket-internals.test.ts. On all others, the public interfaces apply.
+ * The only code that uses private interfaces of a runtime. Their meaning can change in any release, so
+ * sockets are modified only on versions that have passed transport/listen/socket-internals.test.ts. On all
+ * others, the public interfaces apply.
  *
- * On Bun, sockets are JavaScript streams around a native socket. For every chunk the stream runs its state machine and
- * schedules a tick, which adds up to a tenth to the CPU time of a small request.
- * The stream is needed only to buffer, so chunks bypass it whenever nothing is buffered. That is as fast as `Bun.listen`, and
- * leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation on all runtimes.
+ * On Bun, sockets are JavaScript streams around a native socket. For every chunk the stream runs its state
+ * machine and schedules a tick, which adds up to a tenth to the CPU time of a small request.
+ * The stream is needed only to buffer, so chunks bypass it whenever nothing is buffered. That is as fast as
+ * `Bun.listen`, and leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation
+ * on all runtimes.
  */
 import { Socket } from "node:net";
 
 /** The part of Bun's native socket (`Bun.Socket`) that is used here. */
 interface NativeSocket {
-  /** Returns the number of bytes accepted, which is negative if the socket is closed. Does not buffer the rest. */
+  /**
+   * Returns the number of bytes accepted, which is negative if the socket is closed. Does not buffer the
+   * rest.
+   */
   write(bytes: Uint8Array): number;
   /** `Socket.resume` does not undo it. */
   pause(): void;
@@ -33,12 +38,12 @@ const isTestedDeno = "deno" in process.versions && hasTestedInternals(process.ve
 const { push: pushToStream, write: writeToStream } = Socket.prototype;
 
 /**
- * Speeds up `write` and the "data" event of a connected socket without changing their contracts. Call it after the TLS
- * handshake, if there is one, and do not use `setEncoding` afterwards. It has no effect on Node. On Deno it only
- * restores the "end" event of a TLS socket (see `deferReadStop`).
+ * Speeds up `write` and the "data" event of a connected socket without changing their contracts. Call it
+ * after the TLS handshake, if there is one, and do not use `setEncoding` afterwards. It has no effect on
+ * Node. On Deno it only restores the "end" event of a TLS socket (see `deferReadStop`).
  *
- * A write takes the direct path if it is a `Uint8Array` without a callback. As on any socket, the caller may reuse the array
- * if `writableLength` is 0 after the write; on a direct TLS socket that is the normal case.
+ * A write takes the direct path if it is a `Uint8Array` without a callback. As on any socket, the caller may
+ * reuse the array if `writableLength` is 0 after the write; on a direct TLS socket that is the normal case.
  */
 export function useDirectIo(socket: Socket): void {
   if (isTestedDeno && "encrypted" in socket) deferReadStop(socket);
@@ -47,7 +52,10 @@ export function useDirectIo(socket: Socket): void {
   socket.write = write;
 }
 
-/** Like `Socket.pause`. Bun would keep reading until the stream's buffer is full, which can take another 512 KiB. */
+/**
+ * Like `Socket.pause`. Bun would keep reading until the stream's buffer is full, which can take another
+ * 512 KiB.
+ */
 export function pauseReading(socket: BunSocket): void {
   socket.pause();
   if (!isTestedBun) return;
@@ -66,8 +74,8 @@ export function rawSocketOf(socket: Socket & { readonly _parent?: unknown }): So
 }
 
 /**
- * Deno 2.9 loses the end of a TLS stream if the stream stops reading while Deno delivers the last bytes, and the connection
- * then stays open forever. Stopping after that delivery costs at most one more socket read.
+ * Deno 2.9 loses the end of a TLS stream if the stream stops reading while Deno delivers the last bytes, and
+ * the connection then stays open forever. Stopping after that delivery costs at most one more socket read.
  */
 function deferReadStop(socket: DenoSocket): void {
   const handle = socket._handle;

@@ -5,7 +5,8 @@
  * All runtimes use `bcryptjs`. Bun's built-in bcrypt was 10% faster, but unlike etcd it rejects empty
  * passwords and pre-hashes long ones.
  *
- * The thread keeps the default priority. A lower one also yields to other processes, so logins time out on a busy host.
+ * The thread keeps the default priority. A lower one also yields to other processes, so logins time out on a
+ * busy host.
  */
 import { timingSafeEqual } from "node:crypto";
 import { parentPort } from "node:worker_threads";

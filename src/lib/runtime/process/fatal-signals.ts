@@ -57,10 +57,12 @@ export function cleanUpAtEnd(cleanUp: () => void): () => void {
 }
 
 /**
- * Linux discards a signal to process 1, such as a container's command, unless it has a handler. This makes such a process exit instead,
- * as a Go binary does, with the status that a shell reports for the signal. A command that listens for the signal itself is unaffected.
+ * Linux discards a signal to process 1, such as a container's command, unless it has a handler. This makes
+ * such a process exit instead, as a Go binary does, with the status that a shell reports for the signal. A
+ * command that listens for the signal itself is unaffected.
  *
- * Call it before any other listener is added: a listener of `once` that ran earlier would no longer be counted.
+ * Call it before any other listener is added: a listener of `once` that ran earlier would no longer be
+ * counted.
  */
 export function exitOnSignalsAsProcessOne(): void {
   if (process.pid !== 1) return;

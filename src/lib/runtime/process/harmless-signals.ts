@@ -36,7 +36,8 @@ export async function ignoreHarmlessSignals(): Promise<void> {
       // The signal does not exist on this platform.
     }
   }
-  // Deno opens the debugger port on SIGUSR1 even if there is a listener, so the kernel must discard the signal.
+  // Deno opens the debugger port on SIGUSR1 even if there is a listener, so the kernel must discard the
+  // signal.
   if (process.versions["deno"] === undefined) return;
   const libc = await openLibc({ signal: { parameters: ["i32", "u64"], result: "i64" } });
   const { constants } = await import("node:os");

@@ -1,6 +1,7 @@
 /**
- * Removes the contents of strings from a `.heapsnapshot`. Strings on the heap include tokens, passwords and stored values, and
- * the profile is served without authentication. Go's heap profile, which the endpoint replaces, contains no data either.
+ * Removes the contents of strings from a `.heapsnapshot`. Strings on the heap include tokens, passwords and
+ * stored values, and the profile is served without authentication. Go's heap profile, which the endpoint
+ * replaces, contains no data either.
  */
 
 interface Meta {
@@ -14,8 +15,8 @@ interface Meta {
 const indexedEdges: ReadonlySet<string> = new Set(["element", "hidden"]);
 
 /**
- * Returns the chunks of an equivalent snapshot in which only the names of classes, functions and properties remain. Sizes and
- * references are unchanged.
+ * Returns the chunks of an equivalent snapshot in which only the names of classes, functions and properties
+ * remain. Sizes and references are unchanged.
  * @throws Error if `snapshot` is not in V8's format; nothing is returned unredacted.
  */
 export function redactHeapSnapshot(snapshot: Buffer): Uint8Array[] {

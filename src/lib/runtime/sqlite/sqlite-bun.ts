@@ -16,7 +16,8 @@ export async function openDriver(): Promise<SqliteDriver> {
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,
         close: () => {
           try {
-            // Also finalizes statements. Otherwise the connection and its -wal file remain until they are garbage collected.
+            // Also finalizes statements. Otherwise the connection and its -wal file remain until they are
+            // garbage collected.
             db.close(true);
           } catch {
             // Earlier versions of Bun throw if there are statements.

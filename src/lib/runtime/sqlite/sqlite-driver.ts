@@ -2,8 +2,8 @@
 import type { SqliteDriver, SqliteDriverName } from "./sqlite.ts";
 
 /**
- * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/storage/backend/DESIGN.md compares it
- * with node:sqlite), otherwise node:sqlite, or better-sqlite3 on Node before 22.13.
+ * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/storage/backend/DESIGN.md
+ * compares it with node:sqlite), otherwise node:sqlite, or better-sqlite3 on Node before 22.13.
  * @throws Error if no driver is available.
  */
 export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDriver> {

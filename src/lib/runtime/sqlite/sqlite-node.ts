@@ -32,7 +32,9 @@ export async function openDriver(): Promise<SqliteDriver> {
 
 const emptyBlob = new Uint8Array(new ArrayBuffer(1), 0, 0);
 
-/** On Node 22, an empty array may have a null pointer, which SQLite binds as NULL. Replaces such parameters. */
+/**
+ * On Node 22, an empty array may have a null pointer, which SQLite binds as NULL. Replaces such parameters.
+ */
 function fixEmptyBlobs(statement: SqliteStatement<unknown>): void {
   for (const name of ["get", "all", "iterate", "run"] as const) {
     const method = statement[name].bind(statement);

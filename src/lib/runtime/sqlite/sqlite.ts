@@ -76,7 +76,10 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
 /** SQLITE_IOERR_SHMSIZE: the -shm file could not be extended, which indicates a full disk. */
 const ioErrorShmSize = 4874;
 
-/** Failed reads. SQLite itself reports most of them as SQLITE_CORRUPT, so these codes are treated in the same way. */
+/**
+ * Failed reads. SQLite itself reports most of them as SQLITE_CORRUPT, so these codes are treated in the same
+ * way.
+ */
 const readErrors: readonly unknown[] = [
   266,
   522,
@@ -90,7 +93,8 @@ const readErrors: readonly unknown[] = [
 export function sqliteCodeOf(error: unknown): number | undefined {
   if (typeof error !== "object" || error === null) return undefined;
   const { code, errno, errcode } = error as { code?: unknown; errno?: unknown; errcode?: unknown };
-  // node:sqlite has the (extended) code as `errcode`, bun:sqlite as `errno`; better-sqlite3 has only the name.
+  // node:sqlite has the (extended) code as `errcode`, bun:sqlite as `errno`; better-sqlite3 has only the
+  // name.
   if (errcode === ioErrorShmSize || errno === ioErrorShmSize) return SqliteCode.full;
   if (code === "SQLITE_IOERR_SHMSIZE") return SqliteCode.full;
   if (errcode === SqliteCode.shmMap || code === "SQLITE_IOERR_SHMMAP") return SqliteCode.shmMap;

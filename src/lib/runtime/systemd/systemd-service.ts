@@ -1,8 +1,8 @@
 /**
  * Owns all notifications to systemd: readiness, the status text and the watchdog.
  *
- * As in etcd, `READY=1` means that the process serves clients. But the boot and package upgrades wait for it, and a quorum may
- * never come. A unit can therefore limit that wait with `ETCLITE_READY_TIMEOUT`.
+ * As in etcd, `READY=1` means that the process serves clients. But the boot and package upgrades wait for it,
+ * and a quorum may never come. A unit can therefore limit that wait with `ETCLITE_READY_TIMEOUT`.
  * @see sd_notify(3), and sd_watchdog_enabled(3) for the variables.
  */
 
@@ -18,7 +18,9 @@ import { notifySocketOf, notifySystemd } from "./notify-systemd.ts";
 const shortTickMs = 1_000;
 /** With four notifications per watchdog period, the event loop may be blocked for three quarters of it. */
 const ticksPerPeriod = 4;
-/** How far a notification extends the start timeout of a unit without a watchdog: systemd's default timeout. */
+/**
+ * How far a notification extends the start timeout of a unit without a watchdog: systemd's default timeout.
+ */
 const defaultExtensionMs = 90_000;
 
 export interface ServiceOptions {
@@ -34,7 +36,8 @@ export interface ServiceOptions {
 export function openSystemdService(logger: Logger): SystemdService | undefined {
   if (notifySocketOf(process.env) === undefined) return undefined;
 
-  // As for other daemons, hooks send SIGHUP to request a reload. Certificates are reloaded without it, and there is no terminal to lose.
+  // As for other daemons, hooks send SIGHUP to request a reload. Certificates are reloaded without it, and
+  // there is no terminal to lose.
   process.on("SIGHUP", () => logger.info("ignoring SIGHUP; restart the service to apply new settings"));
   const { env, pid } = process;
   return new SystemdService({ env, pid, clock: systemClock, send: notifySystemd, logger });
@@ -147,7 +150,8 @@ export class SystemdService implements ServiceStatus {
     if (this.#phase === "stopping") lines.push("STOPPING=1");
     if (this.#watchdogMs !== Infinity) lines.push("WATCHDOG=1");
 
-    // The start timeout then ends only a frozen process. But a unit that relies on it to end a wait for peers must keep it.
+    // The start timeout then ends only a frozen process. But a unit that relies on it to end a wait for peers
+    // must keep it.
     const isStartFinite = this.#work !== undefined || this.#readyTimeoutMs !== Infinity;
     if (this.#phase === "starting" && isStartFinite) {
       const extensionMs = this.#watchdogMs === Infinity ? defaultExtensionMs : this.#watchdogMs;

@@ -1,6 +1,7 @@
 /**
- * Performs one durable operation as Bun would on macOS, for drive-cache.slow.test.ts. Arguments: the operation, and a directory. It appends
- * the outcome to the file `calls` there, as the stand-in for the C library does with each call.
+ * Performs one durable operation as Bun would on macOS, for drive-cache.slow.test.ts. Arguments: the
+ * operation, and a directory. It appends the outcome to the file `calls` there, as the stand-in for the C
+ * library does with each call.
  */
 import { appendFileSync, openSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** Exits with `exitProcess`, and writes the files that are open after its listeners to the path in its argument. */
+/**
+ * Exits with `exitProcess`, and writes the files that are open after its listeners to the path in its
+ * argument.
+ */
 import { readdirSync, readlinkSync, writeFileSync } from "node:fs";
 import { exitProcess } from "../process/stdio.ts";
 

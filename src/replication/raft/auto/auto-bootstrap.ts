@@ -1,4 +1,7 @@
-/** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
+/**
+ * The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has
+ * the diagram.
+ */
 import { isCorruption } from "../../../codec/errors/etcd-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -35,7 +38,10 @@ export interface AutoStart {
   /** Undefined if the data directory has an identity. */
   readonly identity: Identity | undefined;
   readonly settings: AutoSettings;
-  /** Replaces `--initial-cluster` and `--initial-cluster-token` if this member took part in the bootstrap decision. */
+  /**
+   * Replaces `--initial-cluster` and `--initial-cluster-token` if this member took part in the bootstrap
+   * decision.
+   */
   readonly initialCluster: { readonly urlsByName: UrlsByName; readonly token: string } | undefined;
   /** Must be called before Raft starts on existing data. See `validateLocalState`. */
   readonly validate: (local: LocalState, client: AutoClient, isForced: boolean) => Promise<void>;
@@ -50,11 +56,17 @@ export interface AutoHost<Data, Server> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isStopped: () => boolean;
-  /** False if the backup target has a history or does not respond. Undefined if a new cluster starts empty, whatever it holds. */
+  /**
+   * False if the backup target has a history or does not respond. Undefined if a new cluster starts empty,
+   * whatever it holds.
+   */
   readonly isTargetEmpty?: (() => Promise<boolean>) | undefined;
   /** Resolves with undefined if the data directory has no data. */
   open(): Promise<Data | undefined>;
-  /** Rejects if the disk lacks space for a copy of the cluster's data beside the unusable data, whose size a running member passes. */
+  /**
+   * Rejects if the disk lacks space for a copy of the cluster's data beside the unusable data, whose size a
+   * running member passes.
+   */
   prepareReplacement(inUseBytes?: number): Promise<void>;
   /** Moves the unusable data out of the way. */
   quarantine(): Promise<void>;
@@ -75,7 +87,10 @@ type State<Data, Server> =
   | { readonly name: "opening" }
   /** The data directory is empty: bootstrap a cluster or join one. */
   | { readonly name: "unjoined" }
-  /** All members are empty, and the backup target may not be. The caller may restore it as a single-member cluster. */
+  /**
+   * All members are empty, and the backup target may not be. The caller may restore it as a single-member
+   * cluster.
+   */
   | { readonly name: "empty" }
   /** The data is unusable: join under a new ID, then quarantine it. */
   | { readonly name: "replacing"; readonly cause: Error }
@@ -85,7 +100,8 @@ type State<Data, Server> =
   | { readonly name: "stopped" };
 
 /**
- * Resolves with the result of `host.start`, with "empty" in that state, or with undefined if the member is stopped first.
+ * Resolves with the result of `host.start`, with "empty" in that state, or with undefined if the member is
+ * stopped first.
  * @param restartCause Why the data is unusable, if that is already known.
  * @throws any error of the host, except lost data while `replacesData` is set.
  */
@@ -110,7 +126,10 @@ export async function runAutoBootstrap<Data, Server>(
   return state.name === "started" ? state.server : "empty";
 }
 
-/** Runs `task` in the state "empty": the peers see an empty member, and one that has data cancels it. See `supervise`. */
+/**
+ * Runs `task` in the state "empty": the peers see an empty member, and one that has data cancels it. See
+ * `supervise`.
+ */
 export async function superviseEmpty<Result>(
   host: NetworkHost,
   task: SupervisedTask<Result>,
@@ -147,7 +166,8 @@ async function step<Data, Server>(
         error: state.cause.message,
       });
       await host.prepareReplacement();
-      // A disk that has failed reads for a while may recover, and the peers may need this member for a quorum.
+      // A disk that has failed reads for a while may recover, and the peers may need this member for a
+      // quorum.
       const reopenMs =
         host.clock.monotonicMs() + (isCorruption(state.cause) ? reopenAfterMs : Number.POSITIVE_INFINITY);
       const isStopped = () => host.isStopped() || host.clock.monotonicMs() >= reopenMs;
@@ -175,7 +195,10 @@ async function step<Data, Server>(
   }
 }
 
-/** Calls `run` with the bootstrap listener open. @throws ShutdownRequestedError if it has no result because of a shutdown. */
+/**
+ * Calls `run` with the bootstrap listener open. @throws ShutdownRequestedError if it has no result because of
+ * a shutdown.
+ */
 async function listening<T>(
   host: NetworkHost,
   hasData: boolean,
@@ -193,7 +216,9 @@ async function listening<T>(
   }
 }
 
-/** The listener opens only when there is a claim to publish, so an ordinary restart binds the peer port once. */
+/**
+ * The listener opens only when there is a claim to publish, so an ordinary restart binds the peer port once.
+ */
 async function validate<Data>(
   host: AutoHost<Data, unknown>,
   local: LocalState,

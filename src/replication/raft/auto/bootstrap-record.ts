@@ -28,8 +28,8 @@ export interface RecordStore {
 }
 
 /**
- * Stores the record as JSON, so its field names are part of the data directory format. A corrupt file counts as missing: one power
- * failure can corrupt it on all members, and the peers repeat a rejection.
+ * Stores the record as JSON, so its field names are part of the data directory format. A corrupt file counts
+ * as missing: one power failure can corrupt it on all members, and the peers repeat a rejection.
  */
 export function recordFile(
   disk: () => Disk,

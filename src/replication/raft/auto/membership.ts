@@ -1,6 +1,6 @@
 /**
- * The membership changes that running members make under `--initial-cluster-state auto`: the leader admits members, and each member
- * keeps its own entry up to date. All of them are written to the audit log.
+ * The membership changes that running members make under `--initial-cluster-state auto`: the leader admits
+ * members, and each member keeps its own entry up to date. All of them are written to the audit log.
  */
 
 import { EtcdError, GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
@@ -40,7 +40,10 @@ export interface AdmissionOptions {
   readonly settings: Timing;
 }
 
-/** Adds members as learners, one at a time. A returning member has lost its disk, so its old ID is removed first. */
+/**
+ * Adds members as learners, one at a time. A returning member has lost its disk, so its old ID is removed
+ * first.
+ */
 export class LearnerAdmission {
   readonly #options: AdmissionOptions;
   #isBusy = false;
@@ -171,7 +174,9 @@ export class LearnerAdmission {
     return `: start the members that do not respond, or remove those that are permanently gone: ${commands.join(", ")}`;
   }
 
-  /** A former leader's proposal would go to the next leader, which may have admitted another member meanwhile. */
+  /**
+   * A former leader's proposal would go to the next leader, which may have admitted another member meanwhile.
+   */
   #requireLeader(): void {
     if (!this.#options.log.isLeader) throw errors.notLeader();
   }

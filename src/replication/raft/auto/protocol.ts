@@ -1,4 +1,7 @@
-/** The messages that members with `--initial-cluster-state auto` exchange, and how they poll each other. See proto/etclitepb/join.proto. */
+/**
+ * The messages that members with `--initial-cluster-state auto` exchange, and how they poll each other. See
+ * proto/etclitepb/join.proto.
+ */
 
 import { createHash } from "node:crypto";
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
@@ -23,9 +26,15 @@ export interface AutoFlags {
   readonly urlsByName: UrlsByName;
   /** `--initial-cluster-token`. */
   readonly token: string;
-  /** The member was added to `urlsByName` only so that it can join. It never bootstraps a cluster or restores a backup. */
+  /**
+   * The member was added to `urlsByName` only so that it can join. It never bootstraps a cluster or restores
+   * a backup.
+   */
   readonly isUnlisted?: boolean | undefined;
-  /** A peer that has the secret and the token then belongs to this member's cluster, whether or not it is listed. */
+  /**
+   * A peer that has the secret and the token then belongs to this member's cluster, whether or not it is
+   * listed.
+   */
   readonly hasClusterSecret?: boolean | undefined;
   /** The file that has added members to `urlsByName`, if there can be one. Only for messages. */
   readonly membersFile?: string | undefined;
@@ -47,7 +56,10 @@ interface StatusHeader {
 /** A member that is not running Raft yet. */
 export interface Unjoined extends StatusHeader {
   readonly kind: "unjoined";
-  /** Random text that identifies the member's data directory. Empty while it has a claim, or restores a backup. */
+  /**
+   * Random text that identifies the member's data directory. Empty while it has a claim, or restores a
+   * backup.
+   */
   readonly nonce: string;
   /** Whether the data directory holds data, usable or not. If so, no new cluster may be bootstrapped. */
   readonly hasData: boolean;
@@ -111,7 +123,9 @@ export interface InitialMember {
   readonly peerUrls: readonly string[];
 }
 
-/** The cluster that a decision creates. Its token includes the nonces, so no two bootstraps give the same IDs. */
+/**
+ * The cluster that a decision creates. Its token includes the nonces, so no two bootstraps give the same IDs.
+ */
 export function clusterOf(decision: BootstrapDecision, initialClusterToken: string) {
   const nonces = decision.map(({ name, nonce }) => `${name}=${nonce}`).sort();
   const digest = sha1(new TextEncoder().encode(nonces.join("\n")));
@@ -125,7 +139,10 @@ export function clusterOf(decision: BootstrapDecision, initialClusterToken: stri
 export interface JoinRequest {
   readonly name: string;
   readonly peerUrls: readonly string[];
-  /** The cluster that the caller means to join. Another server may have taken over the address since the caller polled it. */
+  /**
+   * The cluster that the caller means to join. Another server may have taken over the address since the
+   * caller polled it.
+   */
   readonly clusterId: ClusterId;
   /** `tokenDigest("join", token)`. */
   readonly tokenDigest: string;
@@ -161,13 +178,18 @@ export class AutoUnsupportedError extends Error {
  * `pollPeers`, which verifies the responder.
  */
 export interface AutoClient {
-  /** @throws AutoUnsupportedError for status 404; another error if none of `peerUrls` responds with a status. */
+  /**
+   * @throws AutoUnsupportedError for status 404; another error if none of `peerUrls` responds with a status.
+   */
   status(peerUrls: readonly string[], caller: MemberId, timeoutMs: number): Promise<BootstrapStatus>;
   /** @throws as `status` does. */
   join(peerUrls: readonly string[], request: JoinRequest, timeoutMs: number): Promise<JoinResponse>;
 }
 
-/** SHA-256 of the cluster token, in hex. The purpose is hashed too, so that a digest read from a status cannot be used to join. */
+/**
+ * SHA-256 of the cluster token, in hex. The purpose is hashed too, so that a digest read from a status cannot
+ * be used to join.
+ */
 export const tokenDigest = (purpose: "status" | "join" | "backup", token: string): string =>
   createHash("sha256").update(`etclite ${purpose}\n${token}`).digest("hex");
 
@@ -236,8 +258,8 @@ export const joinedPeers = (peers: readonly PolledPeer[]): JoinedPeer[] =>
 /**
  * Queries all peers in parallel. Never rejects. `local` holds the caller's IDs, if it has any.
  *
- * This is the only source of peer statuses. An address can lead to any server (a reused IP, a stale DNS record, a typo), so a
- * status counts only if it comes from the expected member.
+ * This is the only source of peer statuses. An address can lead to any server (a reused IP, a stale DNS
+ * record, a typo), so a status counts only if it comes from the expected member.
  */
 export function pollPeers(
   flags: AutoFlags,

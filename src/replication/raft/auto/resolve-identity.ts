@@ -57,7 +57,8 @@ export interface ResolveOptions {
   readonly logger: Logger;
   readonly isStopped: () => boolean;
   /**
-   * Finds this member in the cluster of the servers at `peerUrls`, as `--initial-cluster-state existing` does.
+   * Finds this member in the cluster of the servers at `peerUrls`, as `--initial-cluster-state existing`
+   * does.
    * @throws unless that cluster has exactly the peer URLs of `--initial-cluster`.
    */
   readonly joinExisting: (peerUrls: readonly string[]) => Promise<Identity>;
@@ -68,7 +69,10 @@ export interface ResolveOptions {
 /** The result of one round: an identity, or log fields that explain the wait. */
 type Outcome = { readonly identity: Identity } | { readonly wait: LogFields };
 
-/** Resolves with the member's new identity, or with undefined if it is stopped first or must restore the backup instead. */
+/**
+ * Resolves with the member's new identity, or with undefined if it is stopped first or must restore the
+ * backup instead.
+ */
 export async function resolveIdentity(options: ResolveOptions): Promise<Identity | undefined> {
   const { flags, client, listener, clock, logger, hasData } = options;
   const pacer = new PollPacer(clock, logger);
@@ -100,7 +104,9 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   return undefined;
 }
 
-/** Whether this member has nothing of an earlier cluster, and no member of one has dialed it since `openedMs`. */
+/**
+ * Whether this member has nothing of an earlier cluster, and no member of one has dialed it since `openedMs`.
+ */
 function mayDecide(
   { clock, hasData }: ResolveOptions,
   record: BootstrapRecord,
@@ -161,7 +167,9 @@ async function pollCallers(
   return (await Promise.all(callers.map(poll))).flat();
 }
 
-/** Returns this member's identity in a new cluster, if its own decision, a stored one or a peer's includes it. */
+/**
+ * Returns this member's identity in a new cluster, if its own decision, a stored one or a peer's includes it.
+ */
 async function tryBootstrap(
   options: ResolveOptions,
   record: BootstrapRecord,
@@ -189,7 +197,9 @@ async function tryBootstrap(
   return identity;
 }
 
-/** Only the member whose name sorts first decides, and only when every peer reports an empty data directory. */
+/**
+ * Only the member whose name sorts first decides, and only when every peer reports an empty data directory.
+ */
 function decide(
   flags: AutoFlags,
   nonce: string,
@@ -265,8 +275,9 @@ async function tryJoinExisting(
 }
 
 /**
- * Servers without `auto` do not report their token, so their member list is checked: every name must be in `--initial-cluster`, and the
- * ID of an initial member that has never started must derive from the token. `member add` creates neither a name nor such an ID.
+ * Servers without `auto` do not report their token, so their member list is checked: every name must be in
+ * `--initial-cluster`, and the ID of an initial member that has never started must derive from the token.
+ * `member add` creates neither a name nor such an ID.
  */
 function isExpectedCluster(flags: AutoFlags, { localId, remotes }: Identity): boolean {
   return remotes.every(({ id, name, peerUrls, clientUrls }) => {
@@ -317,7 +328,10 @@ async function tryJoin(
   return { wait: { why, "cluster-id": formatId(clusterId) } };
 }
 
-/** Whether the peer's cluster lists this member, or `--initial-cluster` names most of its members. The flag may be out of date. */
+/**
+ * Whether the peer's cluster lists this member, or `--initial-cluster` names most of its members. The flag
+ * may be out of date.
+ */
 function hasExpectedMembers(flags: AutoFlags, { status }: JoinedPeer): boolean {
   if (flags.hasClusterSecret) return true;
 

@@ -1,4 +1,7 @@
-/** Runs a restore, or a wait for one, for as long as no data appears on this member or on a peer. DESIGN.md has the rule. */
+/**
+ * Runs a restore, or a wait for one, for as long as no data appears on this member or on a peer. DESIGN.md
+ * has the rule.
+ */
 import type { Clock } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { PollPacer } from "./protocol.ts";
@@ -8,7 +11,10 @@ export interface TaskControl {
   readonly logger: Logger;
   /** Sets the message that is logged until the next call. */
   readonly report: (message: string, fields: LogFields) => void;
-  /** Resolves when all members have reported an empty data directory again. Rejects if `signal` is aborted first. */
+  /**
+   * Resolves when all members have reported an empty data directory again. Rejects if `signal` is aborted
+   * first.
+   */
   readonly whenAllEmpty: () => Promise<void>;
 }
 
@@ -19,12 +25,14 @@ export interface SupervisedTask<Result> {
   hasData(): Promise<boolean>;
 }
 
-/** The result of one poll: all peers are empty, one has data, or log fields that explain why neither is known. */
+/**
+ * The result of one poll: all peers are empty, one has data, or log fields that explain why neither is known.
+ */
 export type PeerData = "none" | "some" | LogFields;
 
 /**
- * Resolves with the task's result, or with undefined if it was cancelled: by data that has appeared, or by a shutdown request. After
- * that request it does not wait for the task, because the target may hang.
+ * Resolves with the task's result, or with undefined if it was cancelled: by data that has appeared, or by a
+ * shutdown request. After that request it does not wait for the task, because the target may hang.
  */
 export async function supervise<Result>(
   task: SupervisedTask<Result>,

@@ -1,6 +1,6 @@
 /**
- * Compares a member's data with what its peers report: once before it starts Raft (`validateLocalState`), and periodically while it
- * runs (`SplitBrainMonitor`).
+ * Compares a member's data with what its peers report: once before it starts Raft (`validateLocalState`), and
+ * periodically while it runs (`SplitBrainMonitor`).
  */
 
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
@@ -45,7 +45,10 @@ const monitorIntervalMs = 2_000;
  * intervals.
  */
 const quietIntervals = 5;
-/** Consecutive polls that must agree before the monitor changes its verdict. A membership change can look like a split briefly. */
+/**
+ * Consecutive polls that must agree before the monitor changes its verdict. A membership change can look like
+ * a split briefly.
+ */
 const confirmations = 2;
 
 /** Values of `Claim.priority`. */
@@ -67,13 +70,18 @@ export interface LocalState extends LocalCluster {
   readonly revisionMax: number;
   /** Whether a member was ever removed: `--initial-cluster` may then list hosts that are gone. */
   readonly hasRemovedMembers: boolean;
-  /** Whether the data was restored and no server has run on it since, so that it holds no writes of its own. */
+  /**
+   * Whether the data was restored and no server has run on it since, so that it holds no writes of its own.
+   */
   readonly isUnusedRestore: boolean;
   /** Durably records that the log lacks acknowledged entries (raft/recovery.ts). */
   readonly markRecovering: () => Promise<void>;
 }
 
-/** `cluster` is as of `appliedIndex`. After a crash the WAL may hold later membership changes and writes, so it is consulted too. */
+/**
+ * `cluster` is as of `appliedIndex`. After a crash the WAL may hold later membership changes and writes, so
+ * it is consulted too.
+ */
 export function localStateOf(
   cluster: Cluster,
   wal: Pick<WalContents, "entries" | "hardState" | "lastTerm" | "lastIndex">,
@@ -94,7 +102,8 @@ export function localStateOf(
     }
   }
 
-  // Without a hard state, the first WAL write was interrupted and the entries list only some of the initial members.
+  // Without a hard state, the first WAL write was interrupted and the entries list only some of the initial
+  // members.
   const isMembershipComplete = wal.hardState !== undefined;
   // A server publishes its client URLs before it accepts a write.
   const hasNeverServed = cluster.member(localId)?.clientUrls.length === 0;
@@ -155,7 +164,8 @@ interface Replace {
  * Resolves when the member may start Raft with its data.
  * @throws LostDataError if the data must be replaced by a copy of the cluster's.
  * @throws BootstrapError if `--force-new-cluster` would discard a running cluster or later entries.
- * @throws ShutdownRequestedError if the member is stopped first. Even a short run would vote and accept entries.
+ * @throws ShutdownRequestedError if the member is stopped first. Even a short run would vote and accept
+ * entries.
  */
 export async function validateLocalState(local: LocalState, options: ValidateOptions): Promise<void> {
   const stored = await options.record.read();
@@ -297,7 +307,10 @@ function claimOf(local: LocalState, flags: AutoFlags, hasYielded: boolean): Clai
   return { clusterId: local.clusterId, memberId: local.localId, priority, lastIndex: local.last.index };
 }
 
-/** Handles data that a peer has too: a cloned host, or one backup restored on several hosts under the same identity. */
+/**
+ * Handles data that a peer has too: a cloned host, or one backup restored on several hosts under the same
+ * identity.
+ */
 function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPeer[]): Verdict | undefined {
   const origin = originOf(local, flags);
   for (const { name, status } of joinedPeers(peers)) {
@@ -332,8 +345,8 @@ function acknowledgedIndex({ localId, clusterId }: LocalState, peers: readonly P
 }
 
 /**
- * Checks that the cluster has not removed this member, that it was not rolled back to a time without peers, and
- * that no other process uses its ID.
+ * Checks that the cluster has not removed this member, that it was not rolled back to a time without peers,
+ * and that no other process uses its ID.
  */
 function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict {
   const { localId, clusterId, last } = local;
@@ -356,7 +369,10 @@ function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict 
   return { kind: "start" };
 }
 
-/** A member that a forced start has removed keeps its data if that may have writes which the forced cluster lacks. */
+/**
+ * A member that a forced start has removed keeps its data if that may have writes which the forced cluster
+ * lacks.
+ */
 function checkLaterWrites({ revisionMax, last }: LocalState, remover: JoinedPeer): Wait | undefined {
   const end = remover.status.lastBump;
   if (!end || revisionMax <= end.revision) return undefined;
@@ -413,7 +429,10 @@ function checkExclusive(
   return { kind: "wait", reason, fields: missingFields(peers) };
 }
 
-/** A single member writes the entry that adds a peer before that peer can start. Data without the entry is therefore rolled back. */
+/**
+ * A single member writes the entry that adds a peer before that peer can start. Data without the entry is
+ * therefore rolled back.
+ */
 function checkOutgrown(local: LocalState, peers: readonly PolledPeer[]): Verdict | undefined {
   const [peer] = sameCluster(local.clusterId, peers);
   if (peer === undefined || !local.isSingleMember || local.hasRemovedMembers) return undefined;
@@ -437,7 +456,8 @@ function isSeparate(local: LocalCluster, flags: AutoFlags, status: Joined): bool
   }
   if (local.isSingleMember) return true;
 
-  // A host that was reassigned may still be in this member's flags. That alone must not stop a cluster of several members.
+  // A host that was reassigned may still be in this member's flags. That alone must not stop a cluster of
+  // several members.
   const hasThisUrl = status.members.some((member) => hasUrlOf(flags, member));
   const listsThisName = status.initialCluster.split(",").some((pair) => pair.startsWith(`${flags.name}=`));
   return hasThisUrl || listsThisName;
@@ -452,7 +472,10 @@ const hasUrlOf = (flags: AutoFlags, { peerUrls }: Member): boolean =>
 const sameCluster = (clusterId: ClusterId, peers: readonly PolledPeer[]): JoinedPeer[] =>
   joinedPeers(peers).filter(({ status }) => status.clusterId === clusterId);
 
-/** Detects that the peers were restored from a backup into a new cluster, in which this member has not started yet. */
+/**
+ * Detects that the peers were restored from a backup into a new cluster, in which this member has not started
+ * yet.
+ */
 function detectStaleIdentity(
   local: LocalCluster,
   flags: AutoFlags,
@@ -477,7 +500,8 @@ function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly P
   if (members.some(({ status }) => status.hasLeader))
     throw new BootstrapError(`the other members have a leader: ${remedy}`);
 
-  // A restore gives the data another cluster ID, and a forgotten flag would then act on it. A single member has no peers to remove.
+  // A restore gives the data another cluster ID, and a forgotten flag would then act on it. A single member
+  // has no peers to remove.
   const rival = joinedPeers(peers).find(({ status }) => status.hasLeader && isSeparate(local, flags, status));
   if (rival !== undefined && !local.isSingleMember) {
     throw new BootstrapError(
@@ -505,8 +529,9 @@ export interface MonitorOptions {
 }
 
 /**
- * Detects what validation could not, because a peer was unreachable then or was forced to start. Both sides of a split brain may have
- * acknowledged writes, so the monitor only reports it: an operator chooses which history to keep.
+ * Detects what validation could not, because a peer was unreachable then or was forced to start. Both sides
+ * of a split brain may have acknowledged writes, so the monitor only reports it: an operator chooses which
+ * history to keep.
  */
 export class SplitBrainMonitor {
   readonly #options: MonitorOptions;
@@ -567,7 +592,8 @@ export class SplitBrainMonitor {
     const rival = joinedPeers(peers).find(
       ({ status }) => status.hasLeader && isSeparate(local, flags, status),
     );
-    // Without a leader, this member may have started before its peers had one, and would otherwise wait in silence.
+    // Without a leader, this member may have started before its peers had one, and would otherwise wait in
+    // silence.
     const isLasting = server.hasLeader || rival?.status.clusterId !== local.clusterId;
     this.#observe(rival && isLasting ? describeRival(rival) : undefined);
   }

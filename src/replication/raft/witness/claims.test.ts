@@ -1,4 +1,7 @@
-/** Rules 7 and 11 of src/raft/DESIGN.md, one decision at a time. test/sim has the same rules in running clusters. */
+/**
+ * Rules 7 and 11 of src/raft/DESIGN.md, one decision at a time. test/sim has the same rules in running
+ * clusters.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
@@ -120,7 +123,9 @@ class Member {
 
 const pair = () => [new Member(1n), new Member(2n)] as const;
 
-/** Asserts that the members admit nothing from each other, and that only `loser` stops, also after a restart. */
+/**
+ * Asserts that the members admit nothing from each other, and that only `loser` stops, also after a restart.
+ */
 async function assertSplit(winner: Member, loser: Member, cause: RegExp): Promise<void> {
   for (let round = 0; round < 2; round++) {
     winner.admits(loser);
@@ -363,7 +368,10 @@ describe("members that have both led solo", () => {
 });
 
 describe("the peer of a solo leader", () => {
-  /** The peer has committed `peerTerms`. The leader had `leaderTerms` before it committed 5 entries in each of `soloTerms`. */
+  /**
+   * The peer has committed `peerTerms`. The leader had `leaderTerms` before it committed 5 entries in each of
+   * `soloTerms`.
+   */
   async function setUp(peerTerms: number[], leaderTerms: number[], soloTerms: number[]) {
     const [leader, peer] = pair();
     peer.node.setLog(peerTerms);

@@ -1,6 +1,6 @@
 /**
- * Detects that the witness has elected both members, or one whose disk was rolled back (rules 7 and 11 of src/raft/DESIGN.md). Logs
- * alone cannot show that, because they are compacted.
+ * Detects that the witness has elected both members, or one whose disk was rolled back (rules 7 and 11 of
+ * src/raft/DESIGN.md). Logs alone cannot show that, because they are compacted.
  */
 import { EntryType, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
@@ -40,7 +40,10 @@ export function precedes({ term, endIndex }: Claim, base: LogPosition): boolean 
   return endIndex !== undefined && base.index >= endIndex;
 }
 
-/** Whether neither claim starts after the other, so that each holder may have committed entries that the other lacks. */
+/**
+ * Whether neither claim starts after the other, so that each holder may have committed entries that the other
+ * lacks.
+ */
 const overlap = (a: Claim, b: Claim): boolean => !precedes(a, b.base) && !precedes(b, a.base);
 
 /** Whether the record is missing, or is from before the vote that led to `claim`. */
@@ -92,8 +95,9 @@ function nextStarts(previous: Claim | undefined, last: LogPosition): LogPosition
 }
 
 /**
- * Whether the holder of `own` continues after a split brain. The higher revision wins, then the later term, then the lower member ID.
- * A member never reports a higher revision than it compares with, so both cannot yield.
+ * Whether the holder of `own` continues after a split brain. The higher revision wins, then the later term,
+ * then the lower member ID. A member never reports a higher revision than it compares with, so both cannot
+ * yield.
  */
 function prevails(own: Claim, ownRevision: number, rival: Claim): boolean {
   if (rival.hasYielded) return true;
@@ -104,7 +108,10 @@ function prevails(own: Claim, ownRevision: number, rival: Claim): boolean {
   return own.holder < rival.holder;
 }
 
-/** These messages start every contact. They have no entries of their own, so a peer that knows no claims ignores one there. */
+/**
+ * These messages start every contact. They have no entries of their own, so a peer that knows no claims
+ * ignores one there.
+ */
 const carriesClaim = (type: MessageType): boolean =>
   type === MessageType.heartbeat || type === MessageType.preVote || type === MessageType.vote;
 
@@ -114,9 +121,15 @@ export class Claims {
   #saved: Promise<unknown> = Promise.resolve();
   /** The term of the latest heartbeat or vote request that did not contradict this member's history. */
   #verifiedTerm = 0;
-  /** The peer's claim that contradicts it, and this member's revision at that time. A rising revision could let both members win. */
+  /**
+   * The peer's claim that contradicts it, and this member's revision at that time. A rising revision could
+   * let both members win.
+   */
   #conflict: { readonly rival: Claim; readonly revision: number } | undefined;
-  /** Whether this process has led alone, and has had no election with its peer since. The peer then has no entry of a later term. */
+  /**
+   * Whether this process has led alone, and has had no election with its peer since. The peer then has no
+   * entry of a later term.
+   */
   #isLastLeader = false;
 
   constructor(options: ClaimsOptions) {
@@ -261,7 +274,10 @@ export class Claims {
     return false;
   }
 
-  /** In a split brain, applies the writes whose commit index a restart has lost. No leader may come to do that. */
+  /**
+   * In a split brain, applies the writes whose commit index a restart has lost. No leader may come to do
+   * that.
+   */
   commitOwn(): void {
     const { node, loop } = this.#options;
     if (!node.isSolo) loop.withNode((raft) => raft.commitThrough(this.own!.term as Term));
@@ -323,7 +339,10 @@ export class Claims {
     loop.withNode((raft) => raft.stepDown());
   }
 
-  /** Resolves with whether the claim is durable. Never rejects, because a member whose disk is full must still be able to lead. */
+  /**
+   * Resolves with whether the claim is durable. Never rejects, because a member whose disk is full must still
+   * be able to lead.
+   */
   #save(claim: Claim): Promise<boolean> {
     const { claimFile, logger } = this.#options;
     this.#latest = claim;

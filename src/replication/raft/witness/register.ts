@@ -15,7 +15,10 @@ import {
 } from "./store.ts";
 
 export const timeoutMs = 5_000;
-/** Applies after a request that took longer than `timeoutMs`. A new connection takes five round trips, of seconds each on a congested link. */
+/**
+ * Applies after a request that took longer than `timeoutMs`. A new connection takes five round trips, of
+ * seconds each on a congested link.
+ */
 const longTimeoutMs = 15_000;
 /** A well-formed ETag that no record has. */
 const noVersion = `"${"0".repeat(32)}"`;
@@ -32,7 +35,10 @@ const recordsMax = 8;
 /** A record of this term grants nothing. */
 export const finalTerm = Number.MAX_SAFE_INTEGER;
 
-/** A request for a vote. `id` is the witness that the candidate's configuration names, and `holder` is the candidate. */
+/**
+ * A request for a vote. `id` is the witness that the candidate's configuration names, and `holder` is the
+ * candidate.
+ */
 export interface Ballot extends WitnessRecord {
   /** The candidate's last entry. */
   readonly lastTerm: number;
@@ -115,8 +121,9 @@ export class WitnessRegister {
   }
 
   /**
-   * Updates `records` and `error`. If there is a record of `probedId`, also sends a write whose condition must fail, which reveals a
-   * store that is full or read-only before a vote needs it. Callers that wait for the same request share it. Never rejects.
+   * Updates `records` and `error`. If there is a record of `probedId`, also sends a write whose condition
+   * must fail, which reveals a store that is full or read-only before a vote needs it. Callers that wait for
+   * the same request share it. Never rejects.
    */
   read(probedId?: string): Promise<void> {
     this.#nextProbedId ??= probedId;
@@ -143,8 +150,8 @@ export class WitnessRegister {
   }
 
   /**
-   * Writes `record` in place of a placeholder that grants nothing. A write on the condition that there is no record could arrive
-   * after the next deletion, and roll the witness back.
+   * Writes `record` in place of a placeholder that grants nothing. A write on the condition that there is no
+   * record could arrive after the next deletion, and roll the witness back.
    * @param isValid Called once the placeholder is stored.
    * @throws Error if the store fails, or another writer interferes.
    */
@@ -284,8 +291,8 @@ export class WitnessRegister {
 }
 
 /**
- * Makes witness `id` elect no member any more. Deleting its record would not do, because a solo leader writes it again. Logs a warning
- * if that fails.
+ * Makes witness `id` elect no member any more. Deleting its record would not do, because a solo leader writes
+ * it again. Logs a warning if that fails.
  */
 export async function retireRecord(options: RaftEnvironment, id: MemberId): Promise<void> {
   const { witnessStore, logger } = options;

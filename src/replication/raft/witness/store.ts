@@ -13,7 +13,10 @@ export interface WitnessRecord {
   readonly holder: string;
   /** The latest term in which both members are known to have stored an entry. */
   readonly pairedTerm?: number | undefined;
-  /** The `storeId` that it was written to. In any other store it counts as missing. A retired record has none, and counts everywhere. */
+  /**
+   * The `storeId` that it was written to. In any other store it counts as missing. A retired record has none,
+   * and counts everywhere.
+   */
   readonly store?: string | undefined;
   /** Set if a solo leader has written it again. Its peer may still use the original, at another location. */
   readonly isRecreated?: boolean | undefined;
@@ -27,7 +30,10 @@ export interface Claim extends Pick<WitnessRecord, "id" | "term" | "holder"> {
   readonly base: LogPosition;
   /** The end of its log before each of the latest of them, in log order. */
   readonly starts?: readonly LogPosition[];
-  /** The peer whose log contradicts a committed entry, or the reverse. A member that has not led alone then has a claim too. */
+  /**
+   * The peer whose log contradicts a committed entry, or the reverse. A member that has not led alone then
+   * has a claim too.
+   */
   readonly divergedFrom?: string | undefined;
   /** The end of its log, if it may have released the record or has never held it. */
   readonly endIndex?: number;
@@ -77,7 +83,10 @@ export function parseRecords(value: string): WitnessRecord[] | undefined {
   }
 }
 
-/** Returns undefined unless `text` is a claim. A file has a checksum; for a peer's message, `decode` is `JSON.parse`. */
+/**
+ * Returns undefined unless `text` is a claim. A file has a checksum; for a peer's message, `decode` is
+ * `JSON.parse`.
+ */
 export function parseClaim(
   text: string,
   decode: (text: string) => Claim | undefined = decodeState,
@@ -102,8 +111,9 @@ export interface Versioned {
 }
 
 /**
- * One linearizable register, such as an etcd key or an S3 object. Every method rejects with an error that names the cause if the
- * store cannot be used, and as soon as `signal` is aborted. A write that rejects may still take effect, once.
+ * One linearizable register, such as an etcd key or an S3 object. Every method rejects with an error that
+ * names the cause if the store cannot be used, and as soon as `signal` is aborted. A write that rejects may
+ * still take effect, once.
  */
 export interface WitnessStore {
   /** The location, without credentials. */
@@ -112,7 +122,10 @@ export interface WitnessStore {
   readonly mayRace?: boolean;
   /** Resolves with undefined only if the store confirms that there is no value. */
   read(signal: AbortSignal): Promise<Versioned | undefined>;
-  /** Atomically writes `value` if the current version is `version`, or if both are undefined. Resolves with whether it did. */
+  /**
+   * Atomically writes `value` if the current version is `version`, or if both are undefined. Resolves with
+   * whether it did.
+   */
   swap(version: string | undefined, value: string, signal: AbortSignal): Promise<boolean>;
   /** Deletes the value, if there is one. */
   delete(signal: AbortSignal): Promise<void>;
@@ -141,18 +154,24 @@ export interface WitnessStatus {
 
 /** What the operator can see and do. */
 export interface WitnessControl {
-  /** This member's view as of its latest request to the store, which it repeats every hour, and sooner after a failure. */
+  /**
+   * This member's view as of its latest request to the store, which it repeats every hour, and sooner after a
+   * failure.
+   */
   readonly status: WitnessStatus;
   /** Whether this member knows that its history and its peer's have diverged. */
   readonly hasSplitBrain: boolean;
   /** Makes both voters read the record, and returns their views, this member's first. Never rejects. */
   inspect(): Promise<WitnessStatus[]>;
   /**
-   * Removes the witness from the cluster and deletes its record. It is added again only after this member has restarted with
-   * `--witness`.
+   * Removes the witness from the cluster and deletes its record. It is added again only after this member has
+   * restarted with `--witness`.
    * @throws EtcdError if there is no witness, or if the cluster needs it for its quorum.
    */
   remove(): Promise<void>;
-  /** Call as soon as a shutdown is requested. If both members stop together, a solo term would keep one from starting alone. */
+  /**
+   * Call as soon as a shutdown is requested. If both members stop together, a solo term would keep one from
+   * starting alone.
+   */
   prepareToStop(): void;
 }

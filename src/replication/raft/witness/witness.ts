@@ -1,4 +1,7 @@
-/** Responds to Raft's vote requests on the witness's behalf, and keeps the witness in the configuration. See DESIGN.md. */
+/**
+ * Responds to Raft's vote requests on the witness's behalf, and keeps the witness in the configuration. See
+ * DESIGN.md.
+ */
 
 import { EntryType } from "../../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../../codec/raftpb/message.ts";
@@ -322,7 +325,8 @@ export class Witness implements WitnessControl {
     const { witnessId } = cluster;
     const isReachable = this.#register?.error === undefined;
 
-    // Until there is a witness, a new connection counts too: a peer that has restarted may have `--witness` now.
+    // Until there is a witness, a new connection counts too: a peer that has restarted may have `--witness`
+    // now.
     const connections = this.#peers.map(({ id }) => witnessId ?? peers.activeSinceMs(id));
     return [
       witnessId,
@@ -357,7 +361,8 @@ export class Witness implements WitnessControl {
     loop.withNode((raft) => raft.stepDown());
     await this.#register?.read();
 
-    // Once its claim has ended, this member can no longer write a lost record again. The record must therefore be intact now.
+    // Once its claim has ended, this member can no longer write a lost record again. The record must
+    // therefore be intact now.
     const record = this.#record;
     const isIntact = record?.term === term && record.holder === holder;
     if (this.#storeProblem || !isIntact) return;
@@ -370,7 +375,10 @@ export class Witness implements WitnessControl {
     if (isWritten) logger.info("released the witness; either member can start alone");
   }
 
-  /** Appends the empty entries with which the peer has stopped, as if it had sent them. Returns whether the log has changed. */
+  /**
+   * Appends the empty entries with which the peer has stopped, as if it had sent them. Returns whether the
+   * log has changed.
+   */
   #adoptRelease(): boolean {
     const { loop, node } = this.#options;
     const record = this.#record;
@@ -432,7 +440,9 @@ export class Witness implements WitnessControl {
     return predates(record, own);
   }
 
-  /** Whether `own` may come from an old image of the disk, such as one from before the witness was replaced. */
+  /**
+   * Whether `own` may come from an old image of the disk, such as one from before the witness was replaced.
+   */
   #mayBeOldImage(own: Claim): boolean {
     const { cluster, node } = this.#options;
     if (node.isSolo) return false;
@@ -461,8 +471,8 @@ export class Witness implements WitnessControl {
   }
 
   /**
-   * After a power failure, this member's disk may have lost writes unnoticed, and the peer that has them is probably booting. A disk
-   * on which this member was solo is no exception: it may be an old image.
+   * After a power failure, this member's disk may have lost writes unnoticed, and the peer that has them is
+   * probably booting. A disk on which this member was solo is no exception: it may be an old image.
    */
   get #awaitsPeer(): boolean {
     return this.#options.clock.monotonicMs() < this.#startEndMs;
@@ -478,7 +488,8 @@ export class Witness implements WitnessControl {
   }
 
   async #probe(): Promise<void> {
-    // The peer takes the record back from a member that has yielded, which would look like a rollback of the store.
+    // The peer takes the record back from a member that has yielded, which would look like a rollback of the
+    // store.
     if (this.claims.hasYielded) return;
 
     const { witnessId } = this.#options.cluster;
@@ -574,7 +585,8 @@ export class Witness implements WitnessControl {
       } else if (node.role === "leader") {
         await this.#reconcile();
       } else if (cluster.witnessId === undefined && this.#storeProblem === undefined) {
-        // This throws if the peer cannot read the store. A leader without `--witness` would not report that itself.
+        // This throws if the peer cannot read the store. A leader without `--witness` would not report that
+        // itself.
         await Promise.all(this.#peers.map((peer) => this.#recordAt(peer)));
       }
 
@@ -621,7 +633,10 @@ export class Witness implements WitnessControl {
     return this.#eligibilityProblem;
   }
 
-  /** The peer may use the original of a recreated record, in another store. A new witness is added only if both members read it. */
+  /**
+   * The peer may use the original of a recreated record, in another store. A new witness is added only if
+   * both members read it.
+   */
   get #mustReplaceRecreated(): boolean {
     const { node } = this.#options;
     const record = this.#record;
@@ -641,7 +656,10 @@ export class Witness implements WitnessControl {
     return record !== undefined && record.pairedTerm !== term;
   }
 
-  /** Whether the leader has yet to change the record's `pairedTerm`. After a rollback of both disks, it lowers that term. */
+  /**
+   * Whether the leader has yet to change the record's `pairedTerm`. After a rollback of both disks, it lowers
+   * that term.
+   */
   get #awaitsPairedTerm(): boolean {
     if (this.#mustNoteTerm) return true;
 
@@ -688,13 +706,17 @@ export class Witness implements WitnessControl {
     if (peer !== undefined) await this.#add(register, peer);
   }
 
-  /** On a leader that its peer has elected: notes the term in the record, or removes a witness that could not elect the peer. */
+  /**
+   * On a leader that its peer has elected: notes the term in the record, or removes a witness that could not
+   * elect the peer.
+   */
   async #reconcileRecord(register: WitnessRegister, witnessId: MemberId, peer: Member): Promise<void> {
     const { node, changes, logger } = this.#options;
     const { term } = node;
     const record = this.#record;
 
-    // A record from this term or a later one is possible after lost WAL tails, and would not elect the follower.
+    // A record from this term or a later one is possible after lost WAL tails, and would not elect the
+    // follower.
     const isValid = record !== undefined && record.term < term;
     if (isValid) {
       if (this.#mustNoteTerm && !this.#isVoting) await register.write({ ...record, pairedTerm: term });
@@ -734,7 +756,10 @@ export class Witness implements WitnessControl {
     logger.info("added the witness", { "witness-id": id, location: witnessStore!.displayName });
   }
 
-  /** The ID of the record that an earlier attempt has created, if that is still the latest and has never been removed. */
+  /**
+   * The ID of the record that an earlier attempt has created, if that is still the latest and has never been
+   * removed.
+   */
   #reusableId(register: WitnessRegister): string | undefined {
     const id = this.#createdId;
     if (id === undefined || register.records[0]?.id !== id) return undefined;

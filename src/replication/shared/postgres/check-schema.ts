@@ -15,7 +15,10 @@ interface Description {
   readonly tables: readonly string[];
   /** The tables on which a privilege is missing. */
   readonly denied: readonly string[];
-  /** As `primaryKeys`. It omits unlogged tables, which a crash empties, and keys that are not enforced at once. */
+  /**
+   * As `primaryKeys`. It omits unlogged tables, which a crash empties, and keys that are not enforced at
+   * once.
+   */
   readonly keys: Readonly<Record<string, string>> | null;
   readonly has_log: boolean;
 }
@@ -23,10 +26,12 @@ interface Description {
 export type SchemaState = "missing" | "empty" | "log";
 
 /**
- * Returns the state of a schema that the store can use. Other tables are tolerated only next to an existing log.
+ * Returns the state of a schema that the store can use. Other tables are tolerated only next to an existing
+ * log.
  * @param nameError Adds the store's name to an error.
  * @param isInUse Skips the privileges on tables: a member can serve without those that only snapshots need.
- * @throws LogStoreError: transient if a restore may still be loading the schema, and permanent for any other schema.
+ * @throws LogStoreError: transient if a restore may still be loading the schema, and permanent for any other
+ * schema.
  */
 export async function checkSchema(
   query: Query,

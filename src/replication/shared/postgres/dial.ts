@@ -1,6 +1,7 @@
 /**
- * Opens a socket to PostgreSQL and negotiates TLS. `pg` could do both, but it would resolve names and verify certificates
- * differently on each runtime, and its errors do not distinguish a rejected certificate from an outage.
+ * Opens a socket to PostgreSQL and negotiates TLS. `pg` could do both, but it would resolve names and verify
+ * certificates differently on each runtime, and its errors do not distinguish a rejected certificate from an
+ * outage.
  */
 
 import { createPrivateKey } from "node:crypto";
@@ -33,7 +34,10 @@ export function readSettingFile(name: string, path: string): Promise<string> {
   });
 }
 
-/** Returns a socket that is ready for the startup message. The certificate files are read each time, so they can be rotated. */
+/**
+ * Returns a socket that is ready for the startup message. The certificate files are read each time, so they
+ * can be rotated.
+ */
 export async function dial(url: PostgresUrl, endpoint: Endpoint, signal: AbortSignal): Promise<Socket> {
   const { host, port, address } = endpoint;
   const tls = address === undefined || url.sslMode === "disable" ? undefined : await tlsOptions(url, host);
@@ -107,7 +111,10 @@ async function handshake(url: PostgresUrl, options: ConnectionOptions, signal: A
   }
 }
 
-/** Resolves to the event's argument. Rejects on an error, when the socket closes, and when `signal` is aborted. */
+/**
+ * Resolves to the event's argument. Rejects on an error, when the socket closes, and when `signal` is
+ * aborted.
+ */
 async function nextEvent(socket: Socket, event: string, signal: AbortSignal): Promise<unknown> {
   const closed = Promise.withResolvers<never>();
   const onClose = () => closed.reject(transient("the server closed the connection"));

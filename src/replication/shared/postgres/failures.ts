@@ -19,7 +19,9 @@ const remedies: Readonly<Record<string, string>> = {
   "42703": "the schema does not hold a log that this version can use",
 };
 
-/** The SQLSTATE that PostgreSQL would have used, because PgBouncer reports everything as a protocol violation. */
+/**
+ * The SQLSTATE that PostgreSQL would have used, because PgBouncer reports everything as a protocol violation.
+ */
 function sqlState({ code = "", message }: pg.DatabaseError): string {
   if (code !== "08P01") return code;
   if (/authentication failed|no such user|SSL required/.test(message)) return "28P01";

@@ -1,4 +1,7 @@
-/** Recognizes that a log has been restored or its server replaced, by comparing its origin with the recorded one. */
+/**
+ * Recognizes that a log has been restored or its server replaced, by comparing its origin with the recorded
+ * one.
+ */
 
 import type { Move } from "../log-store.ts";
 

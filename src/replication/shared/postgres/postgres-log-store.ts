@@ -147,7 +147,8 @@ export class PostgresLogStore implements LogStore {
 
   async putSnapshot(snapshot: NewSnapshot): Promise<boolean> {
     const query = this.#connection.bulkQuery;
-    // Only a published snapshot lets `trim` advance, so a series of failed uploads would otherwise fill the database.
+    // Only a published snapshot lets `trim` advance, so a series of failed uploads would otherwise fill the
+    // database.
     if (this.#abandoned !== undefined)
       await this.#deleteAll(this.#snapshots.discardParts, [...this.#abandoned]);
     this.#abandoned = undefined;
@@ -163,7 +164,8 @@ export class PostgresLogStore implements LogStore {
 
   async trim(): Promise<void> {
     for (const statement of trimStatements(this.#schema)) await this.#deleteAll(statement, []);
-    // If this fails, for example because the role does not own the tables, autovacuum reclaims the space later.
+    // If this fails, for example because the role does not own the tables, autovacuum reclaims the space
+    // later.
     await this.#connection.bulkQuery(vacuum(this.#schema)).catch(() => {});
   }
 
@@ -184,7 +186,10 @@ export class PostgresLogStore implements LogStore {
     return checkSchema(query, this.#schema, (cause) => this.#connection.error(cause), isInUse);
   }
 
-  /** Checks the schema and the origin on each new connection or stamp, and then reads again: a restore may have been under way. */
+  /**
+   * Checks the schema and the origin on each new connection or stamp, and then reads again: a restore may
+   * have been under way.
+   */
   async #checkedRead(text: string) {
     const { query } = this.#connection;
     for (let attempt = 0; attempt <= lockAttemptsMax; attempt++) {
@@ -205,8 +210,8 @@ export class PostgresLogStore implements LogStore {
   }
 
   /**
-   * Runs a statement that returns rows only if it has locked the last record. It finds none to lock if that record was
-   * followed by others and trimmed after the statement had started.
+   * Runs a statement that returns rows only if it has locked the last record. It finds none to lock if that
+   * record was followed by others and trimmed after the statement had started.
    */
   async #lockingRead<Row>(query: Query, text: string): Promise<readonly [Row, ...Row[]]> {
     for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
@@ -221,7 +226,10 @@ export class PostgresLogStore implements LogStore {
     throw this.#connection.error(permanent("the table cluster is empty; restore the database"));
   }
 
-  /** The result of a conditional INSERT. A repeated one may have been refused because of its own first attempt. */
+  /**
+   * The result of a conditional INSERT. A repeated one may have been refused because of its own first
+   * attempt.
+   */
   #inserted({ count, wasRepeated }: Outcome<unknown>): boolean {
     if (count === 0 && wasRepeated)
       throw this.#connection.error(transient("the connection was lost during a write"));

@@ -1,4 +1,7 @@
-/** A connection to whichever of the URL's hosts is the primary. It runs one statement at a time, and limits the silence during each. */
+/**
+ * A connection to whichever of the URL's hosts is the primary. It runs one statement at a time, and limits
+ * the silence during each.
+ */
 
 import { userInfo } from "node:os";
 import { formatPostgresHost, type PostgresHost, type PostgresUrl } from "../../../config/shared-log-url.ts";
@@ -97,7 +100,8 @@ export class PrimaryConnection {
     if (this.#pending >= pendingMax) {
       return Promise.reject(this.error(transient(`more than ${pendingMax} calls are waiting`)));
     }
-    // An idle connection sends at once, so that the server works while the caller applies the previous record.
+    // An idle connection sends at once, so that the server works while the caller applies the previous
+    // record.
     const result = this.#pending++ === 0 ? task() : this.#queue.then(task);
     const done = () => this.#pending--;
     this.#queue = result.then(done, done);
@@ -259,14 +263,16 @@ export class PrimaryConnection {
   }
 
   /**
-   * Ends the transactions of this cluster that no client waits for any more. PostgreSQL does not notice a closed connection
-   * while it waits for a lock or a standby, or a dead link at all, so they would hold their locks and connection slots.
+   * Ends the transactions of this cluster that no client waits for any more. PostgreSQL does not notice a
+   * closed connection while it waits for a lock or a standby, or a dead link at all, so they would hold their
+   * locks and connection slots.
    */
   async #terminateStuck(session: PostgresSession, { comment }: Login): Promise<void> {
     const { timeoutMs, logger } = this.#options;
     const fields = { "shared-log": this.displayName };
     try {
-      // The statement that has just timed out reached the server after its timer started, so it is younger than the limit.
+      // The statement that has just timed out reached the server after its timer started, so it is younger
+      // than the limit.
       const { rows, count } = await session.query<{ pid: number }>(findStuck, [comment, timeoutMs / 2]);
       for (const { pid } of rows) await session.query(terminate(pid));
       if (count > 0) logger.info("terminated stuck PostgreSQL transactions", { ...fields, count });

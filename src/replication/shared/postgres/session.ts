@@ -18,7 +18,10 @@ export interface Login
 }
 
 export interface Result<Row> {
-  /** `bigint` and `numeric` columns are strings. A row of a binary COPY is an array of bytes per column, empty for NULL. */
+  /**
+   * `bigint` and `numeric` columns are strings. A row of a binary COPY is an array of bytes per column, empty
+   * for NULL.
+   */
   readonly rows: readonly Row[];
   /** The number of rows returned or changed. */
   readonly count: number;
@@ -56,7 +59,8 @@ export class PostgresSession {
     });
     this.#client.on("error", () => this.destroy());
     this.#client.on("notice", ({ code, routine, message = "" }) => {
-      // The text and the severity are translated to the server's language. Class 00 has the messages below WARNING.
+      // The text and the severity are translated to the server's language. Class 00 has the messages below
+      // WARNING.
       if (routine === "SyncRepWaitForLSN") this.#unreplicated = message;
       else if (!code?.startsWith("00")) onWarning(message);
     });
@@ -67,7 +71,9 @@ export class PostgresSession {
     if (channelBinding === "require") this.#requireChannelBinding();
   }
 
-  /** `pg` only prefers it. These listeners precede its own, so that it sends no password by another method. */
+  /**
+   * `pg` only prefers it. These listeners precede its own, so that it sends no password by another method.
+   */
   #requireChannelBinding(): void {
     const { connection } = this.#client;
     const problem = "channel_binding=require needs TLS and SCRAM-SHA-256-PLUS, which the server did not use";
@@ -94,8 +100,8 @@ export class PostgresSession {
 
   /**
    * Runs one unnamed statement or, without `values`, a script. The result is that of its last statement.
-   * @throws LogStoreError if the commit has stopped waiting for the synchronous standby. The server then only sends a
-   *   warning, although the statement's result may be lost in a failover.
+   * @throws LogStoreError if the commit has stopped waiting for the synchronous standby. The server then only
+   *   sends a warning, although the statement's result may be lost in a failover.
    */
   async query<Row>(text: string, values: unknown[] = []): Promise<Result<Row>> {
     if (this.#socket.errored) throw this.#socket.errored;

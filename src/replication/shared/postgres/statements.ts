@@ -1,4 +1,7 @@
-/** All SQL of the store. DESIGN.md explains the locks. Schema names need no escaping: see `PostgresUrl.schema`. */
+/**
+ * All SQL of the store. DESIGN.md explains the locks. Schema names need no escaping: see
+ * `PostgresUrl.schema`.
+ */
 
 /** The version of the tables' layout. */
 export const format = 2;
@@ -19,7 +22,9 @@ const trimPartsMax = 16;
 /** A row's header, fixed columns and index entry. */
 const rowOverheadBytes = 80;
 
-/** Pgpool-II sends a statement that starts like this to the primary. The rest identifies it to `findStuck`. */
+/**
+ * Pgpool-II sends a statement that starts like this to the primary. The rest identifies it to `findStuck`.
+ */
 export const commentFor = (schema: string): string => `/*NO LOAD BALANCE*/ /*etclite:${schema}*/`;
 
 export const describeServer =
@@ -52,13 +57,16 @@ export const describeSchema = `
       WHERE relnamespace = n.oid AND relname = 'cluster' AND attname IN ('id', 'format')) AS has_log
   FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1`;
 
-/** Overrides the defaults of the server and the role until the commit, which must be durable and must deliver warnings. */
+/**
+ * Overrides the defaults of the server and the role until the commit, which must be durable and must deliver
+ * warnings.
+ */
 const durably =
   "set_config('synchronous_commit', 'on', true) a, set_config('client_min_messages', 'warning', true) b";
 
 /**
- * `pg` receives other results as text, in which bytes take twice the space. COPY has no parameters. Pgpool-II would send a lone
- * COPY to a standby, despite the comment.
+ * `pg` receives other results as text, in which bytes take twice the space. COPY has no parameters. Pgpool-II
+ * would send a lone COPY to a standby, despite the comment.
  */
 const binary = (query: string): string => `SELECT; COPY (${query}) TO STDOUT (FORMAT binary)`;
 
@@ -76,10 +84,11 @@ export function logStatements(schema: string) {
       WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT (first_index) DO NOTHING`,
 
     /**
-     * Follows the records by primary key, so the cost does not depend on the length of the log. Returns no row if nothing was
-     * locked. Otherwise one: a `ReadHead` in JSON, the last index, term and size of each record, and their data.
-     * A leader also locks the row of `cluster`, which stores the ID of its transaction in `xmax`. `stamp` changes whenever the
-     * origin may have changed, even behind a connection pooler.
+     * Follows the records by primary key, so the cost does not depend on the length of the log. Returns no
+     * row if nothing was locked. Otherwise one: a `ReadHead` in JSON, the last index, term and size of each
+     * record, and their data. A leader also locks the row of `cluster`, which stores the ID of its
+     * transaction in `xmax`. `stamp` changes whenever the origin may have changed, even behind a connection
+     * pooler.
      */
     read: (index: number, bytesMax: number, omitsKnown: boolean, isLeader: boolean) =>
       binary(`
@@ -110,7 +119,9 @@ export function logStatements(schema: string) {
   };
 }
 
-/** The statements on a schema's snapshots. In each, $1 is the snapshot's index and $2 identifies the upload. */
+/**
+ * The statements on a schema's snapshots. In each, $1 is the snapshot's index and $2 identifies the upload.
+ */
 export function snapshotStatements(schema: string) {
   const part = `"${schema}".part`;
   return {
@@ -146,8 +157,8 @@ const deleteParts = (schema: string, condition: string): string => `
     (SELECT last_index, upload, n FROM "${schema}".part WHERE ${condition} LIMIT ${trimPartsMax})`;
 
 /**
- * The steps of a trim, in order. Each deletes one chunk and computes the bound itself, because a bound from an earlier
- * statement may come from before a failover.
+ * The steps of a trim, in order. Each deletes one chunk and computes the bound itself, because a bound from
+ * an earlier statement may come from before a failover.
  */
 export function trimStatements(schema: string): string[] {
   const log = `"${schema}".log`;
@@ -171,8 +182,8 @@ export function trimStatements(schema: string): string[] {
 }
 
 /**
- * Makes the space of trimmed rows reusable. Autovacuum is throttled, and falls behind continuous writes. Truncating the files
- * would take a lock that blocks appends.
+ * Makes the space of trimmed rows reusable. Autovacuum is throttled, and falls behind continuous writes.
+ * Truncating the files would take a lock that blocks appends.
  */
 export const vacuum = (schema: string): string => `VACUUM (TRUNCATE false) "${schema}".log, "${schema}".part`;
 
@@ -202,7 +213,10 @@ export function originStatements(schema: string) {
 export function schemaStatements(schema: string) {
   const name = `"${schema}"`;
   return {
-    /** The lock serializes `create` and `settle`. At this isolation level, the next statement sees what the previous one did. */
+    /**
+     * The lock serializes `create` and `settle`. At this isolation level, the next statement sees what the
+     * previous one did.
+     */
     begin: `BEGIN ISOLATION LEVEL READ COMMITTED;
       SELECT ${durably}, pg_advisory_xact_lock(hashtext('etclite'), hashtext('${schema}'))`,
     createSchema: `CREATE SCHEMA ${name}`,

@@ -45,7 +45,8 @@ export async function changesOf(
   const logs: KeyRecord[][] = [];
   for (const path of paths) logs.push(await recordsOf(path, key));
 
-  // `currentRecords` returns only records that have `changes`, and `recordsOf` has given each of those a `change`.
+  // `currentRecords` returns only records that have `changes`, and `recordsOf` has given each of those a
+  // `change`.
   return new Map(currentRecords(logs).map(({ change }) => [BigInt(change!.line.revision), change!]));
 }
 
@@ -54,8 +55,9 @@ interface KeyRecord extends AuditRecord {
 }
 
 /**
- * Returns the key's changes and the segment markers. The changes of other keys are dropped, but `currentRecords` must know how far
- * each segment went, so a record with only the last revision precedes each marker and ends the list.
+ * Returns the key's changes and the segment markers. The changes of other keys are dropped, but
+ * `currentRecords` must know how far each segment went, so a record with only the last revision precedes each
+ * marker and ends the list.
  */
 async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
   const records: KeyRecord[] = [];

@@ -1,6 +1,6 @@
 /**
- * Finds audit records by revision. Revisions never decrease within a file, because a new segment starts a new file, so each
- * lookup is a binary search.
+ * Finds audit records by revision. Revisions never decrease within a file, because a new segment starts a new
+ * file, so each lookup is a binary search.
  */
 import { type FileHandle, open } from "node:fs/promises";
 import { gzipped, listLogFiles } from "../../../lib/runtime/logs/rotated-files.ts";
@@ -13,9 +13,9 @@ const overlapBytes = 64;
 const readBytes = 32 * 1024;
 
 /**
- * Returns the input of `currentLines`, in the order written: for each file its segment marker, its change records for
- * `revisions`, and `{"revision":N}` for its last revision. Compressed files cannot be searched and are skipped.
- * Rejects with the system's error.
+ * Returns the input of `currentLines`, in the order written: for each file its segment marker, its change
+ * records for `revisions`, and `{"revision":N}` for its last revision. Compressed files cannot be searched
+ * and are skipped. Rejects with the system's error.
  */
 export async function auditLinesAt(path: string, revisions: readonly number[]): Promise<string[]> {
   const lines: string[] = [];

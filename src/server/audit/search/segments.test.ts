@@ -5,7 +5,10 @@ import { bumpedTo } from "../../../state/snapshot/file-rows.ts";
 import { MemoryBackend } from "../../../storage/backend/memory/memory-backend.ts";
 import { type AuditRecord, currentRecords, lastWrittenRevision, unknownStart } from "./segments.ts";
 
-/** Each step is `MEMBER restore REVISION [BUMPED]`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
+/**
+ * Each step is `MEMBER restore REVISION [BUMPED]`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second
+ * after the one before.
+ */
 function authors(...steps: string[]): string {
   const logs = new Map<string, AuditRecord[]>();
   for (const [at, step] of steps.entries()) {

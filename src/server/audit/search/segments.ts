@@ -1,14 +1,18 @@
 /**
- * Selects the audit records that describe the cluster's current history. A restore makes revisions repeat, so a log can hold
- * several records for one revision. A member writes a `start_revision` marker when it first starts on a new data directory;
- * the markers divide its log into segments, and each segment continues an earlier one from the marker's revision.
+ * Selects the audit records that describe the cluster's current history. A restore makes revisions repeat, so
+ * a log can hold several records for one revision. A member writes a `start_revision` marker when it first
+ * starts on a new data directory; the markers divide its log into segments, and each segment continues an
+ * earlier one from the marker's revision.
  */
 
 import { binarySearch } from "../../../lib/binary-search.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Backend } from "../../../storage/backend/backend.ts";
 
-/** The `start_revision` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
+/**
+ * The `start_revision` of a member that cannot know where revisions repeat: it joins a cluster, or its disk
+ * was rolled back.
+ */
 export const unknownStart = 0;
 
 /**
@@ -50,7 +54,8 @@ interface Segment<Record> {
 
 /**
  * Returns at most one change record per revision.
- * @param logs The records of each member in the order written. Order decides within a log; time only between logs.
+ * @param logs The records of each member in the order written. Order decides within a log; time only between
+ * logs.
  */
 export function currentRecords<Record extends AuditRecord>(logs: readonly (readonly Record[])[]): Record[] {
   const members = logs.map(segmentsOf);
@@ -70,7 +75,10 @@ export function currentRecords<Record extends AuditRecord>(logs: readonly (reado
   return [...current.values()];
 }
 
-/** The records of one member's lineage, by revision, that no restore in it or in the `foreign` segments has undone. */
+/**
+ * The records of one member's lineage, by revision, that no restore in it or in the `foreign` segments has
+ * undone.
+ */
 function survivingRecords<Record extends AuditRecord>(
   lineage: readonly Segment<Record>[],
   foreign: readonly Segment<Record>[],
@@ -132,8 +140,9 @@ function segmentsOf<Record extends AuditRecord>(log: readonly Record[]): Segment
 }
 
 /**
- * The last segment and its ancestors, oldest first. A segment's parent is the latest earlier one that contains its start
- * revision, which skips a short-lived segment when an operator restores a second time from the original one.
+ * The last segment and its ancestors, oldest first. A segment's parent is the latest earlier one that
+ * contains its start revision, which skips a short-lived segment when an operator restores a second time from
+ * the original one.
  */
 function lineageOf<Record>(
   segments: readonly Segment<Record>[],

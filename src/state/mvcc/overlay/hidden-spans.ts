@@ -1,6 +1,7 @@
 /**
- * Spans in which the overlay has deleted every backend row, so that a scan can seek past them. Scans record the spans that
- * they find. The spans belong to one base revision of the overlay, and losing one costs only time.
+ * Spans in which the overlay has deleted every backend row, so that a scan can seek past them. Scans record
+ * the spans that they find. The spans belong to one base revision of the overlay, and losing one costs only
+ * time.
  */
 
 import { binarySearch } from "../../../lib/binary-search.ts";
@@ -58,7 +59,10 @@ export class HiddenSpans {
     if (span.to === key || span.from === to) this.add({ from: key, to }, revision);
   }
 
-  /** Returns `span` without the hidden part at which a scan would start: the same object if there is none, undefined if nothing is left. */
+  /**
+   * Returns `span` without the hidden part at which a scan would start: the same object if there is none,
+   * undefined if nothing is left.
+   */
   skip(span: KeySpan, revision: Revision, isDescending: boolean): KeySpan | undefined {
     const { from, to = afterAllKeys } = span;
     const start = isDescending ? to : from;

@@ -12,8 +12,9 @@ export const hotCacheBytesDefault = 4 * 1024 * 1024;
 /** Memory used by an entry in addition to its key and value. */
 const entryOverheadBytes = 160;
 /**
- * When the cache is nearly full, only one in this many misses is cached. A hot key soon gets in, whereas caching
- * every key of a scattered workload would cost a third of each get and fill the old generation of the heap.
+ * When the cache is nearly full, only one in this many misses is cached. A hot key soon gets in, whereas
+ * caching every key of a scattered workload would cost a third of each get and fill the old generation of the
+ * heap.
  */
 const admitEvery = 16;
 
@@ -31,7 +32,10 @@ export class HotCache {
   #bytes = 0;
   /** A linear congruential sequence. A counter would never admit some keys of a periodic workload. */
   #draw = 0;
-  /** The last miss, even if it was not admitted. A comparison is usually followed by a put or get of the same key. */
+  /**
+   * The last miss, even if it was not admitted. A comparison is usually followed by a put or get of the same
+   * key.
+   */
   #lastMiss: { readonly key: BinaryKey; readonly version: Version | undefined } | undefined;
 
   constructor(limitBytes: number = hotCacheBytesDefault) {

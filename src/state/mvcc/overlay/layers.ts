@@ -51,9 +51,15 @@ export interface CacheLimits {
   readonly rowCacheBytes?: number;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countSegmentsMax?: number;
-  /** Size of the tombstones in a memtable from which deletions of many keys use range tombstones. Default: 1 MiB. */
+  /**
+   * Size of the tombstones in a memtable from which deletions of many keys use range tombstones. Default:
+   * 1 MiB.
+   */
   readonly tombstoneBytesMax?: number;
-  /** Size of the previous values of one request from which its deletions return `omittedPrevKvs`. Default: no limit. */
+  /**
+   * Size of the previous values of one request from which its deletions return `omittedPrevKvs`. Default: no
+   * limit.
+   */
   readonly prevKvBytesMax?: number;
 }
 
@@ -94,7 +100,10 @@ export class Layers {
    * would be most of the cost of the put.
    */
   #lastKey: BinaryKey | undefined;
-  /** The result of the last `readMetadata`, until its key enters the overlay. A put usually follows a comparison. */
+  /**
+   * The result of the last `readMetadata`, until its key enters the overlay. A put usually follows a
+   * comparison.
+   */
   #lastMetadata: { readonly key: BinaryKey; readonly metadata: KeyMetadata | undefined } | undefined;
   /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
   #broken = false;
@@ -169,7 +178,10 @@ export class Layers {
     return this.#unlessDeleted(metadata, this.revision);
   }
 
-  /** Applies the range tombstones up to `revision`, which neither the chains nor the caches of versions reflect. */
+  /**
+   * Applies the range tombstones up to `revision`, which neither the chains nor the caches of versions
+   * reflect.
+   */
   #unlessDeleted<T extends KeyMetadata>(version: T | undefined, revision: Revision): T | undefined {
     if (version === undefined) return undefined;
     if (this.active.rangeTombstones?.deletes(version, revision)) return undefined;
@@ -255,7 +267,9 @@ export class Layers {
     this.hidden.extend(key, revision);
   }
 
-  /** Adds a range tombstone to the transaction in progress. The caller must extend it to `firstKey` at once. */
+  /**
+   * Adds a range tombstone to the transaction in progress. The caller must extend it to `firstKey` at once.
+   */
   openRangeTombstone(firstKey: BinaryKey, lease: LeaseId): OpenRangeTombstone {
     const modRevision = (this.revision + 1) as Revision;
     const range = {
@@ -272,7 +286,10 @@ export class Layers {
     return range;
   }
 
-  /** Like `remove`, but retains nothing. `key` must be the next live key that the latest range tombstone matches. */
+  /**
+   * Like `remove`, but retains nothing. `key` must be the next live key that the latest range tombstone
+   * matches.
+   */
   extendRangeTombstone(range: OpenRangeTombstone, key: BinaryKey): void {
     range.lastKey = key;
     range.count++;
@@ -318,9 +335,10 @@ export class Layers {
   }
 
   /**
-   * Ends a transaction that failed with `error`. One that was rejected before its first change counts as applied. One that
-   * encountered corruption is rolled back and does not count as applied. After any other error the store is unusable, and
-   * `writing` stays true so that nothing more reaches the backend: the next start applies the entry again.
+   * Ends a transaction that failed with `error`. One that was rejected before its first change counts as
+   * applied. One that encountered corruption is rolled back and does not count as applied. After any other
+   * error the store is unusable, and `writing` stays true so that nothing more reaches the backend: the next
+   * start applies the entry again.
    */
   cancel(index: RaftIndex, term: Term, error: unknown): void {
     if (error instanceof EtcdError && this.pending === 0) this.commit(index, term);

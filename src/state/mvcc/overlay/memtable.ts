@@ -80,7 +80,10 @@ export function ownBytes(view: Uint8Array): Uint8Array {
 
 /** A view is not copied if its buffer is at most twice its size plus this many bytes. */
 const viewSlackBytes = 1024;
-/** Values of this size may share their buffer. Such buffers take at most `sharedBufferRatioMax` times the size of these values. */
+/**
+ * Values of this size may share their buffer. Such buffers take at most `sharedBufferRatioMax` times the size
+ * of these values.
+ */
 const sharedValueBytesMin = 1024;
 const sharedBufferRatioMax = 8;
 
@@ -157,13 +160,22 @@ export class Memtable {
   lastKey: BinaryKey = "";
   /** Undefined if there are none. Their keys are in neither `chains` nor `versions`. */
   rangeTombstones: RangeTombstones | undefined = undefined;
-  /** A range tombstone counts like the tombstones that it stands for, because it takes as long to write and as much disk space. */
+  /**
+   * A range tombstone counts like the tombstones that it stands for, because it takes as long to write and as
+   * much disk space.
+   */
   bytes = 0;
   /** The size of the tombstones that were appended to `versions`. */
   tombstoneBytes = 0;
-  /** The buffers that large values share. For each, the bytes that count toward `bytes` but belong to no value. */
+  /**
+   * The buffers that large values share. For each, the bytes that count toward `bytes` but belong to no
+   * value.
+   */
   readonly #sharedBuffers = new Map<ArrayBufferLike, number>();
-  /** The size of the large values since a buffer was last added to `#sharedBuffers`, except those in such a buffer. */
+  /**
+   * The size of the large values since a buffer was last added to `#sharedBuffers`, except those in such a
+   * buffer.
+   */
   #unsharedBytes = 0;
 
   constructor(baseRevision: Revision) {
@@ -207,8 +219,8 @@ export class Memtable {
   }
 
   /**
-   * Returns the bytes to keep for a value. A transaction or a read from a peer holds many large values, so the memtable
-   * keeps that buffer instead of copies, and accounts for all of it.
+   * Returns the bytes to keep for a value. A transaction or a read from a peer holds many large values, so
+   * the memtable keeps that buffer instead of copies, and accounts for all of it.
    */
   #retain(value: Uint8Array): Uint8Array {
     if (value.length < sharedValueBytesMin) return ownBytes(value);
@@ -225,7 +237,9 @@ export class Memtable {
     return value;
   }
 
-  /** Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it. */
+  /**
+   * Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it.
+   */
   removeLast(): OverlayVersion {
     const version = this.versions.pop()!;
     const chain = this.chains.get(version.key)!;

@@ -1,7 +1,7 @@
 /**
- * Recent key counts at past revisions. A count at a fixed revision never changes, and all pages of a paginated
- * list share one range bound, so each page derives its count from the previous page's instead of counting the
- * rest of the list again.
+ * Recent key counts at past revisions. A count at a fixed revision never changes, and all pages of a
+ * paginated list share one range bound, so each page derives its count from the previous page's instead of
+ * counting the rest of the list again.
  */
 
 import type { Revision } from "../../../lib/ids.ts";
@@ -27,7 +27,10 @@ export class PastCounts {
   readonly #entries: PastCount[] = [];
   #keyBytes = 0;
 
-  /** Records that `span` has `live` keys at the committed `revision`, and evicts the oldest entries beyond the limits. */
+  /**
+   * Records that `span` has `live` keys at the committed `revision`, and evicts the oldest entries beyond the
+   * limits.
+   */
   add(revision: Revision, { from, to }: KeySpan, live: number): void {
     const entry = { revision, from, to, live };
     this.#entries.push(entry);
@@ -37,7 +40,10 @@ export class PastCounts {
     }
   }
 
-  /** Returns the smallest known span that contains `span` and shares its end (ascending lists) or its start (descending). */
+  /**
+   * Returns the smallest known span that contains `span` and shares its end (ascending lists) or its start
+   * (descending).
+   */
   enclosing(revision: Revision, span: KeySpan): EnclosingCount | undefined {
     const sameEnd = this.#smallestWithSameEnd(revision, span);
     if (sameEnd) return { live: sameEnd.live, excess: { from: sameEnd.from, to: span.from } };

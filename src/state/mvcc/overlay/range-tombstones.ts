@@ -30,7 +30,10 @@ export class RangeTombstones {
     else this.#byLease.set(lease, [complete]);
   }
 
-  /** Whether `version` is deleted before change `sub` of `modRevision`, if no later version of its key precedes that change. */
+  /**
+   * Whether `version` is deleted before change `sub` of `modRevision`, if no later version of its key
+   * precedes that change.
+   */
   deletes(version: Deletable, modRevision: Revision, sub = Number.POSITIVE_INFINITY): boolean {
     const end = { modRevision, sub };
     const applies = (range: RangeTombstone) => precedes(range, end) && covers(range, version);

@@ -1,6 +1,7 @@
 /**
- * Passes the backend versions that writes replace on to watchers of previous values. A compare-and-swap has just
- * read that version, so its event need not read it again. Nothing is kept until a watcher requests a previous value.
+ * Passes the backend versions that writes replace on to watchers of previous values. A compare-and-swap has
+ * just read that version, so its event need not read it again. Nothing is kept until a watcher requests a
+ * previous value.
  */
 
 import type { Revision } from "../../../lib/ids.ts";
@@ -34,7 +35,10 @@ export class ReplacedVersions {
     if (this.#bytes > this.#limitBytes) this.clear();
   }
 
-  /** Removes and returns the key's state at `revision`, which may be a tombstone. Undefined if it is not known. */
+  /**
+   * Removes and returns the key's state at `revision`, which may be a tombstone. Undefined if it is not
+   * known.
+   */
   take(key: BinaryKey, revision: Revision): Version | undefined {
     this.#isWanted = true;
     return this.#entries.get(key)?.revision === revision ? this.#remove(key) : undefined;

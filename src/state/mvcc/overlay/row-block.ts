@@ -54,7 +54,10 @@ export class RowBlock implements EncodedRows {
     return binarySearch(this.rows, (row) => this.#keyOf(row) >= key);
   }
 
-  /** Returns encoded rows for a response. A small part is copied, because no budget counts the rest of a replaced block. */
+  /**
+   * Returns encoded rows for a response. A small part is copied, because no budget counts the rest of a
+   * replaced block.
+   */
   part(fromRow: number, toRow: number): Uint8Array {
     const view = this.#view(fromRow, toRow);
     return 4 * view.length < this.bytes.length ? view.slice() : view;
@@ -64,7 +67,10 @@ export class RowBlock implements EncodedRows {
     return this.bytes.subarray(this.#startOf(fromRow), this.#startOf(toRow));
   }
 
-  /** Returns a copy of this block with `changes` applied: versions or tombstones of distinct keys, in key order. */
+  /**
+   * Returns a copy of this block with `changes` applied: versions or tombstones of distinct keys, in key
+   * order.
+   */
   with(changes: readonly (Version | Deletion)[]): RowBlock {
     const parts: Uint8Array[] = [];
     let { rows } = this;

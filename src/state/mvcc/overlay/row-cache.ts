@@ -4,7 +4,8 @@
  *
  * A block holds all rows of a key span. A write only looks up the block and records a pending change, which
  * is applied when the block is next read. `changed` is the revision of a block's last change. The block is
- * valid for every revision from there on, and a read at an earlier revision gets a copy in which the later changes are undone.
+ * valid for every revision from there on, and a read at an earlier revision gets a copy in which the later
+ * changes are undone.
  */
 
 import type { Revision } from "../../../lib/ids.ts";
@@ -40,7 +41,10 @@ interface Entry {
   changed: Revision;
   /** Pending changes: the latest version of each key that is stale in the block. */
   changes: Map<BinaryKey, Version>;
-  /** A block that grows beyond this is evicted, so that the next read divides it. Each change copies its block. */
+  /**
+   * A block that grows beyond this is evicted, so that the next read divides it. Each change copies its
+   * block.
+   */
   readonly bytesMax: number;
   bytes: number;
   /** The block was read since the last eviction pass. */
@@ -106,7 +110,8 @@ export class RowCache {
     const entry = this.#entryOf(key);
     if (entry === undefined) return;
     const { changes } = entry;
-    // The version itself would retain all older versions of its key, and its value the buffer that it arrived in.
+    // The version itself would retain all older versions of its key, and its value the buffer that it arrived
+    // in.
     const { sub, createRevision, lease } = version;
     const value = ownBytes(version.value);
     const freedBytes = changes.get(key)?.value.length ?? -(key.length + versionOverheadBytes);
@@ -199,7 +204,10 @@ export class RowCache {
     return next !== undefined && (to === undefined || next < to);
   }
 
-  /** Returns the keys of a span that changed after `revision`, in order. Undefined if they are unknown or too many. */
+  /**
+   * Returns the keys of a span that changed after `revision`, in order. Undefined if they are unknown or too
+   * many.
+   */
   #keysChanged({ from, to }: KeySpan, revision: Revision): BinaryKey[] | undefined {
     if (revision < this.#recentAfter) return undefined;
     const keys = this.#recentKeys;

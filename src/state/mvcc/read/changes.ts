@@ -110,7 +110,8 @@ function* readBackend(
   versions: Version[],
 ): Steps<ChangeSlice> {
   const { backend, baseRevision } = layers;
-  // The sealed memtable may already be visible in the backend. Its versions are read from the overlay instead.
+  // The sealed memtable may already be visible in the backend. Its versions are read from the overlay
+  // instead.
   let upTo = baseRevision;
   let position = { revision: after, sub: lastSub };
   for (let pages = 1; ; pages++) {

@@ -99,7 +99,10 @@ function countAndRecord(layers: Layers, part: KeySpan): boolean {
   return end === part.to;
 }
 
-/** Counts at a past revision. The first page of a list visits all keys of the span, each later page only the previous page's. */
+/**
+ * Counts at a past revision. The first page of a list visits all keys of the span, each later page only the
+ * previous page's.
+ */
 function* countPast(view: ReadView, span: KeySpan): Steps<number> {
   const { pastCounts } = view.layers;
   const known = pastCounts.enclosing(view.revision, span);

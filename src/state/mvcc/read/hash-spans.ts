@@ -1,6 +1,7 @@
 /**
- * Lets the hash of a compaction reuse the work of the previous one. The history is divided into spans, each with the CRC-32C
- * of its hashed rows. A compaction reads the new versions, and those spans in which they supersede a row.
+ * Lets the hash of a compaction reuse the work of the previous one. The history is divided into spans, each
+ * with the CRC-32C of its hashed rows. A compaction reads the new versions, and those spans in which they
+ * supersede a row.
  */
 
 import { binarySearch } from "../../../lib/binary-search.ts";
@@ -26,7 +27,10 @@ export interface SpanLimits {
   /** The size of a span, for as long as there are at most `spansMax`. Beyond that, spans are joined. */
   readonly spanRows: number;
   readonly spansMax: number;
-  /** How many unchanged rows each compaction reads again, in rotation, so that their corruption is found eventually. */
+  /**
+   * How many unchanged rows each compaction reads again, in rotation, so that their corruption is found
+   * eventually.
+   */
   readonly scrubRows: number;
 }
 
@@ -36,7 +40,9 @@ const defaultLimits: SpanLimits = { spanRows: 64, spansMax: 8192, scrubRows: 204
 const spanBytesMax = 2 ** 32 - 1;
 const spansPerStep = 512;
 
-/** The rows after those of the preceding span, up to the row at `revision` and `sub`, whose ID is `lastId`. */
+/**
+ * The rows after those of the preceding span, up to the row at `revision` and `sub`, whose ID is `lastId`.
+ */
 interface Span extends HistoryPosition {
   readonly lastId: number;
   hash: PartialHash;
@@ -62,7 +68,10 @@ export class HashSpans {
     return this.#kept?.revision === previous;
   }
 
-  /** Continues `crc` over the history up to `revision`. If it fails or is abandoned, the next call reads everything. */
+  /**
+   * Continues `crc` over the history up to `revision`. If it fails or is abandoned, the next call reads
+   * everything.
+   */
   *hash(source: SpanSource, crc: number, previous: Revision, revision: Revision): DiskSteps<number> {
     const old = this.follows(previous) ? this.#kept!.spans : [];
     this.#kept = undefined;
@@ -83,7 +92,9 @@ export class HashSpans {
     return result;
   }
 
-  /** Returns the spans after `old`. Marks the spans, old or new, that hold a row which the compaction removes. */
+  /**
+   * Returns the spans after `old`. Marks the spans, old or new, that hold a row which the compaction removes.
+   */
   *#readNewRows(source: SpanSource, old: Span[], previous: Revision, revision: Revision): DiskSteps<Span[]> {
     const { spanRows, spansMax } = this.#limits;
     let added: Span[] = [];

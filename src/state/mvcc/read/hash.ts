@@ -62,8 +62,8 @@ export function* hashByRevision(
   if (requested > revision) throw errors.futureRev();
 
   const hashRevision = (requested > 0 ? requested : revision) as Revision;
-  // Any later compaction would remove versions that this hash includes. No client can delay a hash, so a compaction
-  // that retains its revision waits for it.
+  // Any later compaction would remove versions that this hash includes. No client can delay a hash, so a
+  // compaction that retains its revision waits for it.
   const oldest = Math.max(compactRevision, 0) as Revision;
   const hash = yield* pins.read({ revision: hashRevision, oldest, expiresAfter: hashRevision }, (view) =>
     new Hasher(view, compactRevision, compacted !== undefined).run(spans),
@@ -100,7 +100,10 @@ class Hasher {
   #bytes = 0;
   readonly #view: ReadView;
   readonly #compactRevision: Revision;
-  /** Encoded rows that are not in `#crc` yet, up to `#batchEnd`. The CRC is several times faster on long inputs. */
+  /**
+   * Encoded rows that are not in `#crc` yet, up to `#batchEnd`. The CRC is several times faster on long
+   * inputs.
+   */
   #batch = new Uint8Array(batchBytes);
   #batchView = new DataView(this.#batch.buffer);
   #batchEnd = 0;
@@ -291,7 +294,10 @@ class Hasher {
   }
 }
 
-/** Returns the keys that changed after a revision and below the overlay. Stops early beyond `changedKeysMax` keys. */
+/**
+ * Returns the keys that changed after a revision and below the overlay. Stops early beyond `changedKeysMax`
+ * keys.
+ */
 function* keysChangedInBackend(view: ReadView, after: Revision): Steps<Set<BinaryKey>> {
   const changed = new Set<BinaryKey>();
   let position = { revision: after, sub: Number.MAX_SAFE_INTEGER };
@@ -329,8 +335,8 @@ function isLatest(view: ReadView, version: Version): boolean {
 }
 
 /**
- * Returns the KeyValue that etcd's "key" bucket holds for a version. A tombstone has only the key. No client can write the
- * empty key: it marks a bumped revision, which has no fields.
+ * Returns the KeyValue that etcd's "key" bucket holds for a version. A tombstone has only the key. No client
+ * can write the empty key: it marks a bumped revision, which has no fields.
  */
 export function keyValueInBucket(version: Version): Parameters<typeof versionSize>[0] {
   if (version.writeKeyValue !== undefined) return version;

@@ -89,7 +89,8 @@ function readBackendPage(
 
 /** Whether the overlay leaves a key of the backend as it is. */
 function isUnchanged(view: ReadView, key: BinaryKey, lease: LeaseId): boolean {
-  // `attachedIn` has handled the keys that are in the overlay. All others are older than every range tombstone.
+  // `attachedIn` has handled the keys that are in the overlay. All others are older than every range
+  // tombstone.
   if (view.overlayVersionAt(key) !== undefined) return false;
   return !view.isRangeDeleted({ key, lease, modRevision: view.baseRevision, sub: 0 });
 }

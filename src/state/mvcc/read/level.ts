@@ -117,7 +117,10 @@ class LevelPage {
     this.#separatorSearch = separatorSearch;
   }
 
-  /** Adds an entry for each row. Stops if the page is full, or after a branch, which may contain the following rows. */
+  /**
+   * Adds an entry for each row. Stops if the page is full, or after a branch, which may contain the following
+   * rows.
+   */
   *addUntilBranch(rows: readonly Version[]): Steps<void> {
     const { prefixLength, separator, limit } = this.#request;
     for (const { key } of rows) {

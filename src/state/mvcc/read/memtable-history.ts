@@ -19,10 +19,16 @@ import { ReadView } from "./read-view.ts";
 const pageRows = 128;
 const pageBytes = 512 * 1024;
 
-/** The `backend` of a view fails if a compaction has passed the view. With any other, compacted tombstones may be omitted. */
+/**
+ * The `backend` of a view fails if a compaction has passed the view. With any other, compacted tombstones may
+ * be omitted.
+ */
 type Source = Pick<ReadView, "layers" | "backend">;
 
-/** Yields the versions after revision `after`, up to the committed revision `upTo`. The memtable may be dropped meanwhile. */
+/**
+ * Yields the versions after revision `after`, up to the committed revision `upTo`. The memtable may be
+ * dropped meanwhile.
+ */
 export function* memtableHistory(
   source: Source,
   memtable: Memtable,
@@ -86,7 +92,8 @@ function* deletedKeys(layers: Layers, range: RangeTombstone): Generator<BinaryKe
   let span: KeySpan = spanOfTombstone(range);
   if (lease !== noLease) {
     for (const keys of leaseKeys(view, lease)) {
-      // The index of leases has no history, and a write becomes visible before the backend's position advances.
+      // The index of leases has no history, and a write becomes visible before the backend's position
+      // advances.
       const isBeingWritten = (layers.backend.latestMetadata(firstKey)?.modRevision ?? 0) >= modRevision;
       if (isBeingWritten) break;
       if (keys !== undefined) span = spanAfter(span, keys.at(-1)!, false);

@@ -1,4 +1,6 @@
-/** Ranges over deleted keys: their results, and that their cost does not depend on the number of tombstones. */
+/**
+ * Ranges over deleted keys: their results, and that their cost does not depend on the number of tombstones.
+ */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { noLease, type Revision } from "../../../lib/ids.ts";

@@ -2,8 +2,8 @@
  * Scans the live rows of a span in key order, merging overlay and backend. Writes between two calls do not
  * affect the scan.
  *
- * The backend does not return deleted keys, and the memtables' indexes skip them. Backend rows that the overlay has
- * deleted are read and discarded once, and later scans seek past them (`HiddenSpans`).
+ * The backend does not return deleted keys, and the memtables' indexes skip them. Backend rows that the
+ * overlay has deleted are read and discarded once, and later scans seek past them (`HiddenSpans`).
  */
 import { Arena } from "../../../lib/arena.ts";
 import type { BinaryKey, KeySpan, ScanPart, Version } from "../../../storage/backend/backend.ts";
@@ -29,9 +29,15 @@ export interface MergedScanOptions {
   readonly expectedRows?: number | undefined;
   /** Rows that it rejects are skipped. */
   readonly filter?: ((row: Version) => boolean) | undefined;
-  /** The size of the caller's batches. A paused scan holds what it has read, so small batches make it read less ahead. */
+  /**
+   * The size of the caller's batches. A paused scan holds what it has read, so small batches make it read
+   * less ahead.
+   */
   readonly bytes?: number;
-  /** The caller no longer uses the values in an array once it passes another one to `fill`, so their memory is reused. */
+  /**
+   * The caller no longer uses the values in an array once it passes another one to `fill`, so their memory is
+   * reused.
+   */
   readonly reusesValues?: boolean;
   /** With `reusesValues`: only the lengths of the values are needed, so their content may be arbitrary. */
   readonly lengthsOnly?: boolean;
@@ -73,8 +79,8 @@ export class MergedScan {
   }
 
   /**
-   * Appends rows to `into` until it holds `maxRows`, they add up to `bytesMax`, the span is exhausted, or one step's
-   * worth of keys has been examined. Returns the approximate size of those rows in bytes.
+   * Appends rows to `into` until it holds `maxRows`, they add up to `bytesMax`, the span is exhausted, or one
+   * step's worth of keys has been examined. Returns the approximate size of those rows in bytes.
    */
   fill(into: Version[], maxRows: number, bytesMax = Number.POSITIVE_INFINITY): number {
     if (!this.#view.prepareIndexes()) return 0;

@@ -1,7 +1,7 @@
 /**
- * The reader of Range, RangeStream and the ranges in a Txn. It evaluates a request against one view, and yields the rows
- * in wire format. The stages run in etcd's order: read the span at the revision, filter, sort, limit. `count` is the
- * number of keys in the span, regardless of filters and limit.
+ * The reader of Range, RangeStream and the ranges in a Txn. It evaluates a request against one view, and
+ * yields the rows in wire format. The stages run in etcd's order: read the span at the revision, filter,
+ * sort, limit. `count` is the number of keys in the span, regardless of filters and limit.
  */
 
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
@@ -32,7 +32,10 @@ export interface BatchOptions {
   readonly heldBytesMax?: number | undefined;
 }
 
-/** Has the code of etcd's `requestTooLarge`. Clients retry ResourceExhausted, and npm's etcd3 then fails all calls for 5 s. */
+/**
+ * Has the code of etcd's `requestTooLarge`. Clients retry ResourceExhausted, and npm's etcd3 then fails all
+ * calls for 5 s.
+ */
 export class ResponseTooLargeError extends EtcdError {
   constructor(message: string) {
     super(GrpcCode.invalidArgument, message);
@@ -55,7 +58,10 @@ export type Batches<T> = Generator<EncodedRows | undefined, T, undefined>;
 /** A block is worth caching from either of these sizes. */
 const cachedRowsMin = 32;
 const cachedBytesMin = 32 * 1024;
-/** Cached rows take no time, so a read pauses after this many bytes of them only to let the send budget stop it. */
+/**
+ * Cached rows take no time, so a read pauses after this many bytes of them only to let the send budget stop
+ * it.
+ */
 const bytesPerPause = defaultBatches.bytes;
 /** Each sorted row may need a lookup of its value. */
 const sortedRowsPerStep = 64;
@@ -101,7 +107,10 @@ export function spanOfRequest(request: RangeRequest): KeySpan {
   return spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
 }
 
-/** `keys_only` omits only the values, as in etcd 3.6. etcd 3.7.5 also omits the lease, by which Vitess recognizes a held lock. */
+/**
+ * `keys_only` omits only the values, as in etcd 3.6. etcd 3.7.5 also omits the lease, by which Vitess
+ * recognizes a held lock.
+ */
 function encode({ keysOnly }: RangeRequest, rows: readonly Version[]): RowBlock {
   return RowBlock.of(rows, !keysOnly);
 }
@@ -119,7 +128,10 @@ export function readRange(
   return inOtherOrder(view, request, span, options);
 }
 
-/** If `isTruncated` is set, `batches` lacks the batch that exceeded the size limit and all later ones, and `count` is 0. */
+/**
+ * If `isTruncated` is set, `batches` lacks the batch that exceeded the size limit and all later ones, and
+ * `count` is 0.
+ */
 export type CollectedRange = EncodedRange & { readonly isTruncated?: true };
 
 /** Reads a range up to `bytesMax` bytes. The meter also counts the returned rows. */
@@ -155,7 +167,10 @@ export function* collectRange(
   }
 }
 
-/** Returns the totals and the size of a range in ascending key order without filters. It does not read large values. */
+/**
+ * Returns the totals and the size of a range in ascending key order without filters. It does not read large
+ * values.
+ */
 export function* measureRange(view: ReadView, request: RangeRequest): Steps<Omit<EncodedRange, "batches">> {
   const { keysOnly } = request;
   const span = spanOfRequest(request);
@@ -284,8 +299,8 @@ function cachedBatch(cached: CacheHit, { from, to }: KeySpan, rowsMax: number): 
 }
 
 /**
- * Yields up to `rowsMax` rows of a gap in the cache, and returns their number. Unless the gap `endsRange`, cached rows
- * follow it.
+ * Yields up to `rowsMax` rows of a gap in the cache, and returns their number. Unless the gap `endsRange`,
+ * cached rows follow it.
  */
 function scanIntoCache(
   view: ReadView,
@@ -314,7 +329,10 @@ function scanIntoCache(
   });
 }
 
-/** Yields up to `rowsMax` rows of a scan, and returns their number. The last batch that `encodeBatch` gets may be empty. */
+/**
+ * Yields up to `rowsMax` rows of a scan, and returns their number. The last batch that `encodeBatch` gets may
+ * be empty.
+ */
 function* scanRows(
   scan: MergedScan,
   rowsMax: number,
@@ -381,8 +399,9 @@ function* inOtherOrder(
 }
 
 /**
- * Reads up to `rowsMax` rows of a scan, and returns the first `request.limit` in the order of the request. Whenever it holds twice
- * as many, it sorts them and drops the rest. Ties stay in key order, because the sort is stable and later rows have higher keys.
+ * Reads up to `rowsMax` rows of a scan, and returns the first `request.limit` in the order of the request.
+ * Whenever it holds twice as many, it sorts them and drops the rest. Ties stay in key order, because the sort
+ * is stable and later rows have higher keys.
  */
 function* firstInOrder(
   scan: MergedScan,
@@ -421,7 +440,10 @@ function* firstInOrder(
   }
 }
 
-/** Encodes sorted rows, and empties `rows` meanwhile so that no value is held twice. If they are `withoutValues`, it reads each of them again. */
+/**
+ * Encodes sorted rows, and empties `rows` meanwhile so that no value is held twice. If they are
+ * `withoutValues`, it reads each of them again.
+ */
 function* inBatches(
   view: ReadView,
   request: RangeRequest,

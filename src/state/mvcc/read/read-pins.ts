@@ -7,7 +7,10 @@ import { type ReadPin, ReadView } from "./read-view.ts";
 export interface PinnedRead {
   /** The revision of the view. */
   readonly revision: Revision;
-  /** The oldest revision that the read needs, if that is an earlier one. It must not be physically compacted yet. */
+  /**
+   * The oldest revision that the read needs, if that is an earlier one. It must not be physically compacted
+   * yet.
+   */
   readonly oldest?: Revision;
   /** See `ReadPin.expiresAfter`. Default: the oldest revision. */
   readonly expiresAfter?: Revision;
@@ -27,8 +30,8 @@ export class ReadPins {
 
   /**
    * Runs the steps that `start` returns on a pinned view, and releases the pin however they end.
-   * @throws EtcdError ErrCompacted if the pin has expired and the read still needs a compacted revision; Unavailable
-   * after `close`.
+   * @throws EtcdError ErrCompacted if the pin has expired and the read still needs a compacted revision;
+   * Unavailable after `close`.
    */
   *read<Y, T>(
     { revision, oldest = revision, expiresAfter = oldest, isStreamed = false }: PinnedRead,
@@ -60,8 +63,9 @@ export class ReadPins {
   }
 
   /**
-   * Pins the revision of a read that has ended in the current step, so that the read can be repeated. The pin expires like
-   * that of a streamed read, and is released from the start if the read's own pin may have expired.
+   * Pins the revision of a read that has ended in the current step, so that the read can be repeated. The pin
+   * expires like that of a streamed read, and is released from the start if the read's own pin may have
+   * expired.
    */
   retain(revision: Revision): ReadPin {
     const pin = this.hold(revision, revision, true);

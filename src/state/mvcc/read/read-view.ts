@@ -1,7 +1,7 @@
 /**
- * The key space at one revision. A view retains the memtables that existed when it was created, so later writes,
- * seals and drops do not affect it. It rejects every backend read at a compacted revision that is not pinned. A read
- * that compactions can overlap gets its view from `ReadPins.read`.
+ * The key space at one revision. A view retains the memtables that existed when it was created, so later
+ * writes, seals and drops do not affect it. It rejects every backend read at a compacted revision that is not
+ * pinned. A read that compactions can overlap gets its view from `ReadPins.read`.
  */
 
 import { errors } from "../../../codec/errors/table.ts";
@@ -22,7 +22,9 @@ import type { Deletable } from "../overlay/range-tombstones.ts";
 
 /** Held by one read from its first step to its last. */
 export interface ReadPin {
-  /** The highest revision at which the backend may be physically compacted. Infinity once the pin is released. */
+  /**
+   * The highest revision at which the backend may be physically compacted. Infinity once the pin is released.
+   */
   revision: Revision;
   /** Only a compaction beyond this revision may release the pin before the read ends. */
   readonly expiresAfter: number;
@@ -56,8 +58,9 @@ export class ReadView {
   }
 
   /**
-   * Returns the state just before a range tombstone, for `MergedScan` and `leaseKeys` only. It is valid until the backend
-   * has the tombstone, and needs no pin, because no compaction removes the state directly below the overlay.
+   * Returns the state just before a range tombstone, for `MergedScan` and `leaseKeys` only. It is valid until
+   * the backend has the tombstone, and needs no pin, because no compaction removes the state directly below
+   * the overlay.
    */
   static before(layers: Layers, { modRevision, sub }: RangeTombstone): ReadView {
     const view = new ReadView(layers, modRevision);
@@ -90,9 +93,9 @@ export class ReadView {
   }
 
   /**
-   * The revision at which to read the backend. It rises from `baseRevision` to `revision` as memtables are dropped,
-   * so the view never needs history that a compaction at or before `revision` removes. The backend then repeats
-   * versions of the view's memtables, which take precedence.
+   * The revision at which to read the backend. It rises from `baseRevision` to `revision` as memtables are
+   * dropped, so the view never needs history that a compaction at or before `revision` removes. The backend
+   * then repeats versions of the view's memtables, which take precedence.
    */
   get backendRevision(): Revision {
     return Math.min(this.revision, this.layers.baseRevision) as Revision;
@@ -103,7 +106,10 @@ export class ReadView {
     return this.revision > this.baseRevision;
   }
 
-  /** Does one step of the work that precedes a search of the memtables' indexes. Returns true when none is left. */
+  /**
+   * Does one step of the work that precedes a search of the memtables' indexes. Returns true when none is
+   * left.
+   */
   prepareIndexes(): boolean {
     if (!this.touchesOverlay) return true;
 
@@ -112,7 +118,10 @@ export class ReadView {
     return this.sealed?.ordered.prepare() ?? true;
   }
 
-  /** Returns the latest visible version of a key, which may be a tombstone. See `Backend.versionAt` for `link`. */
+  /**
+   * Returns the latest visible version of a key, which may be a tombstone. See `Backend.versionAt` for
+   * `link`.
+   */
   versionAt(key: BinaryKey, link?: number): Version | undefined {
     // Reads at the current revision, or at that of the transaction in progress, can use the hot cache.
     if (this.layers.revision === this.revision) return this.layers.latest(key);

@@ -1,7 +1,7 @@
 /**
- * Lets concurrent HashKV calls share one pass over the history. Every caller advances the shared pass when it is scheduled,
- * so the pass continues as long as any of them remains. Results are not cached: a later call reads the data again, because
- * HashKV is how operators detect corruption.
+ * Lets concurrent HashKV calls share one pass over the history. Every caller advances the shared pass when it
+ * is scheduled, so the pass continues as long as any of them remains. Results are not cached: a later call
+ * reads the data again, because HashKV is how operators detect corruption.
  */
 import type { DiskSteps, Pause } from "../../../lib/steps.ts";
 import type { Layers } from "../overlay/layers.ts";

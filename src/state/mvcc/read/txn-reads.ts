@@ -1,6 +1,7 @@
 /**
- * The reads of a transaction, under one size limit. A transaction can read the same keys thousands of times, so unlike a Range
- * its response is not bounded by the size of the store. ../DESIGN.md explains where the limit is enforced.
+ * The reads of a transaction, under one size limit. A transaction can read the same keys thousands of times,
+ * so unlike a Range its response is not bounded by the size of the store. ../DESIGN.md explains where the
+ * limit is enforced.
  */
 
 import type { EncodedRange, RangeRequest, RequestOp, TxnRequest } from "../../../codec/kv.ts";
@@ -58,8 +59,8 @@ export class TxnReads {
   }
 
   /**
-   * Creates a reader for apply, where reads must not fail. At twice the highest limit they omit the remaining pairs
-   * and set `more`.
+   * Creates a reader for apply, where reads must not fail. At twice the highest limit they omit the remaining
+   * pairs and set `more`.
    */
   static truncating(compacted: Revision): TxnReads {
     return new TxnReads(compacted, 2 * txnResponseBytesMax, false);
@@ -80,7 +81,8 @@ export class TxnReads {
   /**
    * Counts the estimated response of `ops` against the limit, without executing their writes. Reads see
    * `view` and the earlier puts in `ops`. The estimate is an upper bound, because deletes and overwrites are
-   * not subtracted. Previous values that can be read again do not count, because they are not kept (`PrevKvLimit`).
+   * not subtracted. Previous values that can be read again do not count, because they are not kept
+   * (`PrevKvLimit`).
    */
   *estimate(view: ReadView, ops: Iterable<RequestOp>): Steps<void> {
     const puts: EarlierPut[] = [];
@@ -151,7 +153,10 @@ export function oldestRevisionOf(request: TxnRequest, current: Revision, compact
   return oldest;
 }
 
-/** Whether the response could exceed the limit, judging by the request alone, if no pair is larger than `pairBytesMax`. */
+/**
+ * Whether the response could exceed the limit, judging by the request alone, if no pair is larger than
+ * `pairBytesMax`.
+ */
 export function mayExceedResponseLimit(
   request: TxnRequest,
   pairBytesMax: number,

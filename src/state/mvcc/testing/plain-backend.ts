@@ -32,7 +32,10 @@ export class PlainBackend implements Backend {
     compactedRevision: -1 as Revision,
   };
   #versions: Version[] = [];
-  /** The live rows of the last scan, until `#versions` changes. A long scan would otherwise sort them for each part. */
+  /**
+   * The live rows of the last scan, until `#versions` changes. A long scan would otherwise sort them for each
+   * part.
+   */
   #sorted: { readonly atRevision: Revision; readonly rows: readonly Version[] } | undefined;
   readonly #meta = new Map<string, Map<BinaryKey, Uint8Array>>();
   /** The number of reads of each kind. */

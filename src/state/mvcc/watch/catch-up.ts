@@ -1,6 +1,7 @@
 /**
- * The cursors of unsynced watchers: those that start in the past or have fallen behind. Many watchers share a cursor. It
- * starts at the earliest revision that one of them needs, and each receives events from its own revision on.
+ * The cursors of unsynced watchers: those that start in the past or have fallen behind. Many watchers share a
+ * cursor. It starts at the earliest revision that one of them needs, and each receives events from its own
+ * revision on.
  */
 import type { Revision } from "../../../lib/ids.ts";
 import { Cursor } from "./cursor.ts";
@@ -16,7 +17,9 @@ const cursorsMax = 8;
  * own.
  */
 const joinDistance = 1024;
-/** Bounds the duration of a merge. With more watchers, a cursor spends its time on them and not on reading. */
+/**
+ * Bounds the duration of a merge. With more watchers, a cursor spends its time on them and not on reading.
+ */
 const mergedWatchersMax = 2048;
 
 export class CatchUps {
@@ -38,7 +41,10 @@ export class CatchUps {
     return this.#cursors.filter((cursor) => cursor.isRecovering).length;
   }
 
-  /** Returns the cursors in round-robin order, so that a long history or a large revision does not delay other cursors. */
+  /**
+   * Returns the cursors in round-robin order, so that a long history or a large revision does not delay other
+   * cursors.
+   */
   next(): Cursor | undefined {
     if (this.#cursors.length === 0) return undefined;
     this.#nextIndex = (this.#nextIndex + 1) % this.#cursors.length;
@@ -46,8 +52,9 @@ export class CatchUps {
   }
 
   /**
-   * Moves the watchers of an idle cursor back to an earlier one, if that lengthens their way to `head` by at most half. The
-   * rest of the history is then read once instead of twice. Returns false if there is no such cursor.
+   * Moves the watchers of an idle cursor back to an earlier one, if that lengthens their way to `head` by at
+   * most half. The rest of the history is then read once instead of twice. Returns false if there is no such
+   * cursor.
    */
   merge(cursor: Cursor, head: Revision): boolean {
     // Writers wait for a recovering cursor.

@@ -33,7 +33,10 @@ export class Cursor {
     if (this.#work.steps.next().done) this.#work = undefined;
   }
 
-  /** Abandons the work in progress. No event is repeated, because each watcher records the next revision that it needs. */
+  /**
+   * Abandons the work in progress. No event is repeated, because each watcher records the next revision that
+   * it needs.
+   */
   rewind(): void {
     this.position = this.delivered;
     this.#work = undefined;

@@ -1,6 +1,7 @@
 /**
- * Delivers one slice of history to the watchers of a cursor. Each change is first matched with the groups that watch its
- * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
+ * Delivers one slice of history to the watchers of a cursor. Each change is first matched with the groups
+ * that watch its key, which also reads the previous values that they need. Then each watcher of those groups
+ * receives its events.
  */
 
 import { EtcdError, hasReason } from "../../../codec/errors/etcd-error.ts";
@@ -23,25 +24,34 @@ import {
 import { isFull, type StoreWatcher, type WatcherGroup, type WatcherStream } from "./watcher.ts";
 
 /**
- * A stream is crowded if one slice has more responses for it than this, beyond one per revision. etcd queues this many
- * responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
+ * A stream is crowded if one slice has more responses for it than this, beyond one per revision. etcd queues
+ * this many responses for a stream (`chanBufLen`), and combines revisions once that queue overflows.
  */
 const crowdedAbove = 128;
-/** The pause of a crowded stream. etcd retries a full queue after 10 ms, and serves unsynced watchers every 100 ms. */
+/**
+ * The pause of a crowded stream. etcd retries a full queue after 10 ms, and serves unsynced watchers every
+ * 100 ms.
+ */
 const pauseMs = { min: 10, max: 100, perSavedResponse: 0.2 };
 
-/** The watchers of one stream that receive events of a slice, and their responses if no revisions are combined. */
+/**
+ * The watchers of one stream that receive events of a slice, and their responses if no revisions are
+ * combined.
+ */
 interface StreamLoad {
   watchers: number;
   responses: number;
 }
 
 export interface SliceDelivery extends SliceReader {
-  /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
+  /**
+   * Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it
+   * missed.
+   */
   readonly fallBehind: (watcher: StoreWatcher) => void;
   /**
-   * Moves a watcher whose events or previous values were not kept to a catch-up cursor. Its `minRevision` is the first
-   * revision that it missed.
+   * Moves a watcher whose events or previous values were not kept to a catch-up cursor. Its `minRevision` is
+   * the first revision that it missed.
    */
   readonly defer: (watcher: StoreWatcher) => void;
   /** Cancels a watcher that needs a corrupt row, or whose large revision cannot be read. */
@@ -101,7 +111,10 @@ function obstacleFor(watcher: StoreWatcher, matched: GroupMatch, batch: EventBat
   return undefined;
 }
 
-/** Passes the matched events of one slice to their watchers, and measures the load that this puts on each stream. */
+/**
+ * Passes the matched events of one slice to their watchers, and measures the load that this puts on each
+ * stream.
+ */
 class SliceSender {
   readonly #delivery: SliceDelivery;
   /** The number of revisions in the slice. */
@@ -242,7 +255,10 @@ class SliceSender {
     return responses > this.#revisions + crowdedAbove;
   }
 
-  /** Lets revisions accumulate for crowded streams. A client spends far more time on a response than on an event. */
+  /**
+   * Lets revisions accumulate for crowded streams. A client spends far more time on a response than on an
+   * event.
+   */
   #pauseCrowded(): void {
     const isCaughtUp = this.#delivery.cursor.position >= this.#lastRevision;
     if (!isCaughtUp || !this.#delivery.mayPause()) return;
@@ -269,13 +285,18 @@ function cancelAll({ cursor, cancel }: SliceDelivery, error: BackendCorruptError
   }
 }
 
-/** Whether etcd would not have kept a watcher synced. A few large values fill a stream, but not etcd's queue. */
+/**
+ * Whether etcd would not have kept a watcher synced. A few large values fill a stream, but not etcd's queue.
+ */
 function isFarBehind({ replayUpTo, stream }: StoreWatcher, batch: EventBatch, lastRevision: number): boolean {
   const first = batch.events.firstRevision;
   return first <= replayUpTo || stream.isCrowded || lastRevision - first >= crowdedAbove;
 }
 
-/** The empty key marks the end of a revision jump. A watcher that starts within the jump has seen writes that were lost. */
+/**
+ * The empty key marks the end of a revision jump. A watcher that starts within the jump has seen writes that
+ * were lost.
+ */
 function cancelLost({ cursor, compacted }: SliceDelivery, { versions }: ChangeSlice): void {
   for (const { key, modRevision: end } of versions) {
     // An import from kine ends with the same marker if kine has skipped its last revisions.

@@ -1,4 +1,7 @@
-/** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
+/**
+ * The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded
+ * once.
+ */
 import { encodeWatchEvents } from "../../../codec/watch.ts";
 import { EncodedEvents } from "../../../codec/watch-events.ts";
 import type { Steps } from "../../../lib/steps.ts";

@@ -1,6 +1,7 @@
 /**
- * The events of one slice of history. A revision can delete any number of keys, and an event takes ten times the memory of
- * its key. Long runs of deletions are therefore kept as keys only, and their events are created again on each pass.
+ * The events of one slice of history. A revision can delete any number of keys, and an event takes ten times
+ * the memory of its key. Long runs of deletions are therefore kept as keys only, and their events are created
+ * again on each pass.
  */
 
 import type { Revision } from "../../../lib/ids.ts";

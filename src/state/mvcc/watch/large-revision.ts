@@ -24,7 +24,10 @@ export class PinnedRevision implements LargeRevision {
   readonly #hasPrevKvs: boolean;
   readonly #pin: ReadPin;
 
-  /** Pins `revision`, which must not be physically compacted, until `release`. The pin expires like that of a streamed range. */
+  /**
+   * Pins `revision`, which must not be physically compacted, until `release`. The pin expires like that of a
+   * streamed range.
+   */
   constructor(source: WatchSource, watcher: StoreWatcher, revision: Revision, fail: LargeRevision["fail"]) {
     this.revision = revision;
     this.fail = fail;

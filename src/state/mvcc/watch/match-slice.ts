@@ -1,4 +1,7 @@
-/** Matches the changes of one slice of history with the groups that watch their keys, and reads the previous values that they need. */
+/**
+ * Matches the changes of one slice of history with the groups that watch their keys, and reads the previous
+ * values that they need.
+ */
 
 import { keyValueFieldSize } from "../../../codec/key-value.ts";
 import type { Revision } from "../../../lib/ids.ts";
@@ -25,7 +28,10 @@ const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
  * MiB.
  */
 const syncedPrevKvWeightMax = 32 * stepWeight;
-/** Once the events of all groups take this much, further previous values are only measured, and read again for their batch. */
+/**
+ * Once the events of all groups take this much, further previous values are only measured, and read again for
+ * their batch.
+ */
 const sliceKeptBytesMax = 4 * 1024 * 1024;
 /** The memory of an encoded and listed event, besides its keys and values. */
 const eventOverheadBytes = 32;
@@ -39,8 +45,9 @@ export interface SliceReader {
 export type Matches = Map<WatcherGroup, GroupMatch>;
 
 /**
- * Matches the changes of the slice with watcher groups. If previous values reach the size limit first, ends the slice early and
- * moves the cursor back. It does the same so that a revision that is large for any group is the only one of its slice.
+ * Matches the changes of the slice with watcher groups. If previous values reach the size limit first, ends
+ * the slice early and moves the cursor back. It does the same so that a revision that is large for any group
+ * is the only one of its slice.
  */
 export function* matchSlice(reader: SliceReader, slice: ChangeSlice): Steps<Matches> {
   const matcher = new SliceMatcher(reader);
@@ -136,7 +143,10 @@ class SliceMatcher {
     }
   }
 
-  /** Each of many groups may fit into a batch although they do not fit together. The later ones are left to another cursor. */
+  /**
+   * Each of many groups may fit into a batch although they do not fit together. The later ones are left to
+   * another cursor.
+   */
   #addGroup(group: WatcherGroup, revision: Revision): GroupMatch {
     const { source } = this.#reader;
     const matched = new GroupMatch(group, source);
@@ -151,7 +161,10 @@ class SliceMatcher {
     return matched;
   }
 
-  /** Whether a group needs the previous value now. The synced cursor leaves too many of them to a catch-up cursor. */
+  /**
+   * Whether a group needs the previous value now. The synced cursor leaves too many of them to a catch-up
+   * cursor.
+   */
   #needsPrevKv(event: StoreEvent): boolean {
     const { source, isSynced } = this.#reader;
     // Never defer a revision before the compact revision, because a catch-up cursor could not read it.
@@ -195,8 +208,8 @@ function* withPauses(first: readonly Version[], rest: VersionPages): Generator<V
 }
 
 /**
- * Reads the event's previous value, and returns the encoded size of both key-value pairs. Returns 0 if one is corrupt,
- * which the encoding then reports to the watchers that need it.
+ * Reads the event's previous value, and returns the encoded size of both key-value pairs. Returns 0 if one is
+ * corrupt, which the encoding then reports to the watchers that need it.
  */
 function readPrevKv(event: StoreEvent): number {
   return unlessCorrupt(() => bytesWithPrevKv(event)) ?? 0;

@@ -19,7 +19,9 @@ export interface WatcherInfo {
   readonly id: bigint;
   /** Events include the previous key-value pair. */
   readonly prevKv: boolean;
-  /** A large revision is sent in fragments (WatchResponse.fragment). Otherwise a revision is never divided. */
+  /**
+   * A large revision is sent in fragments (WatchResponse.fragment). Otherwise a revision is never divided.
+   */
   readonly fragment: boolean;
   /** For a watcher that starts in the past, the store's revision at its creation; otherwise 0. */
   readonly replayUpTo: number;
@@ -42,14 +44,17 @@ export interface WatchSink {
   /** Until its next events, the stream has no capacity while the server's send budget is exceeded. */
   expectReplay?(): void;
   /**
-   * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
-   * batch goes to all watchers that want the same events, and is already encoded for this watcher. Revisions may share a
-   * response only if the watcher `isBehind`.
+   * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it.
+   * The same batch goes to all watchers that want the same events, and is already encoded for this watcher.
+   * Revisions may share a response only if the watcher `isBehind`.
    */
   events(watcher: WatcherInfo, batch: EventBatch, revision: Revision, isBehind: boolean): boolean;
   /** Absent if the sink takes batches of any size. */
   readonly large?: LargeRevisionSink;
-  /** The hub treats the stream as full, so that revisions accumulate. The sink must call `drained` after `delayMs`. */
+  /**
+   * The hub treats the stream as full, so that revisions accumulate. The sink must call `drained` after
+   * `delayMs`.
+   */
   pause?(delayMs: number): void;
   /** Whether a full stream still accepts `batch`, because it already retains it for another watcher. */
   keeps?(batch: EventBatch): boolean;
@@ -63,7 +68,10 @@ export interface WatchSink {
    * `compact_revision`, no reason, and a header without a revision.
    */
   compacted(watchId: bigint, compactRevision: Revision): boolean;
-  /** The watcher has ended because it needs a row that is corrupt or unreadable. Called even if the stream is full. */
+  /**
+   * The watcher has ended because it needs a row that is corrupt or unreadable. Called even if the stream is
+   * full.
+   */
   failed(watchId: bigint, error: EtcdError): void;
 }
 
@@ -75,7 +83,8 @@ export interface LargeRevision {
   readonly revision: Revision;
   /**
    * Produces the same bytes on every call. End an abandoned read with `return()`.
-   * @throws EtcdError ErrCompacted if a compaction could not wait; Unavailable if a snapshot has replaced the store.
+   * @throws EtcdError ErrCompacted if a compaction could not wait; Unavailable if a snapshot has replaced the
+   * store.
    * @throws BackendCorruptError
    */
   read(): EventRuns;

@@ -76,7 +76,10 @@ export class VersionEvent implements StoreEvent {
   }
 }
 
-/** A value can wait in the send queue of a slow client, which is not charged for the rest of a buffer that the memtable shares. */
+/**
+ * A value can wait in the send queue of a slow client, which is not charged for the rest of a buffer that the
+ * memtable shares.
+ */
 function withOwnValue(kv: KeyValue): KeyValue {
   const value = kv.value.length < sharedValueBytesMin ? kv.value : ownBytes(kv.value);
   return value === kv.value ? kv : { ...kv, value };

@@ -84,7 +84,10 @@ describe("creating a watcher", () => {
 });
 
 describe("combining revisions", () => {
-  /** Returns a function that delivers `revisions` puts to `watchers` watchers of one stream, and counts those that are behind. */
+  /**
+   * Returns a function that delivers `revisions` puts to `watchers` watchers of one stream, and counts those
+   * that are behind.
+   */
   function crowd(watchers: number) {
     const test = setUp();
     const pauses: number[] = [];

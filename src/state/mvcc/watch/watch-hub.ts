@@ -1,7 +1,8 @@
 /**
- * All watchers of a store, and the delivery of events to them. Nothing is queued here: the store's history is the queue.
- * Synced watchers share one cursor at the end of the history; unsynced watchers read it with catch-up cursors until they get
- * there. The caller drives both kinds step by step and so sets their priority. See DESIGN.md of `mvcc`.
+ * All watchers of a store, and the delivery of events to them. Nothing is queued here: the store's history is
+ * the queue. Synced watchers share one cursor at the end of the history; unsynced watchers read it with
+ * catch-up cursors until they get there. The caller drives both kinds step by step and so sets their
+ * priority. See DESIGN.md of `mvcc`.
  */
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { Revision } from "../../../lib/ids.ts";
@@ -56,7 +57,10 @@ export class WatchHub implements StreamOwner {
     this.#pin = source.pins.hold(source.revision);
   }
 
-  /** Replaces the store after a snapshot was installed. Watchers continue in its history; the old store is not read again. */
+  /**
+   * Replaces the store after a snapshot was installed. Watchers continue in its history; the old store is not
+   * read again.
+   */
   restore(source: WatchSource): void {
     const synced = this.#synced;
     synced.rewind();
@@ -122,7 +126,10 @@ export class WatchHub implements StreamOwner {
     return this.#synced.delivered >= this.#source.revision;
   }
 
-  /** Does one short step of sending new events to synced watchers or, when there are none, progress notifications. */
+  /**
+   * Does one short step of sending new events to synced watchers or, when there are none, progress
+   * notifications.
+   */
   stepSynced(): void {
     const synced = this.#synced;
     if (this.#isDelivered) {
@@ -141,7 +148,10 @@ export class WatchHub implements StreamOwner {
     }
   }
 
-  /** The number of catch-up cursors whose watchers fell behind and now wait for the server, not for their clients. */
+  /**
+   * The number of catch-up cursors whose watchers fell behind and now wait for the server, not for their
+   * clients.
+   */
   get recoveringCursors(): number {
     return this.#catchUps.recoveringCursors;
   }
@@ -160,7 +170,10 @@ export class WatchHub implements StreamOwner {
     return cursor.isRecovering ? cursor.delivered - before : 0;
   }
 
-  /** Ends all pauses. Returns true while a watcher is behind because of one, so that a compaction could cancel it. */
+  /**
+   * Ends all pauses. Returns true while a watcher is behind because of one, so that a compaction could cancel
+   * it.
+   */
   endPauses(): boolean {
     for (const stream of this.#streams) if (stream.isPaused) stream.drained();
     return this.#delayed.size > 0;

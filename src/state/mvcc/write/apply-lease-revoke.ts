@@ -34,7 +34,8 @@ export function* writeLeaseRevoke(layers: Layers, lease: LeaseId): Steps<Revoked
 
     for (const key of keys) {
       const { slowReads } = layers;
-      // Verify the key's row now, so that corruption fails this entry instead of the write of the entire memtable.
+      // Verify the key's row now, so that corruption fails this entry instead of the write of the entire
+      // memtable.
       if (key > verifiedUpTo) layers.metadataWritten(key);
       remover.remove(key);
       if (layers.slowReads !== slowReads) yield;

@@ -26,7 +26,9 @@ export class KeyRemover {
     this.#lease = lease;
   }
 
-  /** Must be called for every live key of the range or lease, in key order, with no other change in between. */
+  /**
+   * Must be called for every live key of the range or lease, in key order, with no other change in between.
+   */
   remove(key: BinaryKey): void {
     const layers = this.#layers;
     this.count++;

@@ -1,4 +1,7 @@
-/** Decides which deletions of one request keep their previous values in memory. See "Large deletions" in ../DESIGN.md. */
+/**
+ * Decides which deletions of one request keep their previous values in memory. See "Large deletions" in
+ * ../DESIGN.md.
+ */
 
 import type { PrevKvCollector } from "../../../codec/delete-range.ts";
 import type { DeleteRangeRequest, RequestOp } from "../../../codec/kv.ts";
@@ -21,7 +24,10 @@ export class PrevKvLimit {
     this.#ops = ops;
   }
 
-  /** Adds deleted rows to `collector`, and makes it omit all its rows if they exceed the limit and can be read again. */
+  /**
+   * Adds deleted rows to `collector`, and makes it omit all its rows if they exceed the limit and can be read
+   * again.
+   */
   *collect(request: DeleteRangeRequest, collector: PrevKvCollector, rows: readonly Version[]): Steps<void> {
     const bytesBefore = collector.encodedBytes;
     yield* collector.add(rows.map((row) => toKeyValue(row, keyBytesOf(row))));
@@ -35,7 +41,10 @@ export class PrevKvLimit {
     if (this.#canReadAgain(request)) collector.omit(request);
   }
 
-  /** Whether the previous values of `request` equal a range at the previous revision, because no earlier write is in its span. */
+  /**
+   * Whether the previous values of `request` equal a range at the previous revision, because no earlier write
+   * is in its span.
+   */
   #canReadAgain(request: DeleteRangeRequest): boolean {
     const span = spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
     for (const op of this.#ops()) {

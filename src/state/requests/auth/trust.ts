@@ -1,4 +1,7 @@
-/** The requests that change the trust state. etcd exits on them, so they are proposed only where no member can be etcd. */
+/**
+ * The requests that change the trust state. etcd exits on them, so they are proposed only where no member can
+ * be etcd.
+ */
 
 import type { MessageOf } from "../../../codec/messages.ts";
 import type { CertificateStatus, KnownCertificate, TrustFacts } from "../../auth/trust-state.ts";
@@ -18,9 +21,9 @@ export const certificateAdd = authChange({
 });
 
 /**
- * Carries every revocation and retirement. It increments the auth revision, so that apply rejects the writes that a lagging member has
- * admitted with the old state. It does so even if it adds nothing, because the results of writes must not depend on the trust rows,
- * which each member's restore has read by itself.
+ * Carries every revocation and retirement. It increments the auth revision, so that apply rejects the writes
+ * that a lagging member has admitted with the old state. It does so even if it adds nothing, because the
+ * results of writes must not depend on the trust rows, which each member's restore has read by itself.
  */
 const trustMerge = authChange({
   field: 10_005,
@@ -63,7 +66,8 @@ const factsOf = ({ retired, certificates }: MessageOf<"TrustChange">): TrustFact
   })),
 });
 
-// Only earlier development builds have proposed the next two kinds. Their WALs and backups must replay with the same auth revisions.
+// Only earlier development builds have proposed the next two kinds. Their WALs and backups must replay with
+// the same auth revisions.
 
 const certificateRevoke = authChange({
   field: 10_003,

@@ -1,6 +1,7 @@
 /**
- * Recovers from a shared log that has lost acknowledged entries. Clients may have seen revisions that no longer exist, so
- * the revision jumps far above them and is compacted there: watchers fail with ErrCompacted, and caches reload.
+ * Recovers from a shared log that has lost acknowledged entries. Clients may have seen revisions that no
+ * longer exist, so the revision jumps far above them and is compacted there: watchers fail with ErrCompacted,
+ * and caches reload.
  */
 import type { Revision } from "../../../lib/ids.ts";
 import { jumpRevisions } from "../../../lib/ids.ts";
@@ -47,14 +48,20 @@ const jumpKind = (
     ...untraced,
   });
 
-/** The request's `revision` is the highest that the proposer had before the loss. Several members may report the same loss. */
+/**
+ * The request's `revision` is the highest that the proposer had before the loss. Several members may report
+ * the same loss.
+ */
 export const revisionJump = jumpKind(10_000, "revisionJump", (store, lost) =>
   store.compactRevision > lost + jumpRevisions / 2
     ? undefined
     : Math.max(lost, store.revision) + jumpRevisions,
 );
 
-/** Part of a restore mark. The request's `revision` is derived from the time, and is the new revision if that is an increase. */
+/**
+ * Part of a restore mark. The request's `revision` is derived from the time, and is the new revision if that
+ * is an increase.
+ */
 export const restoreJump = jumpKind(10_001, "restoreJump", (store, target) =>
   target > store.revision ? target : store.revision + jumpRevisions,
 );

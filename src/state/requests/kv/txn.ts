@@ -90,8 +90,9 @@ function sumOf(ops: readonly RequestOp[]): number {
 }
 
 /**
- * Counts a transaction's operations as etcd does. etcd evaluates compares in one MVCC transaction and, if the request can write,
- * executes the operations in a second one. Each MVCC transaction with more than one operation increments `txns`.
+ * Counts a transaction's operations as etcd does. etcd evaluates compares in one MVCC transaction and, if the
+ * request can write, executes the operations in a second one. Each MVCC transaction with more than one
+ * operation increments `txns`.
  */
 export function countTxn(counts: OperationCounts, request: TxnRequest, response: TxnResponse): void {
   const phases = { checks: 0, operations: 0 };
@@ -109,7 +110,8 @@ function countPhases(
   { succeeded, responses }: TxnResponse,
   phases: { checks: number; operations: number },
 ): void {
-  // Evaluation stops at the first compare that fails. The response does not identify it, so the first one is assumed.
+  // Evaluation stops at the first compare that fails. The response does not identify it, so the first one is
+  // assumed.
   phases.checks += succeeded ? compare.length : 1;
 
   const ops = succeeded ? success : failure;

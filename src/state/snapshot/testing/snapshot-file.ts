@@ -19,7 +19,10 @@ export function snapshotOf(backend: SnapshotBackend, options: LeaseTimesOption =
   return fileOf(backend, finish(copyPlainBuckets(backend, options)));
 }
 
-/** Returns a database file in which `bucket` has only the given row, which need not be valid. The strings are Latin-1. */
+/**
+ * Returns a database file in which `bucket` has only the given row, which need not be valid. The strings are
+ * Latin-1.
+ */
 export function snapshotWithRow(bucket: string, key: string, value: string): Uint8Array {
   const rows = new PackedRows();
   rows.add(fromBinaryKey(key), fromBinaryKey(value));

@@ -1,7 +1,8 @@
 /**
- * Keeps reads of cached pages independent of the disk. With Linux's default mount option `relatime`, the first read after a
- * write updates the file's access time, which waits for a journal commit in progress. The main thread reads synchronously, so
- * a stalled disk would freeze the member before it could redirect its clients or transfer its leadership.
+ * Keeps reads of cached pages independent of the disk. With Linux's default mount option `relatime`, the
+ * first read after a write updates the file's access time, which waits for a journal commit in progress. The
+ * main thread reads synchronously, so a stalled disk would freeze the member before it could redirect its
+ * clients or transfer its leadership.
  *
  * SQLite cannot open files with O_NOATIME, but `relatime` never updates an access time that is in the future.
  */

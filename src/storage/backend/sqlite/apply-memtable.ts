@@ -1,8 +1,8 @@
 /**
  * Writes one memtable inside the caller's transaction.
  *
- * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys share
- * pages, which keeps scattered writes cheap.
+ * Rows are appended to `log` in order. The metadata is updated once per key, in key order: adjacent keys
+ * share pages, which keeps scattered writes cheap.
  */
 
 import { assert } from "../../../lib/assert.ts";

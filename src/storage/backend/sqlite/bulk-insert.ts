@@ -1,4 +1,7 @@
-/** Inserts many rows with one statement, which saves about a third of the time that one statement per row takes. */
+/**
+ * Inserts many rows with one statement, which saves about a third of the time that one statement per row
+ * takes.
+ */
 
 import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 
@@ -18,7 +21,10 @@ export class BulkInsert {
     this.#rowParameters = row.split("?").length - 1;
   }
 
-  /** Takes the parameters of all rows in sequence. Returns the number of inserted rows, which excludes those that conflict. */
+  /**
+   * Takes the parameters of all rows in sequence. Returns the number of inserted rows, which excludes those
+   * that conflict.
+   */
   run(parameters: readonly SqliteParameter[]): number {
     const manyParameters = rowsPerStatement * this.#rowParameters;
     let inserted = 0;

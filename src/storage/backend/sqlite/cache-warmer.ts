@@ -1,6 +1,6 @@
 /**
- * Loads the store into the kernel's page cache once reads keep waiting for the disk. A slow disk reads an entire
- * file sequentially in the time that a list needs for a few percent of its pages.
+ * Loads the store into the kernel's page cache once reads keep waiting for the disk. A slow disk reads an
+ * entire file sequentially in the time that a list needs for a few percent of its pages.
  */
 import { type FileHandle, open } from "node:fs/promises";
 
@@ -9,11 +9,17 @@ const waitedMsMin = 100;
 const windowMs = 10_000;
 /** Minimum time between two passes, in case other processes keep evicting the pages. */
 const repeatAfterMs = 10 * 60_000;
-/** Each read needs an iteration of the event loop, which cold reads slow down. A sync of the WAL may wait for one read. */
+/**
+ * Each read needs an iteration of the event loop, which cold reads slow down. A sync of the WAL may wait for
+ * one read.
+ */
 const chunkBytes = 1024 * 1024;
 
 export interface CacheWarmerOptions {
-  /** Returns a descriptor of `store.db`. The warmer does not close it, because that would release SQLite's locks. */
+  /**
+   * Returns a descriptor of `store.db`. The warmer does not close it, because that would release SQLite's
+   * locks.
+   */
   readonly database: () => Promise<FileHandle>;
   readonly valueFile: string;
   /** The most that one pass reads from both files together. */
@@ -68,7 +74,8 @@ export class CacheWarmer {
       // The value file may not exist. Any other error is reported by the read that needs the page.
     }
 
-    // If the store does not fit, reads keep waiting, and another pass would only evict the pages that are in use.
+    // If the store does not fit, reads keep waiting, and another pass would only evict the pages that are in
+    // use.
     if (leftBytes > 0) this.#nextPassMs = startMs + repeatAfterMs;
   }
 

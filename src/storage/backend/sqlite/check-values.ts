@@ -38,8 +38,8 @@ export class ValueFileCheck {
   }
 
   /**
-   * Checks that no block has two uses. Call once, after all references. A block without any use is not a problem:
-   * compaction leaves such blocks behind when it removes a corrupt reference.
+   * Checks that no block has two uses. Call once, after all references. A block without any use is not a
+   * problem: compaction leaves such blocks behind when it removes a corrupt reference.
    * @throws BackendCorruptError if a row of the free list is corrupt.
    */
   allocationProblems(db: SqliteDatabase): string[] {

@@ -1,6 +1,7 @@
 /**
  * Read-only check of an entire store: SQLite's structure, every checksum, and the consistency of `log`,
- * `cur`, `tombstone`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
+ * `cur`, `tombstone`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for
+ * tests.
  */
 
 import { existsSync, rmSync, statSync } from "node:fs";
@@ -425,7 +426,10 @@ class StoreCheck {
     if (version && !sameMetadata(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
   }
 
-  /** A stem that no key continues is not a problem: compaction leaves one behind when it removes a corrupt row. */
+  /**
+   * A stem that no key continues is not a problem: compaction leaves one behind when it removes a corrupt
+   * row.
+   */
   #checkKeyParts(): void {
     for (const table of ["stem", "tail"]) {
       const select = this.#db.prepare<KeyPartRow>(`SELECT * FROM ${table}`);

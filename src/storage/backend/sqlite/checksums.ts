@@ -1,6 +1,6 @@
 /**
- * Checksums of the rows that are not records. SQLite does not detect bit flips, so every row carries a CRC-32 of its columns
- * and key. zlib's CRC-32 is native on every runtime (0.05 to 0.2 us per row); CRC-32C is not.
+ * Checksums of the rows that are not records. SQLite does not detect bit flips, so every row carries a CRC-32
+ * of its columns and key. zlib's CRC-32 is native on every runtime (0.05 to 0.2 us per row); CRC-32C is not.
  */
 import { endianness } from "node:os";
 import { assert } from "../../../lib/assert.ts";

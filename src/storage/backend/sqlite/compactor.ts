@@ -1,15 +1,15 @@
 /**
  * Physical compaction, in time slices.
  *
- * Each version at or before the compact revision supersedes its predecessor, which is deleted. A tombstone before
- * that revision is deleted too, along with the key's row in `tombstone` unless the key was recreated. One pass over
- * `log`, starting where the last compaction ended, is therefore enough. Only the versions at the compact
- * revision are scanned again by the next compaction.
+ * Each version at or before the compact revision supersedes its predecessor, which is deleted. A tombstone
+ * before that revision is deleted too, along with the key's row in `tombstone` unless the key was recreated.
+ * One pass over `log`, starting where the last compaction ended, is therefore enough. Only the versions at
+ * the compact revision are scanned again by the next compaction.
  *
  * Superseded versions are scattered across the file, so each round first collects them and then deletes them
- * in `seq` order, which writes each page once. A version is always deleted after those it superseded, so a round
- * interrupted by a crash can be repeated. `compact_seq` advances in the transaction of a round's last deletion, which
- * lets `PastReader` tell a compacted row from a lost one.
+ * in `seq` order, which writes each page once. A version is always deleted after those it superseded, so a
+ * round interrupted by a crash can be repeated. `compact_seq` advances in the transaction of a round's last
+ * deletion, which lets `PastReader` tell a compacted row from a lost one.
  *
  * A corrupt version is deleted like any other, once the scan has reached its successor. Its own link is lost,
  * so its predecessor is taken from the key's lineage. A corrupt version without such a successor fails the
@@ -254,7 +254,8 @@ export class Compactor {
       this.#values.free(row);
       if (row.version === 0) {
         const key = row.storedKey();
-        // A corrupt row must be rebuilt first. If it outlived the others, it would be the neighbor of every absent key.
+        // A corrupt row must be rebuilt first. If it outlived the others, it would be the neighbor of every
+        // absent key.
         const tombstone = this.#tombstones.get(key) ?? this.#tombstones.verifyAround(key);
         if (tombstone?.seq === seq) this.#deleteTombstone.run(key);
         this.#stems.release(key);
@@ -264,7 +265,10 @@ export class Compactor {
     return removed;
   }
 
-  /** Deletes the tombstone that refers to row `seq` of `log`, if any. A corrupt one stays, because it may refer to a later row. */
+  /**
+   * Deletes the tombstone that refers to row `seq` of `log`, if any. A corrupt one stays, because it may
+   * refer to a later row.
+   */
   #removeTombstoneOf(seq: number): void {
     let key: Uint8Array | undefined;
     for (const columns of this.#allTombstones.iterate()) {

@@ -15,8 +15,9 @@ export const filesOf = (file: string): string[] =>
   [file, `${file}-wal`, valueFileOf(file)].filter(existsSync);
 
 /**
- * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read directly between two
- * attempts. That releases SQLite's locks: `read` must leave no connection open that writes.
+ * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read
+ * directly between two attempts. That releases SQLite's locks: `read` must leave no connection open that
+ * writes.
  */
 export function confirmStoreRead<T>(
   file: string,
@@ -42,8 +43,9 @@ export function confirmStoreRead<T>(
 }
 
 /**
- * Recovers the -wal file that a crash left, if any. SQLite silently drops everything after a frame that it reads wrongly, so two
- * recoveries must agree. While the returned connection is open, other connections use its result.
+ * Recovers the -wal file that a crash left, if any. SQLite silently drops everything after a frame that it
+ * reads wrongly, so two recoveries must agree. While the returned connection is open, other connections use
+ * its result.
  */
 export async function recoverWal(driver: SqliteDriver, file: string): Promise<SqliteDatabase | undefined> {
   if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return undefined;

@@ -127,7 +127,10 @@ export function hasSpaceForCheckpoint(db: SqliteDatabase, file: string): boolean
   return freeBytes === undefined || freeBytes >= growthBytes + reservedBytes;
 }
 
-/** Checkpoints and truncates the WAL. If the disk is full or a reader blocks that, syncs the WAL instead and returns false. */
+/**
+ * Checkpoints and truncates the WAL. If the disk is full or a reader blocks that, syncs the WAL instead and
+ * returns false.
+ */
 function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean {
   try {
     if (hasSpaceForCheckpoint(db, file) && pragmaValue(db, "wal_checkpoint(TRUNCATE)") === 0) return true;
@@ -155,8 +158,9 @@ export function syncWal(file: string): void {
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") throw noSharedMemory(file);
 
-  // The switch has deleted a rollback journal, and the next statement creates the -wal file. If the journal reappeared after a power
-  // failure, it would undo a bulk load, and beside a -wal file it would make the read-only recovery of that file fail.
+  // The switch has deleted a rollback journal, and the next statement creates the -wal file. If the journal
+  // reappeared after a power failure, it would undo a bulk load, and beside a -wal file it would make the
+  // read-only recovery of that file fail.
   if (sync) syncDirBlocking(dirname(file));
 
   pragmaValue(db, `synchronous = ${sync ? "NORMAL" : "OFF"}`);
@@ -204,7 +208,10 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("COMMIT");
 }
 
-/** Another version's database may be intact, so this is not reported as corruption, which a recovery would repair or replace. */
+/**
+ * Another version's database may be intact, so this is not reported as corruption, which a recovery would
+ * repair or replace.
+ */
 function rejectUnknownFormat(db: SqliteDatabase, file: string): void {
   const isEtclite = pragmaValue(db, "application_id") === applicationId;
   const version = Number(pragmaValue(db, "user_version"));

@@ -1,6 +1,7 @@
 /**
- * `corruption.jsonl`, next to the database: one JSON record per line. It is a separate file because a corrupt database may not be
- * writable, and it is in the same directory so that it disappears when the database is replaced.
+ * `corruption.jsonl`, next to the database: one JSON record per line. It is a separate file because a corrupt
+ * database may not be writable, and it is in the same directory so that it disappears when the database is
+ * replaced.
  */
 
 import { readFile } from "node:fs/promises";

@@ -342,7 +342,8 @@ describe("a key whose type has changed from BLOB to TEXT", () => {
     await store.write(builder.memtable());
     await store.close();
 
-    // A cell of `cur` has the type of the key, the type of the record, and then the key. `log` has no type of a key.
+    // A cell of `cur` has the type of the key, the type of the record, and then the key. `log` has no type of
+    // a key.
     const file = join(dir, fileName);
     const bytes = readFileSync(file);
     const blobOfFiveBytes = 22;

@@ -1,7 +1,7 @@
 /**
- * Counts live keys. If the database holds nothing newer than the requested revision, SQLite counts the entries
- * of `cur` without decoding them (50,000 keys in about 1 ms). Otherwise each entry is decoded, and only keys
- * deleted since that revision need a history lookup.
+ * Counts live keys. If the database holds nothing newer than the requested revision, SQLite counts the
+ * entries of `cur` without decoding them (50,000 keys in about 1 ms). Otherwise each entry is decoded, and
+ * only keys deleted since that revision need a history lookup.
  */
 
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
@@ -84,7 +84,10 @@ export class CountReader {
     return { count: count + deletedCount, next: end === to ? undefined : end };
   }
 
-  /** Returns the deleted keys before `end` that were live at revision `at`. It looks up about `lookupsMax` keys. */
+  /**
+   * Returns the deleted keys before `end` that were live at revision `at`. It looks up about `lookupsMax`
+   * keys.
+   */
   #findDeleted(
     span: KeySpan,
     at: number,

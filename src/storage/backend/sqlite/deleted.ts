@@ -1,9 +1,10 @@
 /**
- * Finds the keys that were deleted after a revision. A scan or count at that revision needs them in addition to
- * the rows of `cur`.
+ * Finds the keys that were deleted after a revision. A scan or count at that revision needs them in addition
+ * to the rows of `cur`.
  *
- * Most such reads are only slightly behind, so the latest deletions are kept in memory, and the read's cost does
- * not depend on the number of older tombstones. Reads at earlier revisions search the span in `tombstone`.
+ * Most such reads are only slightly behind, so the latest deletions are kept in memory, and the read's cost
+ * does not depend on the number of older tombstones. Reads at earlier revisions search the span in
+ * `tombstone`.
  */
 
 import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
@@ -99,7 +100,9 @@ export class DeletedReader {
     this.#recentAfter = Math.max(this.#recentAfter, revision);
   }
 
-  /** Returns up to `pastVisitsMax` tombstones, which include those of the keys that were live at the revision. */
+  /**
+   * Returns up to `pastVisitsMax` tombstones, which include those of the keys that were live at the revision.
+   */
   find(search: DeletedSearch): DeletedPart {
     const { revision } = search;
     const lastDeletion = this.#recent.at(-1)?.until ?? this.#recentAfter;
@@ -149,8 +152,8 @@ export class DeletedReader {
 const bytesOf = ({ key }: Deletion): number => key.length + deletionOverheadBytes;
 
 /**
- * Returns the deletions among `versions`, oldest first. If it omits earlier ones, the result exceeds `recentBytesMax`.
- * Its first deletion is then evicted, which moves `#recentAfter` past the omitted ones.
+ * Returns the deletions among `versions`, oldest first. If it omits earlier ones, the result exceeds
+ * `recentBytesMax`. Its first deletion is then evicted, which moves `#recentAfter` past the omitted ones.
  */
 function latestDeletions(versions: SealedMemtable["versions"]): Deletion[] {
   const deletions: Deletion[] = [];

@@ -47,7 +47,8 @@ export function toBackendError(error: unknown, file: string): Error {
     case SqliteCode.shmMap:
       return noSharedMemory(file, error);
     case SqliteCode.ioError: {
-      // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could block the event loop.
+      // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could
+      // block the event loop.
       const reason = isMainThread() || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
       return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
     }

@@ -1,9 +1,10 @@
 /**
- * Allocates the blocks of the value file. The free list is a bucket of `meta`, so it has checksums, is covered by
- * the seal, commits and rolls back with the rows that use the blocks, and is not loaded at startup.
+ * Allocates the blocks of the value file. The free list is a bucket of `meta`, so it has checksums, is
+ * covered by the seal, commits and rolls back with the rows that use the blocks, and is not loaded at
+ * startup.
  *
- * Each free extent is a row whose key is its end and whose value is its start. Free extents are never adjacent.
- * The row with the empty key holds the `BlockTotals`. Numbers are six bytes, big-endian.
+ * Each free extent is a row whose key is its end and whose value is its start. Free extents are never
+ * adjacent. The row with the empty key holds the `BlockTotals`. Numbers are six bytes, big-endian.
  */
 
 import { noBytes } from "../../../lib/bytes.ts";
@@ -52,7 +53,10 @@ function extentOf(row: MetaRow, file: string): Extent {
   return { start: decode(row.value), end: decode(row.key) };
 }
 
-/** Every database has the row, so that its loss is detected. Otherwise blocks that are in use would be allocated again. */
+/**
+ * Every database has the row, so that its loss is detected. Otherwise blocks that are in use would be
+ * allocated again.
+ */
 export function insertBlockTotals(db: SqliteDatabase): void {
   const value = encode(0, 0);
   const checksum = metaRowChecksum(blocksBucket, noBytes, value);
@@ -106,9 +110,9 @@ export class FreeBlocks {
   }
 
   /**
-   * Allocates `count` blocks, from where the last call stopped and around the file, so that each region has had the
-   * longest time to collect adjacent free blocks. With `mayLeaveGaps`, it extends the file instead of splitting values
-   * over short extents, until `gapFractionMax` of the file is free.
+   * Allocates `count` blocks, from where the last call stopped and around the file, so that each region has
+   * had the longest time to collect adjacent free blocks. With `mayLeaveGaps`, it extends the file instead of
+   * splitting values over short extents, until `gapFractionMax` of the file is free.
    */
   take(count: number, mayLeaveGaps: boolean): Extent[] {
     const { end } = this.totals;

@@ -15,8 +15,8 @@ export function statusOf(writer: SqliteWriter): WriterStatus {
 }
 
 /**
- * A request that encounters corruption has no effect. It is repeated once in case a single read was bad, and again whenever the
- * corrupt row could be rebuilt.
+ * A request that encounters corruption has no effect. It is repeated once in case a single read was bad, and
+ * again whenever the corrupt row could be rebuilt.
  */
 export function handleRequest(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
   for (let isRepeated = false; ; isRepeated = true) {

@@ -1,7 +1,8 @@
 /**
- * The disk space that a member keeps free so that it can delete every key. A deletion is one transaction that adds a tombstone per
- * key: the -wal file takes those and the pages of the index, and then the database takes the tombstones. A member that had used
- * this space for new data could neither store a deletion nor reach the compaction after it.
+ * The disk space that a member keeps free so that it can delete every key. A deletion is one transaction that
+ * adds a tombstone per key: the -wal file takes those and the pages of the index, and then the database takes
+ * the tombstones. A member that had used this space for new data could neither store a deletion nor reach the
+ * compaction after it.
  */
 
 import { noBytes } from "../../../lib/bytes.ts";
@@ -15,8 +16,8 @@ import { isMilestone } from "./schema.ts";
 const copies = 4;
 const rowBytes = 32;
 /**
- * Replaces `copies` if the tombstone would also get a row in the `milestone` table (see `isMilestone`). An average would be too low,
- * because keys that are updated together all reach a milestone at once.
+ * Replaces `copies` if the tombstone would also get a row in the `milestone` table (see `isMilestone`). An
+ * average would be too low, because keys that are updated together all reach a milestone at once.
  */
 const milestoneCopies = 7;
 /** Enough for a million keys. */
@@ -29,7 +30,10 @@ export class Headroom {
   readonly #bytesMax: number;
   /** The sum over the live keys. Counted only once the disk is nearly full. */
   #bytes: number | undefined;
-  /** Below this, `#bytes` is no longer valid. A count that stopped early shows only that the maximum is reached. */
+  /**
+   * Below this, `#bytes` is no longer valid. A count that stopped early shows only that the maximum is
+   * reached.
+   */
   #validBytesMin = 0;
 
   constructor(db: SqliteDatabase, file: string, bytesMax = headroomBytesMax) {

@@ -1,8 +1,8 @@
 /**
  * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
  * order, so updating `cur` per memtable would rewrite pages across the whole table. Instead, the latest
- * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
- * the import completes.
+ * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid
+ * until the import completes.
  *
  * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
  * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.

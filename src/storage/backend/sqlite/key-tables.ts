@@ -1,6 +1,6 @@
 /**
- * Access to `cur` and `tombstone`, which have the same columns. The metadata of a key's latest version is in exactly
- * one of them.
+ * Access to `cur` and `tombstone`, which have the same columns. The metadata of a key's latest version is in
+ * exactly one of them.
  */
 
 import { toBinaryKey } from "../../../lib/binary-key.ts";
@@ -27,15 +27,21 @@ export interface WalkOptions {
   readonly descending?: boolean;
   /** Maximum number of rows to visit. */
   readonly rowsMax: number;
-  /** Set if the visitor rarely stops before `rowsMax`. The first batch is then a full one, which saves a statement and its verification. */
+  /**
+   * Set if the visitor rarely stops before `rowsMax`. The first batch is then a full one, which saves a
+   * statement and its verification.
+   */
   readonly visitsAll?: boolean;
-  /** Ends the walk between two batches once its loop is over, and keeps the batches small while the disk is slow. */
+  /**
+   * Ends the walk between two batches once its loop is over, and keeps the batches small while the disk is
+   * slow.
+   */
   readonly timer?: Pick<ReadTimer, "isDiskSlow" | "isLate">;
 }
 
 /**
- * Fetching rows together costs less, but neither the clock nor the visitor can interrupt it. Batches therefore start at
- * about one page, and grow to about five.
+ * Fetching rows together costs less, but neither the clock nor the visitor can interrupt it. Batches
+ * therefore start at about one page, and grow to about five.
  */
 const firstBatchRows = 32;
 const batchRowsMax = 256;
@@ -74,23 +80,26 @@ export class KeyTable {
   }
 
   /**
-   * Verifies the rows on both sides of `key`, because a search that a corrupt row has misdirected ends next to that row.
-   * Returns the row of `key`, if there is one.
+   * Verifies the rows on both sides of `key`, because a search that a corrupt row has misdirected ends next
+   * to that row. Returns the row of `key`, if there is one.
    */
   verifyAround(key: Uint8Array): Row | undefined {
     const next = this.#verifiedFrom(key);
     return next?.key === toBinaryKey(key) ? next : undefined;
   }
 
-  /** Returns the first key from `key` on, or null if there is none. Returns `key` if corruption prevents the search. */
+  /**
+   * Returns the first key from `key` on, or null if there is none. Returns `key` if corruption prevents the
+   * search.
+   */
   firstKeyFrom(key: Uint8Array): BinaryKey | null {
     const found = unlessCorrupt(() => this.#verifiedFrom(key)?.key ?? null);
     return found === undefined ? toBinaryKey(key) : found;
   }
 
   /**
-   * Returns the first row from `key` on. It verifies two rows on each side, because a corrupt cell pointer can lead to an intact
-   * row, which only its order relative to the next one reveals.
+   * Returns the first row from `key` on. It verifies two rows on each side, because a corrupt cell pointer
+   * can lead to an intact row, which only its order relative to the next one reveals.
    */
   #verifiedFrom(key: Uint8Array): Row | undefined {
     const wanted = toBinaryKey(key);
@@ -110,7 +119,8 @@ export class KeyTable {
   }
 
   /**
-   * Passes the rows of a span to `visit`, in order, until it returns false. Returns true if the span is exhausted.
+   * Passes the rows of a span to `visit`, in order, until it returns false. Returns true if the span is
+   * exhausted.
    * @throws BackendCorruptError
    */
   walk(span: StoredSpan, options: WalkOptions, visit: (row: Row) => boolean): boolean {
@@ -155,7 +165,10 @@ export class KeyTable {
     if (!isInOrder) throw outOfOrder(this.#file, this.#name, row.storedKey());
   }
 
-  /** If a batch is corrupt, its rows are fetched singly, so that the error names the row and spares those before it. */
+  /**
+   * If a batch is corrupt, its rows are fetched singly, so that the error names the row and spares those
+   * before it.
+   */
   #fetch(span: StoredSpan, descending: boolean, limit: number): Iterable<Row> {
     const { from, to } = span;
     const { rows, batch, back } = this.#walkStatements(to !== undefined, descending);
@@ -165,7 +178,8 @@ export class KeyTable {
     const decoded = decodeRecords(records);
     const isIntact = decoded?.length === count && decoded.every((row) => tableOf(row.version) === this.#name);
     const lastKey = isIntact ? decoded.at(-1)?.storedKey() : undefined;
-    // One flipped bit turns a key into a TEXT, which passes the batch's checksum and is below every upper bound.
+    // One flipped bit turns a key into a TEXT, which passes the batch's checksum and is below every upper
+    // bound.
     if (lastKey !== undefined && isInSpan(lastKey, span)) {
       this.#verifyRowBefore(span, back.get(lastKey, count));
       return decoded!;
@@ -177,8 +191,9 @@ export class KeyTable {
   }
 
   /**
-   * Verifies the row that is reached by stepping back over a batch. A seek that a corrupt key has misdirected ends next
-   * to that key. If a corrupt pointer has replaced a page with another one, the way back ends within the span.
+   * Verifies the row that is reached by stepping back over a batch. A seek that a corrupt key has misdirected
+   * ends next to that key. If a corrupt pointer has replaced a page with another one, the way back ends
+   * within the span.
    */
   #verifyRowBefore(span: StoredSpan, columns: KeyColumns | null | undefined): void {
     if (!columns) return;

@@ -33,7 +33,9 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
   }
 }
 
-/** Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown. */
+/**
+ * Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown.
+ */
 export async function originOf(file: string): Promise<FileOrigin | undefined> {
   const driver = await sqliteDriver();
   try {

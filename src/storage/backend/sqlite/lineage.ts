@@ -7,8 +7,8 @@ export interface Lineage {
   /** The number of the key's versions before this one, since the key was first stored. */
   readonly chain: number;
   /**
-   * The seqs of the predecessors, latest first, back to the previous milestone or the key's first version. A row of
-   * `log` has only the first of them.
+   * The seqs of the predecessors, latest first, back to the previous milestone or the key's first version. A
+   * row of `log` has only the first of them.
    */
   readonly older: readonly number[];
 }

@@ -35,8 +35,8 @@ interface HistoryOptions {
 }
 
 /**
- * Fetching rows together costs less, but neither the clock nor a limit can interrupt it. The first batch of a read is
- * therefore small, and the later ones follow from the rows so far.
+ * Fetching rows together costs less, but neither the clock nor a limit can interrupt it. The first batch of a
+ * read is therefore small, and the later ones follow from the rows so far.
  */
 const firstBatchRows = 16;
 /** A hash or a snapshot uses every row, and reads the pages in their order. */
@@ -49,7 +49,9 @@ const lastSub = Number.MAX_SAFE_INTEGER;
 
 const lowestKey = new Uint8Array(0);
 
-/** The progress of one read of the history. It verifies that the rows are in order and that none is missing. */
+/**
+ * The progress of one read of the history. It verifies that the rows are in order and that none is missing.
+ */
 class HistoryRead {
   readonly limit: number;
   readonly bytes: number;
@@ -262,8 +264,8 @@ export class ListReader {
   }
 
   /**
-   * Locates the position at which a scan of the history continues. Skips the search when the caller resumes after the
-   * last row, because in a `log` with gaps the search reads rows from across the table.
+   * Locates the position at which a scan of the history continues. Skips the search when the caller resumes
+   * after the last row, because in a `log` with gaps the search reads rows from across the table.
    */
   locate({ revision, sub }: HistoryPosition): LogPosition {
     const last = sub === lastSub ? this.#revisionEnd : this.#historyEnd;

@@ -59,7 +59,10 @@ export class LogTable {
     for (const columns of this.#after.iterate(seq, limit)) yield verifyLogRow(columns, this.#file);
   }
 
-  /** Like `after`, but fetches all rows at once, which costs less. A corrupt page among them fails the whole call. */
+  /**
+   * Like `after`, but fetches all rows at once, which costs less. A corrupt page among them fails the whole
+   * call.
+   */
   batchAfter(seq: number, limit: number): Iterable<Row> {
     const { records, seqSum } = this.#batch.get(seq, limit)!;
     const rows = decodeRecords(records);
@@ -68,7 +71,9 @@ export class LogTable {
   }
 }
 
-/** The sum reveals a corrupt seq column, and a record that SQLite has skipped because corruption made it NULL. */
+/**
+ * The sum reveals a corrupt seq column, and a record that SQLite has skipped because corruption made it NULL.
+ */
 function areInOrder(rows: readonly Row[], afterSeq: number, seqSum: number): boolean {
   let previous = afterSeq;
   let sum = 0;

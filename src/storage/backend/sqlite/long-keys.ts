@@ -1,12 +1,13 @@
 /**
- * Converts between keys and stored keys, which are short and sort in the same order. All tables hold stored keys.
- * See "Long keys" in ../DESIGN.md.
+ * Converts between keys and stored keys, which are short and sort in the same order. All tables hold stored
+ * keys. See "Long keys" in ../DESIGN.md.
  *
  *   stored key = the first 256 bytes, then any number of (code, up to 32 bytes)
  *
- * The bytes before a code are a stem. The first key that continued a stem left its next bytes in the table `tail`. A code
- * stands for the bytes that a key has in common with that tail: it is their number, or the complement of their number if
- * the key sorts after the tail. Below a tail, more common bytes make a key greater, and above it they make it smaller.
+ * The bytes before a code are a stem. The first key that continued a stem left its next bytes in the table
+ * `tail`. A code stands for the bytes that a key has in common with that tail: it is their number, or the
+ * complement of their number if the key sorts after the tail. Below a tail, more common bytes make a key
+ * greater, and above it they make it smaller.
  */
 import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
@@ -24,8 +25,8 @@ const codeBytes = 4;
 const literalBytes = 32;
 const levelBytes = codeBytes + literalBytes;
 /**
- * A tail has at most this many times the bytes of the key before it. Every key that continues a stem reads the whole tail, so
- * this bounds that cost by the key's own length.
+ * A tail has at most this many times the bytes of the key before it. Every key that continues a stem reads
+ * the whole tail, so this bounds that cost by the key's own length.
  */
 const tailFactorMax = 16;
 /** Separates the numbers of the tails that one key adds. It is above every seq. */
@@ -50,8 +51,8 @@ export class KeyCodec {
   }
 
   /**
-   * Returns bytes that compare with every stored key as `key` compares with its key. They are valid only in the current
-   * transaction.
+   * Returns bytes that compare with every stored key as `key` compares with its key. They are valid only in
+   * the current transaction.
    * @throws BackendCorruptError
    */
   encode(key: BinaryKey): Uint8Array {
@@ -72,7 +73,10 @@ export class KeyCodec {
     return isKnown ? stored : undefined;
   }
 
-  /** Like `encode`. Calls `onNewStem` with each stem and tail that must be added before the result can be decoded. */
+  /**
+   * Like `encode`. Calls `onNewStem` with each stem and tail that must be added before the result can be
+   * decoded.
+   */
   encodeBytes(key: Uint8Array, onNewStem?: (stem: Uint8Array, tail: Uint8Array) => void): Uint8Array {
     if (key.length <= plainKeyBytesMax) return key;
 
@@ -169,7 +173,10 @@ export class StemWriter {
     this.#deleteTail = db.prepare("DELETE FROM tail WHERE seq = +?");
   }
 
-  /** Returns the stored key for a new version. `seq` numbers its new tails, and must never have been passed before. */
+  /**
+   * Returns the stored key for a new version. `seq` numbers its new tails, and must never have been passed
+   * before.
+   */
   store(key: Uint8Array, seq: number): Uint8Array {
     let number = seq;
     return this.codec.encodeBytes(key, (stem, tail) => {
@@ -179,7 +186,9 @@ export class StemWriter {
     });
   }
 
-  /** Removes those stems of a stored key that no key continues any more. A stem next to a corrupt row stays. */
+  /**
+   * Removes those stems of a stored key that no key continues any more. A stem next to a corrupt row stays.
+   */
   release(stored: Uint8Array): void {
     for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) {
       const stem = stored.subarray(0, at);
@@ -202,7 +211,10 @@ export class StemWriter {
 /** Whether the row's stored key differs from its key. */
 const hasLongKey = ({ keyAt, keyEnd }: Row): boolean => keyEnd - keyAt > plainKeyBytesMax;
 
-/** Estimates the length of a key's stored form, and of the tail that it adds to a store that has the key `earlier`. */
+/**
+ * Estimates the length of a key's stored form, and of the tail that it adds to a store that has the key
+ * `earlier`.
+ */
 export function estimateStoredKey(
   key: Uint8Array,
   earlier: Uint8Array,
@@ -224,7 +236,9 @@ function commonLengthAt(stored: Uint8Array, at: number): number {
   return code < 0 ? ~code : code;
 }
 
-/** Returns the length of the common prefix. It bisects, because native comparisons are far faster than a loop. */
+/**
+ * Returns the length of the common prefix. It bisects, because native comparisons are far faster than a loop.
+ */
 function commonLength(a: Uint8Array, b: Uint8Array): number {
   let low = 0;
   let high = Math.min(a.length, b.length);

@@ -218,7 +218,10 @@ export class MemtableReader {
     return this.#word(row, 0);
   }
 
-  /** Makes `key` and `keyText` return stored keys. `store` gets the long keys by their first bytes, so that adjacent ones share pages. */
+  /**
+   * Makes `key` and `keyText` return stored keys. `store` gets the long keys by their first bytes, so that
+   * adjacent ones share pages.
+   */
   storeLongKeys(store: (key: Uint8Array) => Uint8Array): void {
     const long: { row: number; start: string }[] = [];
     for (let row = 0; row < this.rowCount; row++) {

@@ -1,4 +1,6 @@
-/** Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current. */
+/**
+ * Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current.
+ */
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { metaRowChecksum } from "./checksums.ts";
 import type { SealWriter } from "./seal.ts";

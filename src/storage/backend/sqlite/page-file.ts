@@ -1,8 +1,10 @@
 /**
- * Measures and erases the unused bytes inside the B-tree pages of `store.db`. SQL can do neither: `dbstat` reads every
- * page, and `secure_delete` misses the copies of rows that SQLite leaves behind when it rebalances pages.
+ * Measures and erases the unused bytes inside the B-tree pages of `store.db`. SQL can do neither: `dbstat`
+ * reads every page, and `secure_delete` misses the copies of rows that SQLite leaves behind when it
+ * rebalances pages.
  *
- * Only the writer thread changes the file, so its pages are stable during a call. They are current after a checkpoint.
+ * Only the writer thread changes the file, so its pages are stable during a call. They are current after a
+ * checkpoint.
  * @see https://sqlite.org/fileformat2.html, "B-tree Pages" and "Pointer Map or Ptrmap Pages"
  */
 
@@ -67,7 +69,9 @@ export class PageFile {
     syncDataBlocking(this.#descriptor);
   }
 
-  /** Estimates the bytes that repacking would free, from a sample of pages. Unreadable pages count as dense. */
+  /**
+   * Estimates the bytes that repacking would free, from a sample of pages. Unreadable pages count as dense.
+   */
   estimateSlack(): number {
     const pageSize = this.#bytes.length;
     const pages = Math.floor(this.fileBytes / pageSize);
@@ -94,8 +98,9 @@ export class PageFile {
   }
 
   /**
-   * Overwrites the unused bytes of the pages `first` to `last` with zeros. No byte in use changes, so a torn write is
-   * harmless. SQLite must not have other copies of these pages, in the -wal file or in the writer's cache.
+   * Overwrites the unused bytes of the pages `first` to `last` with zeros. No byte in use changes, so a torn
+   * write is harmless. SQLite must not have other copies of these pages, in the -wal file or in the writer's
+   * cache.
    * @throws BackendCorruptError if a page is malformed or two reads of it differ; BackendIoError.
    */
   erase(first: number, last: number, sync: boolean): void {

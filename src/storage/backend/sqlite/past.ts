@@ -2,8 +2,8 @@
  * Historical lookups: from a revision to its seq in `log`, and from a key's latest version to the one current
  * at a revision.
  *
- * `log` is ordered by (main, sub), so a revision is found by searching over seq. The version that was current there is
- * in the lineage of the key's latest version, or else in that of the first milestone after it.
+ * `log` is ordered by (main, sub), so a revision is found by searching over seq. The version that was current
+ * there is in the lineage of the key's latest version, or else in that of the first milestone after it.
  */
 
 import { sameBytes } from "../../../lib/bytes.ts";
@@ -16,7 +16,9 @@ import { type MilestoneColumns, milestoneEvery } from "./schema.ts";
 import { readState } from "./state.ts";
 import { keyName, verifyMilestone } from "./verify-row.ts";
 
-/** Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us. */
+/**
+ * Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us.
+ */
 export const pastVisitsMax = 256;
 
 /** A sub-revision greater than any real one. */
@@ -86,12 +88,14 @@ export class PastReader {
     return low;
   }
 
-  /** Whether compaction may have removed row `seq`, the last one at or before a position in revision `main`. */
+  /**
+   * Whether compaction may have removed row `seq`, the last one at or before a position in revision `main`.
+   */
   #mayBeCompacted(main: number, seq: number): boolean {
     if (main <= this.#horizon.compactRevision) return true;
 
-    // If the history skips `main` and the compact revision, the row precedes both. The horizon lags behind the
-    // writer, so only the database knows how far a running compaction is.
+    // If the history skips `main` and the compact revision, the row precedes both. The horizon lags behind
+    // the writer, so only the database knows how far a running compaction is.
     return seq <= readState(this.#db, this.#file).compact_seq;
   }
 
@@ -115,7 +119,9 @@ export class PastReader {
     return row.seq === prev && row.modRevision <= at ? row : undefined;
   }
 
-  /** Returns the row of `log` that was current at revision `at`, given the key's row in `cur` or `tombstone`. */
+  /**
+   * Returns the row of `log` that was current at revision `at`, given the key's row in `cur` or `tombstone`.
+   */
   versionAt(latest: Row, at: number): Row | undefined {
     const location = this.locate(latest, at);
     return location && this.#confirm(location, this.#log.get(location.seq, latest), at);

@@ -45,7 +45,10 @@ export class PointReader {
     this.#tombstone = new KeyTable(db, file, "tombstone");
   }
 
-  /** Returns the `start` that a lookup of `key` takes, or undefined if the filter shows it to be absent. Needs no transaction. */
+  /**
+   * Returns the `start` that a lookup of `key` takes, or undefined if the filter shows it to be absent. Needs
+   * no transaction.
+   */
   startOf(key: BinaryKey): Uint8Array | undefined {
     const start = fromBinaryKey(key.length > plainKeyBytesMax ? key.slice(0, plainKeyBytesMax) : key);
     return this.#keys.isMissing(start) ? undefined : start;
@@ -90,7 +93,9 @@ export class PointReader {
     return undefined;
   }
 
-  /** Returns the tombstone of a key that was not found in `cur`, or verifies that neither table has the key. */
+  /**
+   * Returns the tombstone of a key that was not found in `cur`, or verifies that neither table has the key.
+   */
   #tombstoneOf(key: Uint8Array): Row | undefined {
     const row = this.#tombstone.verifyAround(key);
     if (row !== undefined) return row;

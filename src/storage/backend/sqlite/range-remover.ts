@@ -45,7 +45,8 @@ export class RangeRemover {
 
   /**
    * Appends to `log` from `firstSeq` on. `first` and `last` are the stored forms of the range's keys.
-   * @throws BackendCorruptError if a row is corrupt, or if the tables do not have exactly `range.count` such keys.
+   * @throws BackendCorruptError if a row is corrupt, or if the tables do not have exactly `range.count` such
+   * keys.
    */
   remove(range: RangeTombstone, first: Uint8Array, last: Uint8Array, firstSeq: number): void {
     const lease = range.lease === noLease ? undefined : leaseBytes(range.lease);

@@ -1,4 +1,7 @@
-/** Limits the main thread's reads by time, and detects that they wait for the disk. See "Cold reads" in ../DESIGN.md. */
+/**
+ * Limits the main thread's reads by time, and detects that they wait for the disk. See "Cold reads" in
+ * ../DESIGN.md.
+ */
 import type { Clock } from "../../../lib/clock.ts";
 import type { CacheWarmer } from "./cache-warmer.ts";
 
@@ -7,7 +10,10 @@ const loopMsMax = 4;
 const rowsPerClockCheck = 4;
 /** A cached lookup takes far less than this. */
 const slowMs = 0.5;
-/** A read counts as a wait for the disk if it takes this long, and the process has read from a disk since the last such read. */
+/**
+ * A read counts as a wait for the disk if it takes this long, and the process has read from a disk since the
+ * last such read.
+ */
 const diskWaitMs = 2;
 /** From a wait of this length, scans spend CPU time to avoid further ones. */
 const slowDiskWaitMs = 10;
@@ -23,14 +29,16 @@ const cachedMsMin = 50;
 /** Index entries per statement while the cache is cold: about five pages. */
 const coldWalkRows = 256;
 /**
- * The pause of a long read, as a multiple of its wait for the disk. It lets requests that take several event-loop iterations
- * complete. While the cache is being loaded, it also leaves most of the disk to that.
+ * The pause of a long read, as a multiple of its wait for the disk. It lets requests that take several
+ * event-loop iterations complete. While the cache is being loaded, it also leaves most of the disk to that.
  */
 const pauseFactor = { normal: 0.25, warming: 4 };
 
 export interface ReadTimerOptions {
   readonly clock: Pick<Clock, "monotonicMs" | "iterationBudget" | "nextIteration">;
-  /** Returns a counter of the process's reads from disks. Without one, only the duration of a read decides. */
+  /**
+   * Returns a counter of the process's reads from disks. Without one, only the duration of a read decides.
+   */
   readonly diskReads: () => number | undefined;
   readonly warmer: CacheWarmer;
 }
@@ -47,7 +55,10 @@ export class ReadTimer {
   #startMs = 0;
   #loopEndMs = 0;
   #loopRows = 0;
-  /** The clock checks of the current read, the number of them that it passes at any time, and the first one that it has failed. */
+  /**
+   * The clock checks of the current read, the number of them that it passes at any time, and the first one
+   * that it has failed.
+   */
   #checks = 0;
   #freeChecks = 0;
   #failedCheck: number | undefined;
@@ -74,8 +85,9 @@ export class ReadTimer {
   }
 
   /**
-   * Repeats `read` until the clock does not end it early. Each attempt has its own event-loop iteration, and gets further, because the
-   * time limit starts where the previous attempt ended. The rows before that are cached by then.
+   * Repeats `read` until the clock does not end it early. Each attempt has its own event-loop iteration, and
+   * gets further, because the time limit starts where the previous attempt ended. The rows before that are
+   * cached by then.
    */
   async complete(read: () => unknown): Promise<void> {
     // With a free check, `walkRows` does not shorten the first attempt either.
@@ -129,7 +141,10 @@ export class ReadTimer {
     );
   }
 
-  /** Each loop of a read has its own limit. With a common one, a slow CPU would leave one row per read to the last loop. */
+  /**
+   * Each loop of a read has its own limit. With a common one, a slow CPU would leave one row per read to the
+   * last loop.
+   */
   startLoop(): void {
     this.#loopEndMs = this.#nowMs() + loopMsMax;
     this.#loopRows = 0;
@@ -152,7 +167,10 @@ export class ReadTimer {
     return isLate;
   }
 
-  /** Returns how many of `rows` index entries one statement may step over. The clock cannot interrupt a statement. */
+  /**
+   * Returns how many of `rows` index entries one statement may step over. The clock cannot interrupt a
+   * statement.
+   */
   walkRows(rows: number): number {
     const isRepeated = this.#freeChecks > 0;
     return this.#isCold && !isRepeated ? Math.min(rows, coldWalkRows) : rows;

@@ -2,8 +2,8 @@
  * The read connection's transaction. It gives the statements of one read the same snapshot, and consecutive
  * reads share it, because starting and ending one takes two `fcntl` calls and costs more than a lookup.
  *
- * It ends in a microtask. A transaction that lasted for an event-loop iteration would be open nearly all the time
- * under load, and the writer, which polls for the reader's lock, could not checkpoint.
+ * It ends in a microtask. A transaction that lasted for an event-loop iteration would be open nearly all the
+ * time under load, and the writer, which polls for the reader's lock, could not checkpoint.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { Horizon } from "./horizon.ts";
@@ -35,7 +35,8 @@ export class ReadTransaction {
     if (this.#isOpen) return;
     this.#begin.run();
     this.#isOpen = true;
-    // The snapshot may refer to large values that later transactions free. It is taken by the first statement.
+    // The snapshot may refer to large values that later transactions free. It is taken by the first
+    // statement.
     this.#epoch.enter();
     void resolved.then(this.end);
   }

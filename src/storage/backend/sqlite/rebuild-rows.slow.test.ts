@@ -62,7 +62,9 @@ describe("a corrupt row", () => {
     return dir;
   }
 
-  /** Flips a bit of the row in the file, so that it keeps its position. `at` counts from the start of its key. */
+  /**
+   * Flips a bit of the row in the file, so that it keeps its position. `at` counts from the start of its key.
+   */
   async function flip(dir: string, table: KeyTableName, key: string, at: number): Promise<void> {
     const file = join(dir, fileName);
     const db = (await sqliteDriver()).open(file, { readOnly: false });
@@ -84,7 +86,10 @@ describe("a corrupt row", () => {
     db.close();
   }
 
-  /** Reads everything, which must fail, repeats the failed read as the server does, and returns whether that succeeds. */
+  /**
+   * Reads everything, which must fail, repeats the failed read as the server does, and returns whether that
+   * succeeds.
+   */
   async function heals(dir: string): Promise<boolean> {
     const store = await openLocally(dir, { pageSize });
     try {

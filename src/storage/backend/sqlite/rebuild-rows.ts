@@ -1,6 +1,6 @@
 /**
- * Rebuilds a corrupt row from the other copy of its metadata: a row of `cur` or `tombstone` from `log`, and the reverse. Until
- * then, it fails not only its own key, but every lookup or scan that ends next to it.
+ * Rebuilds a corrupt row from the other copy of its metadata: a row of `cur` or `tombstone` from `log`, and
+ * the reverse. Until then, it fails not only its own key, but every lookup or scan that ends next to it.
  *
  * Everything runs inside the caller's transaction, which must be rolled back unless the result is above 0.
  */
@@ -22,7 +22,10 @@ import { intactKeyRow, intactLogRow, type RowId } from "./verify-row.ts";
 /** More than this is not a flipped bit but a failing disk, which needs a repair or a replacement. */
 const corruptRowsMax = 64;
 
-/** A corrupt row of a key table. Its key, which may be what is corrupt, lies between the intact keys around it. */
+/**
+ * A corrupt row of a key table. Its key, which may be what is corrupt, lies between the intact keys around
+ * it.
+ */
 interface CorruptRow {
   readonly table: KeyTableName;
   /** Its position in the table. */
@@ -45,7 +48,8 @@ export class RowRebuilder {
   }
 
   /**
-   * Returns the number of corrupt rows that it has replaced. It reads both key tables, and for one of their rows also all of `log`.
+   * Returns the number of corrupt rows that it has replaced. It reads both key tables, and for one of their
+   * rows also all of `log`.
    * @throws BackendCorruptError if the other copy is corrupt too.
    */
   rebuild(row: RowId): number {
@@ -84,7 +88,8 @@ export class RowRebuilder {
     const lost = this.#versionsWithoutRow(corrupt);
     if (lost === undefined) return 0;
 
-    // A corrupt tombstone may have outlived its row of `log`. Any other difference means that `log` is incomplete.
+    // A corrupt tombstone may have outlived its row of `log`. Any other difference means that `log` is
+    // incomplete.
     const liveCount = lost.filter(({ version }) => version > 0).length;
     if (liveCount !== corrupt.filter(({ table }) => table === "cur").length) return 0;
 
@@ -102,7 +107,10 @@ export class RowRebuilder {
     }
   }
 
-  /** Returns undefined if there are too many, or if intact rows are out of order, which only a corrupt page explains. */
+  /**
+   * Returns undefined if there are too many, or if intact rows are out of order, which only a corrupt page
+   * explains.
+   */
   #findCorruptRows(): CorruptRow[] | undefined {
     const cur = this.#findCorruptRowsIn("cur");
     const tombstone = this.#findCorruptRowsIn("tombstone");
@@ -129,7 +137,10 @@ export class RowRebuilder {
     return found;
   }
 
-  /** Deletes by content during a scan, because a search need not find a corrupt key. Returns false if that is unsafe or fails. */
+  /**
+   * Deletes by content during a scan, because a search need not find a corrupt key. Returns false if that is
+   * unsafe or fails.
+   */
   #remove(table: KeyTableName, rows: readonly CorruptRow[]): boolean {
     // In a corrupt page, a deletion could free the bytes of adjacent rows.
     if (pragmaValue(this.#db, `quick_check(${table})`) !== "ok") return false;
@@ -147,8 +158,8 @@ export class RowRebuilder {
   }
 
   /**
-   * Returns the latest version of each key that the removed rows may have had, and that neither table has. Undefined if there are
-   * too many, or if a corrupt row of `log` may be such a version.
+   * Returns the latest version of each key that the removed rows may have had, and that neither table has.
+   * Undefined if there are too many, or if a corrupt row of `log` may be such a version.
    */
   #versionsWithoutRow(removed: readonly CorruptRow[]): Row[] | undefined {
     const latest = new Map<string, Row>();
@@ -196,7 +207,9 @@ export class RowRebuilder {
     return found === seqs.size;
   }
 
-  /** Follows the links back to the previous milestone, or to the first version that compaction has removed. */
+  /**
+   * Follows the links back to the previous milestone, or to the first version that compaction has removed.
+   */
   #olderOf(latest: Row): number[] {
     const older: number[] = [];
     let row: Row | undefined = latest;

@@ -1,21 +1,23 @@
 /**
- * The record: one blob that holds a version. Fetching a column costs more than decoding a field, so `log`, `cur`,
- * `tombstone` and `milestone` have only their primary key and a record.
+ * The record: one blob that holds a version. Fetching a column costs more than decoding a field, so `log`,
+ * `cur`, `tombstone` and `milestone` have only their primary key and a record.
  *
  *   stored value │ stored key │ fields │ head CRC │ trailer length │ CRC
  *
  * - The stored value is the value, or a reference to it (value-file.ts). Only `log` has one.
- * - The other tables keep the key in its own column. The key and their `record` column together form the record.
- * - The fields are varints, in the order of `writeFields`. Those of a KeyValue come first, in wire format, so that a
- *   response or a hash copies them together with the key.
- * - The head CRC covers the key, the fields and the trailer length, so that a corrupt value does not lose its key. Without a stored
- *   value, it is omitted.
- * - The trailer is everything after the key. Its length is at a fixed distance from the end, so records are decoded backwards.
+ * - The other tables keep the key in its own column. The key and their `record` column together form the
+ *   record.
+ * - The fields are varints, in the order of `writeFields`. Those of a KeyValue come first, in wire format, so
+ *   that a response or a hash copies them together with the key.
+ * - The head CRC covers the key, the fields and the trailer length, so that a corrupt value does not lose its
+ *   key. Without a stored value, it is omitted.
+ * - The trailer is everything after the key. Its length is at a fixed distance from the end, so records are
+ *   decoded backwards.
  * - The last CRC covers all preceding bytes.
  *
- * Bytes that are followed by their own CRC-32, little-endian, always have the checksum `residue`. The last CRC is seeded with it, so
- * one call verifies any concatenation of records. The head CRC is big-endian, or it would cancel the key and the fields out of the
- * last CRC, which then would not tie the value to them.
+ * Bytes that are followed by their own CRC-32, little-endian, always have the checksum `residue`. The last
+ * CRC is seeded with it, so one call verifies any concatenation of records. The head CRC is big-endian, or it
+ * would cancel the key and the fields out of the last CRC, which then would not tie the value to them.
  */
 
 import { lengthFieldSize, writeBigField, writeLength, writeVarint } from "../../../codec/protowire-write.ts";
@@ -155,8 +157,8 @@ function readField(bytes: Uint8Array): number {
 }
 
 /**
- * A decoded record. Its key and its stored value stay in `bytes`. If it is `isSelfContained`, it is also a version.
- * Its fields must not use `declare`, which makes the constructor slower in the AOT build.
+ * A decoded record. Its key and its stored value stay in `bytes`. If it is `isSelfContained`, it is also a
+ * version. Its fields must not use `declare`, which makes the constructor slower in the AOT build.
  */
 export class Row implements RecordFields, DigestedVersion {
   readonly bytes: Uint8Array;
@@ -254,7 +256,10 @@ export class Row implements RecordFields, DigestedVersion {
     return copyOf(this.bytes, this.keyAt, this.keyEnd);
   }
 
-  /** Whether the row is a live version whose key, and whose value if `needsValue`, are intact and stored as they are. */
+  /**
+   * Whether the row is a live version whose key, and whose value if `needsValue`, are intact and stored as
+   * they are.
+   */
   isSelfContained(needsValue: boolean): boolean {
     const keyBytes = this.keyEnd - this.keyAt;
     const hasPlainKey = keyBytes > 0 && keyBytes <= plainKeyBytesMax;
@@ -284,7 +289,9 @@ export class Row implements RecordFields, DigestedVersion {
   }
 }
 
-/** Returns undefined unless at least the key and the fields are intact. A corrupt column may have any type. */
+/**
+ * Returns undefined unless at least the key and the fields are intact. A corrupt column may have any type.
+ */
 export function decodeRecord(record: SqliteValue): Row | undefined {
   if (!(record instanceof Uint8Array) || record.length <= endBytes) return undefined;
 
@@ -328,13 +335,19 @@ export function decodeRecords(records: SqliteValue): Row[] | undefined {
   return rows.reverse();
 }
 
-/** Returns the bytes that a corrupt record declares as its key, for a report. Undefined if they are not within it. */
+/**
+ * Returns the bytes that a corrupt record declares as its key, for a report. Undefined if they are not within
+ * it.
+ */
 export function unverifiedKeyOf(record: Uint8Array): Uint8Array | undefined {
   const { keyAt, keyEnd } = new Row(record, record.length, true);
   return keyAt >= 0 && keyEnd <= record.length ? record.subarray(keyAt, keyEnd) : undefined;
 }
 
-/** Whether `record` ends with the CRC that it would have if it held these parts. Its other bytes may be corrupt. */
+/**
+ * Whether `record` ends with the CRC that it would have if it held these parts. Its other bytes may be
+ * corrupt.
+ */
 export function hasCrcOf(
   record: Uint8Array,
   key: Uint8Array,
@@ -345,19 +358,24 @@ export function hasCrcOf(
   return sameBytes(expected, record.subarray(-crcBytes));
 }
 
-/** How much shorter the head of a record is if its stored value is shorter: the varint of its length, and the head CRC. */
+/**
+ * How much shorter the head of a record is if its stored value is shorter: the varint of its length, and the
+ * head CRC.
+ */
 const headBytesSpread = 8;
 
 /**
- * Returns a record of `log` as it was before its key or fields became corrupt, given the same version's row in `cur` or `tombstone`.
- * Returns undefined unless the last CRC confirms the stored value. The next call of `encodeRecord` overwrites the result.
+ * Returns a record of `log` as it was before its key or fields became corrupt, given the same version's row
+ * in `cur` or `tombstone`. Returns undefined unless the last CRC confirms the stored value. The next call of
+ * `encodeRecord` overwrites the result.
  */
 export function recoverRecord(corrupt: Uint8Array, copy: Row): Uint8Array | undefined {
   const key = copy.storedKey();
   const fields = fieldsOf(copy, { older: copy.older.slice(0, 1) });
   if (copy.valueBytes === 0) return encodeRecord(key, fields);
 
-  // The length of a reference is unknown. The value ends at one of these offsets, because the size of its length varies.
+  // The length of a reference is unknown. The value ends at one of these offsets, because the size of its
+  // length varies.
   const headBytesMax = encodeRecord(key, fields, corrupt).length - corrupt.length;
   const firstEnd = Math.max(0, corrupt.length - headBytesMax);
   for (let end = firstEnd; end <= firstEnd + headBytesSpread; end++) {

@@ -1,7 +1,8 @@
 /**
- * Repacks the tables in place. SQLite merges pages only when they are less than a third full, so scattered deletions
- * free almost none. Deleting a window of adjacent rows and inserting them again in key order fills their pages to about
- * 90%, and needs no second copy of the database. The rows do not change, so readers are not affected.
+ * Repacks the tables in place. SQLite merges pages only when they are less than a third full, so scattered
+ * deletions free almost none. Deleting a window of adjacent rows and inserting them again in key order fills
+ * their pages to about 90%, and needs no second copy of the database. The rows do not change, so readers are
+ * not affected.
  */
 import type { SqliteDatabase, SqliteValue } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { KeyColumns, KeyPartRow, LogColumns, MetaRow } from "./schema.ts";
@@ -31,7 +32,8 @@ const batchRows = 32;
 type Row = Record<string, SqliteValue>;
 
 /**
- * Verifies a row of each table. Reinserting a corrupt key would move it away from the position where reads detect it.
+ * Verifies a row of each table. Reinserting a corrupt key would move it away from the position where reads
+ * detect it.
  */
 const verifiers: Record<string, (row: never, file: string) => void> = {
   log: verifyLogRow,
@@ -45,8 +47,8 @@ const verifiers: Record<string, (row: never, file: string) => void> = {
 };
 
 /**
- * Yields one function per window, which the caller must run in a transaction before it requests the next. The function
- * returns whether the transaction is worth committing. A rollback writes nothing.
+ * Yields one function per window, which the caller must run in a transaction before it requests the next. The
+ * function returns whether the transaction is worth committing. A rollback writes nothing.
  * @throws BackendCorruptError from that function, if a row other than a value fails its checksum.
  */
 export function* repackWindows(

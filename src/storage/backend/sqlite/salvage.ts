@@ -1,6 +1,7 @@
 /**
- * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and `tombstone` confirm the
- * latest version of each key, and name the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
+ * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and
+ * `tombstone` confirm the latest version of each key, and name the keys whose row in `log` is lost. All other
+ * index tables are rebuilt by the copy.
  */
 
 import { join } from "node:path";
@@ -44,16 +45,25 @@ export interface SalvageOptions {
   readonly buckets: readonly string[];
   /** The buckets that may lose rows. A corrupt row in any other bucket fails the salvage. */
   readonly expendableBuckets: readonly string[];
-  /** Called if values are corrupt. Offers values that keys may have had; one that passes a row's checksum replaces the corrupt one. */
+  /**
+   * Called if values are corrupt. Offers values that keys may have had; one that passes a row's checksum
+   * replaces the corrupt one.
+   */
   readonly findValues?: (offer: (key: Uint8Array, value: Uint8Array) => void) => Promise<void>;
 }
 
 export interface Salvaged {
-  /** Versions that were copied without a valid value, or that may not be their key's latest. The caller must remove them. */
+  /**
+   * Versions that were copied without a valid value, or that may not be their key's latest. The caller must
+   * remove them.
+   */
   readonly placeholders: readonly Version[];
   /** Whether any version is missing from the copy or is a placeholder. */
   readonly hasLostVersions: boolean;
-  /** Describes rows whose keys are unknown: they were lost in both `log` and `cur`, or a part of a long key was. */
+  /**
+   * Describes rows whose keys are unknown: they were lost in both `log` and `cur`, or a part of a long key
+   * was.
+   */
   readonly unidentified: readonly string[];
   readonly incompleteBuckets: readonly string[];
 }
@@ -170,7 +180,10 @@ export class Salvage {
     }
   }
 
-  /** Writes the versions, and `meta` with the last of them. `withoutKey` has the seqs of the rows that it had to omit. */
+  /**
+   * Writes the versions, and `meta` with the last of them. `withoutKey` has the seqs of the rows that it had
+   * to omit.
+   */
   async #copyRows(target: Pick<Backend, "write">, survey: Survey, meta: MetaChange[]) {
     const placeholders: Version[] = [];
     const withoutKey: number[] = [];
@@ -202,7 +215,10 @@ export class Salvage {
     return { placeholders, withoutKey };
   }
 
-  /** Compares `log` with `cur`. It yields to the event loop, or a watchdog would end the repair of a large database. */
+  /**
+   * Compares `log` with `cur`. It yields to the event loop, or a watchdog would end the repair of a large
+   * database.
+   */
   async #survey(): Promise<Survey> {
     const log = await this.#surveyLog();
     const { unconfirmed, lost, superseded, corruptValues, undecodable } = log;
@@ -271,7 +287,10 @@ export class Salvage {
     return this.#attempt(() => this.#codec.keyOf(row)) !== undefined;
   }
 
-  /** The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if it is lost. */
+  /**
+   * The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if
+   * it is lost.
+   */
   *#merged(replacements: readonly Row[]): Generator<{ row: Row; value: Uint8Array | undefined }> {
     let next = 0;
     for (const row of this.#logRows(() => {})) {
@@ -302,7 +321,10 @@ export class Salvage {
     return columns?.record instanceof Uint8Array ? columns.record : undefined;
   }
 
-  /** The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may have had a row. */
+  /**
+   * The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may
+   * have had a row.
+   */
   *#logRows(onLost: (seq: number) => void): Generator<Row> {
     const select = this.#db.prepare<LogColumns>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
     const { next_seq: end, compact_revision: compactRevision } = this.#state;
@@ -323,7 +345,10 @@ export class Salvage {
     }
   }
 
-  /** The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
+  /**
+   * The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted
+   * `knownKeys`.
+   */
   *#keyTableRows(
     table: KeyTableName,
     knownKeys: readonly BinaryKey[],
@@ -386,7 +411,10 @@ export class Salvage {
     return { meta, incompleteBuckets: [...incomplete] };
   }
 
-  /** One line per run of consecutive seqs, with the keys that can still be read there. Those keys may be corrupt themselves. */
+  /**
+   * One line per run of consecutive seqs, with the keys that can still be read there. Those keys may be
+   * corrupt themselves.
+   */
   #describe(seqs: readonly number[]): string[] {
     const runs: number[][] = [];
     for (const seq of seqs) {
@@ -425,7 +453,10 @@ class ImportBatch {
     this.#bytes += version.key.length + version.value.length + rowOverheadBytes;
   }
 
-  /** Whether the batch must be written before a version of `revision` is added. A memtable holds complete revisions. */
+  /**
+   * Whether the batch must be written before a version of `revision` is added. A memtable holds complete
+   * revisions.
+   */
   endsBefore(revision: number): boolean {
     return this.#bytes >= memtableBytes && this.versions.at(-1)!.modRevision < revision;
   }

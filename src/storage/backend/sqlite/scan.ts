@@ -66,7 +66,10 @@ export class ScanReader {
     return rows;
   }
 
-  /** Finds the keys, then the location of their versions in `log`, and then reads those. Each stage may shorten the part. */
+  /**
+   * Finds the keys, then the location of their versions in `log`, and then reads those. Each stage may
+   * shorten the part.
+   */
   scanPart(span: KeySpan, options: ScanPartOptions): ScanPart {
     if (options.limit <= 0) return { rows: [], rest: span };
 
@@ -122,7 +125,10 @@ export class ScanReader {
     return locations;
   }
 
-  /** Appends the live versions to `rows` until a limit is reached. Returns the number of keys that it has processed. */
+  /**
+   * Appends the live versions to `rows` until a limit is reached. Returns the number of keys that it has
+   * processed.
+   */
   #resolve(
     keys: readonly Row[],
     locations: readonly (VersionLocation | undefined)[],
@@ -161,7 +167,10 @@ export class ScanReader {
     return done;
   }
 
-  /** Returns undefined unless the row is live at the requested revision. Returns the row itself if it needs no copy. */
+  /**
+   * Returns undefined unless the row is live at the requested revision. Returns the row itself if it needs no
+   * copy.
+   */
   #liveVersionOf(row: Row | undefined, options: ScanPartOptions): Version | undefined {
     const isLive = row !== undefined && row.version !== 0 && row.modRevision <= options.atRevision;
     if (!isLive) return undefined;
@@ -205,7 +214,9 @@ export class ScanReader {
   }
 }
 
-/** Whether the rows of `cur` are themselves the versions to return, as in most parts of a scan without values. */
+/**
+ * Whether the rows of `cur` are themselves the versions to return, as in most parts of a scan without values.
+ */
 function areResult(keys: readonly Row[], options: ScanPartOptions): boolean {
   const mayReturnRows = options.arena !== undefined && !needsValues(options);
   return (

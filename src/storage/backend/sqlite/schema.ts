@@ -3,15 +3,19 @@
  *
  * log        every retained version, in transaction order, with the seq of its key's previous version.
  * cur        one row per live key: the metadata of its latest version and that version's lineage.
- * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these rows.
+ * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these
+ *            rows.
  * leased     keys attached to a lease. A table, because index rows have no checksum.
- * milestone  the lineage of every 8th version of a key, so that historical reads need not follow links in `log`.
+ * milestone  the lineage of every 8th version of a key, so that historical reads need not follow links
+ *            in `log`.
  * stem       the start of the stored form of long keys, and the number of its row in `tail` (long-keys.ts).
- * tail       the next bytes of the first key that had a stem. It is not part of an index, so no search reads it.
+ * tail       the next bytes of the first key that had a stem. It is not part of an index, so no search
+ *            reads it.
  * meta       the durable rows of other modules.
  * state      one row: the position, written in the same transaction as the data.
  *
- * The columns named `record` hold a version and its checksums (record.ts). The other tables have `row_check` (checksums.ts).
+ * The columns named `record` hold a version and its checksums (record.ts). The other tables have `row_check`
+ * (checksums.ts).
  *
  * A link refers to a missing row only if compaction removed it (see past.ts).
  *

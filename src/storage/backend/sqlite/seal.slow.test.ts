@@ -31,7 +31,10 @@ const open = (dir: string) => openSqliteBackend({ dir, sync: false });
 
 type Change = (history: HistoryBuilder, backend: Backend) => Promise<void>;
 
-/** Returns an open database with a transaction in its -wal file, and its file as it was before `change` was checkpointed. */
+/**
+ * Returns an open database with a transaction in its -wal file, and its file as it was before `change` was
+ * checkpointed.
+ */
 async function changed(name: string, change: Change) {
   const dir = join(root, name);
   const history = new HistoryBuilder();

@@ -1,10 +1,11 @@
 /**
- * The seal: a row of `meta`, rewritten in every transaction, that detects a database assembled from different points in time.
+ * The seal: a row of `meta`, rewritten in every transaction, that detects a database assembled from different
+ * points in time.
  *
- * SQLite does not verify that a -wal file belongs to the database file beside it. If the files are copied while a checkpoint
- * runs, or with a checkpoint between them, the copy mixes old and new pages, and every row still passes its checksum.
- * The seal records which file it was written to, so that a copy is recognized without reading it (`isCopy`), and totals that
- * `checkStore` compares with the tables.
+ * SQLite does not verify that a -wal file belongs to the database file beside it. If the files are copied
+ * while a checkpoint runs, or with a checkpoint between them, the copy mixes old and new pages, and every row
+ * still passes its checksum. The seal records which file it was written to, so that a copy is recognized
+ * without reading it (`isCopy`), and totals that `checkStore` compares with the tables.
  */
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
@@ -102,7 +103,8 @@ export class SealWriter {
 
 /**
  * Whether the database may have been copied while it was open.
- * @param walBytes The size of the -wal file before `db` was opened, which creates one; undefined if there was none.
+ * @param walBytes The size of the -wal file before `db` was opened, which creates one; undefined if there was
+ * none.
  */
 export function isCopy(db: SqliteDatabase, file: string, walBytes: number | undefined): boolean {
   const seal = readSeal(db);

@@ -71,7 +71,10 @@ export interface SqliteBackendOptions {
   readonly writerCacheBytes?: number;
   /** WAL size that triggers a checkpoint. Default 32 MiB. */
   readonly walBytesMax?: number;
-  /** Free space in one file is released before the other grows and both together exceed this size. Default: no limit. */
+  /**
+   * Free space in one file is released before the other grows and both together exceed this size. Default: no
+   * limit.
+   */
   readonly quotaBytes?: number | undefined;
   /**
    * A larger memtable shows that the store is falling behind, which raises the priority of write-back.
@@ -91,11 +94,17 @@ export interface SqliteBackendOptions {
   readonly missesBeforeFilter?: number;
   /** How long a checkpoint waits for readers. Default 10 s. */
   readonly busyTimeoutMs?: number;
-  /** With a clock, a read of many rows returns early after a few milliseconds. Default: only its own limits apply. */
+  /**
+   * With a clock, a read of many rows returns early after a few milliseconds. Default: only its own limits
+   * apply.
+   */
   readonly clock?: ReadTimerOptions["clock"];
   /** With `clock`: counts the reads from disks. Default: the process's counter. */
   readonly diskReads?: ReadTimerOptions["diskReads"];
-  /** With `clock`: how much of the store is loaded into the page cache once reads wait for the disk. Default 0. */
+  /**
+   * With `clock`: how much of the store is loaded into the page cache once reads wait for the disk.
+   * Default 0.
+   */
   readonly warmBytesMax?: number;
   /** Receives the reports of blocked checkpoints and rebuilt rows. */
   readonly logger?: Logger;
@@ -524,7 +533,9 @@ export class SqliteBackend implements Backend {
     await this.#client.close().finally(() => this.#db.close());
   }
 
-  /** Sends a request to the writer, which must not wait for the read transaction if it runs in this thread. */
+  /**
+   * Sends a request to the writer, which must not wait for the read transaction if it runs in this thread.
+   */
   #request(request: Request): Promise<SuccessReply> {
     this.#transaction.end();
     return this.#client.request(request);
@@ -544,7 +555,9 @@ export class SqliteBackend implements Backend {
     }
   }
 
-  /** Rebuilds the corrupt row if it can, and repeats the read. Rejects unless that shows `error` to be gone. */
+  /**
+   * Rebuilds the corrupt row if it can, and repeats the read. Rejects unless that shows `error` to be gone.
+   */
   async #retryRead(read: () => unknown, error: BackendCorruptError): Promise<void> {
     if (error instanceof CorruptRowError && !this.#closed) {
       await this.#request({ kind: "rebuild", row: error.row });

@@ -42,7 +42,8 @@ const large = (letter: string) => letter.repeat(3000);
 const latest = (store: Backend, key: string) =>
   new TextDecoder().decode(store.versionAt(key, store.position.revision)?.value);
 
-// Each statement needs a new store. With 100 ms per sync, as on a disk that other tests keep busy, that takes 150 s.
+// Each statement needs a new store. With 100 ms per sync, as on a disk that other tests keep busy, that takes
+// 150 s.
 it("no operation fails or reports corruption if any one statement fails", { timeout: 600_000 }, async () => {
   for (let bad = 0, statements = 1; bad < statements; bad++) {
     const { disk, store } = await openFlaky();

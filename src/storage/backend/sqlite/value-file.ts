@@ -1,10 +1,10 @@
 /**
- * The format of `store.values`, which holds large values outside SQLite's pages, and reads from it. See "Large
- * values" in ../DESIGN.md.
+ * The format of `store.values`, which holds large values outside SQLite's pages, and reads from it. See
+ * "Large values" in ../DESIGN.md.
  *
- * The file is an array of blocks without headers. A row of `log` whose value is stored there has a reference as its
- * stored value: decimal numbers in ASCII, "length crc32 crc32c start end start end ...". Each pair is an extent. The
- * record's checksum covers the reference, and the reference's CRC-32 covers the value.
+ * The file is an array of blocks without headers. A row of `log` whose value is stored there has a reference
+ * as its stored value: decimal numbers in ASCII, "length crc32 crc32c start end start end ...". Each pair is
+ * an extent. The record's checksum covers the reference, and the reference's CRC-32 covers the value.
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -46,7 +46,10 @@ export function formatReference({ valueBytes, crc32, crc32c, extents }: ValueRef
   return fromBinaryKey(text);
 }
 
-/** Returns the reference in a row of `log`, or undefined if the value is in the row or the reference is corrupt. */
+/**
+ * Returns the reference in a row of `log`, or undefined if the value is in the row or the reference is
+ * corrupt.
+ */
 export function referenceOf(row: Row): ValueReference | undefined {
   if (!hasLargeValue(row) || row.hasCorruptValue) return undefined;
 
@@ -103,7 +106,10 @@ export class ValueReader {
     throw corruptValue(row, this.#path);
   }
 
-  /** Reads `extents` until they end or `into` is full, without verification. Returns false at the end of the file. */
+  /**
+   * Reads `extents` until they end or `into` is full, without verification. Returns false at the end of the
+   * file.
+   */
   read(extents: readonly Extent[], into: Uint8Array): boolean {
     try {
       this.#descriptor ??= openValueFile(this.#path, "r");
@@ -139,8 +145,8 @@ export class ValueReader {
 }
 
 /**
- * Lets the writer thread wait for the read that the main thread is running. That read may hold references from
- * before the last transaction, so the blocks that the transaction freed must not be overwritten yet.
+ * Lets the writer thread wait for the read that the main thread is running. That read may hold references
+ * from before the last transaction, so the blocks that the transaction freed must not be overwritten yet.
  */
 export class ReadEpoch {
   /** Odd during a read. */

@@ -3,8 +3,8 @@
  * reference valid after a crash:
  *
  * 1. Blocks are synced before the transaction that refers to them commits (`prepare`).
- * 2. Freed blocks are overwritten or truncated only after the transaction that freed them is durable and no read
- *    predates it (`beforeReuse`).
+ * 2. Freed blocks are overwritten or truncated only after the transaction that freed them is durable and no
+ *    read predates it (`beforeReuse`).
  */
 
 import { closeSync, constants, ftruncateSync, statSync, writeSync } from "node:fs";
@@ -132,9 +132,9 @@ export class ValueWriter {
   }
 
   /**
-   * Moves blocks from the end of the file into free blocks for about `budgetMs`, so that at most `keptBytes` of those
-   * remain. Returns true when all rows have been processed. A value that fails its checksum is not moved, because the
-   * disk may hold a better copy than it returned.
+   * Moves blocks from the end of the file into free blocks for about `budgetMs`, so that at most `keptBytes`
+   * of those remain. Returns true when all rows have been processed. A value that fails its checksum is not
+   * moved, because the disk may hold a better copy than it returned.
    */
   defragment(budgetMs: number, keptBytes: number): boolean {
     const startMs = performance.now();

@@ -1,7 +1,8 @@
 /**
  * Writes the -wal file, and a checkpoint's pages, to the disk in paced chunks before SQLite syncs them.
  * See "Pacing" in ../DESIGN.md.
- * Where a file cannot be opened, as in a process without a free descriptor, the syncs write everything at once.
+ * Where a file cannot be opened, as in a process without a free descriptor, the syncs write everything at
+ * once.
  * @see https://sqlite.org/walformat.html, "The WAL-Index Header"
  */
 
@@ -89,7 +90,8 @@ export class WalWriteBack {
    * @throws DirReplacedError, or the errors of `steps`. The -wal file then still counts as not copied.
    */
   copyPages(steps: CheckpointSteps): void {
-    // Writing the frames may have taken seconds, and a reader creates files beside the database that it opens.
+    // Writing the frames may have taken seconds, and a reader creates files beside the database that it
+    // opens.
     claimOf(this.#file)?.checkBlocking();
     const reader = this.#startReader();
     if (reader === undefined) {

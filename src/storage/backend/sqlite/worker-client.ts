@@ -1,7 +1,7 @@
 /**
  * The main thread's client for the writer thread. Replies arrive in request order. Memtables are passed
- * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so passing
- * one back and forth caused a garbage collection for almost every memtable.
+ * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so
+ * passing one back and forth caused a garbage collection for almost every memtable.
  */
 import { type LeanWorker, startLeanWorker } from "../../../lib/runtime/start-worker.ts";
 import type { SealedMemtable } from "../backend.ts";

@@ -142,7 +142,10 @@ function releaseMemory(): void {
   collectNow();
 }
 
-/** Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed read is left to recur. */
+/**
+ * Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed
+ * read is left to recur.
+ */
 function runMaintenance(action: () => void): void {
   try {
     claim.checkBlocking();

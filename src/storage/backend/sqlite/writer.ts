@@ -50,19 +50,25 @@ export interface WriterOptions extends ConnectionOptions {
 }
 
 /**
- * An idle writer checkpoints a WAL of this size. Recovering a smaller one is fast, whereas a checkpoint rewrites its pages
- * and syncs two files, a cost that every occasional write would incur.
+ * An idle writer checkpoints a WAL of this size. Recovering a smaller one is fast, whereas a checkpoint
+ * rewrites its pages and syncs two files, a cost that every occasional write would incur.
  */
 const idleWalBytesMax = 4 * 1024 * 1024;
 /** It also does so after a burst: if the WAL has grown by this much since the writer was last idle. */
 const burstWalBytes = 1024 * 1024;
-/** Defragmentation checkpoints a WAL of this size, which bounds both the disk space that it needs and each fsync. */
+/**
+ * Defragmentation checkpoints a WAL of this size, which bounds both the disk space that it needs and each
+ * fsync.
+ */
 const defragmentWalBytesMax = 1024 * 1024;
 /** Pages that one step of a defragmentation erases. */
 const erasePages = 256;
 /** The duration of one step that moves large values. */
 const moveValuesMs = 10;
-/** On a disk with little free space, the WAL is checkpointed at this fraction of it, but not below `smallWalBytes`. */
+/**
+ * On a disk with little free space, the WAL is checkpointed at this fraction of it, but not below
+ * `smallWalBytes`.
+ */
 const walFraction = 1 / 8;
 const smallWalBytes = 256 * 1024;
 /** A compaction is behind once this many times `backlogBytes` have been written since it started. */
@@ -70,7 +76,10 @@ const compactionBacklogs = 2;
 
 type CheckpointMode = "RESTART" | "TRUNCATE";
 
-/** The number of failed rebuilds that are remembered. It far exceeds the failed operations that the server keeps repeating. */
+/**
+ * The number of failed rebuilds that are remembered. It far exceeds the failed operations that the server
+ * keeps repeating.
+ */
 const lostRowsMax = 1024;
 
 export class SqliteWriter {
@@ -92,7 +101,10 @@ export class SqliteWriter {
   readonly #pages: PageFile;
   readonly #walWriteBack: WalWriteBack | undefined;
   readonly #headroom: Headroom;
-  /** The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated then. */
+  /**
+   * The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated
+   * then.
+   */
   #slackBytes = 0;
   /** The part of the used pages that the estimate still reported after the last defragmentation. */
   #slackBias = 0;
@@ -111,11 +123,17 @@ export class SqliteWriter {
    * The memtable that failed. Other memtables are rejected until it is written, to preserve their order.
    */
   #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
-  /** Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting error. */
+  /**
+   * Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting
+   * error.
+   */
   #isCheckpointOwed = false;
   #sizes: BackendSizes | undefined;
   #rebuiltRows = 0;
-  /** The corrupt rows that `rebuild` has failed to replace since the last compaction. Each attempt reads the entire store. */
+  /**
+   * The corrupt rows that `rebuild` has failed to replace since the last compaction. Each attempt reads the
+   * entire store.
+   */
   readonly #lostRows = new Set<string>();
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
@@ -132,7 +150,8 @@ export class SqliteWriter {
       this.#durable = this.#state;
       this.#pageSize = Number(pragmaValue(db, "page_size"));
       pragmaValue(db, `journal_size_limit = ${Math.floor(options.walBytesMax)}`);
-      // A corrupt cell pointer could otherwise lead to a deleted row, which still passes its checksum. This costs no I/O.
+      // A corrupt cell pointer could otherwise lead to a deleted row, which still passes its checksum. This
+      // costs no I/O.
       pragmaValue(db, "secure_delete = FAST");
       this.#seal = new SealWriter(db, file, this.#state);
       this.#keys = new KeyCollector(db, file);
@@ -270,7 +289,8 @@ export class SqliteWriter {
     const id = `${row.table} ${row.table === "log" ? row.seq : row.key}`;
     if (this.#lostRows.has(id) || !this.#canRetry) return false;
 
-    // A write that reads the new row may be acknowledged. After a power failure, its replay must not meet the corrupt row again.
+    // A write that reads the new row may be acknowledged. After a power failure, its replay must not meet the
+    // corrupt row again.
     const synchronous = pragmaValue(this.#db, "synchronous");
     if (this.#options.sync) pragmaValue(this.#db, "synchronous = FULL");
 
@@ -319,8 +339,8 @@ export class SqliteWriter {
 
   /**
    * Starts or continues a defragmentation for about `budgetMs`. Returns true when it is complete.
-   * @throws BackendIoError if the disk has no space for a step; BackendCorruptError. The completed steps are kept,
-   *   and writes can continue.
+   * @throws BackendIoError if the disk has no space for a step; BackendCorruptError. The completed steps are
+   *   kept, and writes can continue.
    */
   defragment(budgetMs: number, erases: boolean): boolean {
     const startMs = performance.now();
@@ -338,7 +358,9 @@ export class SqliteWriter {
     return Math.min(defragmentWalBytesMax, this.#options.walBytesMax) / 4;
   }
 
-  /** Runs `steps` with checkpoints in between. Fails instead of growing a WAL whose checkpoints are blocked. */
+  /**
+   * Runs `steps` with checkpoints in between. Fails instead of growing a WAL whose checkpoints are blocked.
+   */
   *#limitingWal(steps: Generator<void>): Generator<void> {
     for (const _ of steps) {
       if (this.#walBytes() >= 4 * this.#stepBytes) this.checkpoint();
@@ -384,7 +406,10 @@ export class SqliteWriter {
     throw new BackendIoError(this.file, reason, !hasSpaceForCheckpoint(this.#db, this.file));
   }
 
-  /** Moves blocks and pages from the ends of the files into free space, until each has at most the given free bytes. */
+  /**
+   * Moves blocks and pages from the ends of the files into free space, until each has at most the given free
+   * bytes.
+   */
   *#releaseSteps(keptPageBytes: number, keptValueBytes: number): Generator<void> {
     for (let done = false; !done; yield) {
       done = this.#values.gapBytes <= keptValueBytes;
@@ -408,8 +433,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Keeps the two files together within the quota while they take the given bytes. Neither can use the other's free
-   * space, so that is returned to the file system first. A failure is ignored: the server then raises NOSPACE.
+   * Keeps the two files together within the quota while they take the given bytes. Neither can use the
+   * other's free space, so that is returned to the file system first. A failure is ignored: the server then
+   * raises NOSPACE.
    */
   #fitQuota(addedPageBytes: number, addedValueBytes: number): void {
     try {
@@ -437,8 +463,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Checkpoints a WAL that exceeds `walBytesMax` or its share of the free disk space. If there is space, the file is
-   * reused, because overwriting and syncing its blocks costs less than allocating them again.
+   * Checkpoints a WAL that exceeds `walBytesMax` or its share of the free disk space. If there is space, the
+   * file is reused, because overwriting and syncing its blocks costs less than allocating them again.
    */
   checkpointIfDue(): void {
     const bytes = this.#walBytes();
@@ -495,7 +521,9 @@ export class SqliteWriter {
     });
   }
 
-  /** Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly. */
+  /**
+   * Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly.
+   */
   #runCheckpoint(mode: CheckpointMode): boolean {
     const timeoutMs = pragmaValue(this.#db, "busy_timeout");
     if (this.#isCheckpointBlocked) pragmaValue(this.#db, "busy_timeout = 20");
@@ -534,7 +562,10 @@ export class SqliteWriter {
     this.#durable = this.#state;
   }
 
-  /** Returns the previous sizes if they cannot be read: a committed transaction must not be reported as failed. */
+  /**
+   * Returns the previous sizes if they cannot be read: a committed transaction must not be reported as
+   * failed.
+   */
   sizes(): BackendSizes {
     try {
       const pageBytes = this.#pageCount.get()!.page_count * this.#pageSize;

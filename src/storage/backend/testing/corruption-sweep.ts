@@ -1,7 +1,7 @@
 /**
  * Corrupts a closed store one byte at a time. `checkOnce` must report corruption in any used byte, and reads
- * must either be correct or fail, also after a compaction, a defragmentation and a restart. A corrupt row must not fail
- * the other keys.
+ * must either be correct or fail, also after a compaction, a defragmentation and a restart. A corrupt row
+ * must not fail the other keys.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -151,11 +151,17 @@ export interface Trial {
   readonly read: "correct" | "rejected" | { readonly wrong: string };
   /** The outcome of the counts, which run only if the reads were correct. */
   readonly counted: "correct" | "rejected" | { readonly wrong: string } | undefined;
-  /** The outcome of reading everything after a compaction, a defragmentation and a restart, each of which may have failed. */
+  /**
+   * The outcome of reading everything after a compaction, a defragmentation and a restart, each of which may
+   * have failed.
+   */
   readonly maintained: Trial["read"];
   /** Whether `checkOnce` reports a problem after those steps. */
   readonly isStillReported: boolean;
-  /** If the byte is in one of `SweptStore.rows`: the other keys whose latest state cannot be read, even after a retry. */
+  /**
+   * If the byte is in one of `SweptStore.rows`: the other keys whose latest state cannot be read, even after
+   * a retry.
+   */
   readonly otherFailedKeys: readonly BinaryKey[];
 }
 
@@ -213,7 +219,10 @@ export async function tryByte(
   };
 }
 
-/** Reads every other key, and an absent one next to each key. As in the server, a failed read is retried, which may rebuild a row. */
+/**
+ * Reads every other key, and an absent one next to each key. As in the server, a failed read is retried,
+ * which may rebuild a row.
+ */
 async function failedKeysBesides(corrupt: BinaryKey, dir: string, expected: Expected): Promise<BinaryKey[]> {
   const backend = await openLocally(dir, { pageSize });
   let retry: Retry | undefined;

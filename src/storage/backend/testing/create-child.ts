@@ -1,4 +1,6 @@
-/** Creates and syncs a store, and exits without closing it. Arguments: directory, and optionally "bulk load". */
+/**
+ * Creates and syncs a store, and exits without closing it. Arguments: directory, and optionally "bulk load".
+ */
 import { HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
 

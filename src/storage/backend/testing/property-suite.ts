@@ -58,7 +58,10 @@ class Run {
     if (seed % 2 === 1) this.#keys = this.#keys.map((key) => this.#lengthen(key));
   }
 
-  /** Repeats each byte, so that keys share long prefixes, and end or differ around the lengths at which a backend splits them. */
+  /**
+   * Repeats each byte, so that keys share long prefixes, and end or differ around the lengths at which a
+   * backend splits them.
+   */
   #lengthen(key: BinaryKey): BinaryKey {
     const runs = [...key].map((byte) => byte.repeat(this.#random.pick([1, 1, 31, 32, 33, 500])));
     return "k".repeat(this.#random.pick([0, 255, 256, 1000])) + runs.join("");

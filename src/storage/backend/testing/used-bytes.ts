@@ -19,7 +19,9 @@ export function usedBytes(file: Buffer): Uint8Array {
   return new FileWalk(file).walk();
 }
 
-/** Whether XORing a byte with `change` only moves a divider of an interior page within a gap between rowids. */
+/**
+ * Whether XORing a byte with `change` only moves a divider of an interior page within a gap between rowids.
+ */
 export function movesDividerInGap(file: Buffer, offset: number, change: number): boolean {
   const walk = new FileWalk(file);
   walk.walk();
@@ -32,7 +34,10 @@ export function movesDividerInGap(file: Buffer, offset: number, change: number):
   return end === divider.end && divider.rowids.every((rowid) => rowid <= value === rowid <= divider.value);
 }
 
-/** The key of a cell in an interior page of a rowid table, in the bytes [start, end), with all rowids of that table. */
+/**
+ * The key of a cell in an interior page of a rowid table, in the bytes [start, end), with all rowids of that
+ * table.
+ */
 interface Divider {
   readonly start: number;
   readonly end: number;

@@ -1,7 +1,8 @@
 /** The WebSocket opening handshake (RFC 6455, 4.2) and the HTTP request derived from it. */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-// An alias of `ws`. Bun resolves that name to its own module, which accepts only sockets of Bun's HTTP server.
+// An alias of `ws`. Bun resolves that name to its own module, which accepts only sockets of Bun's HTTP
+// server.
 import { type WebSocket, WebSocketServer } from "ws-library";
 import {
   CompleteResponse,
@@ -25,8 +26,8 @@ const serverOptions = {
 };
 
 /**
- * Completes the handshake on `socket`. A message above `maxPayload` bytes closes the WebSocket with code 1009.
- * Returns undefined if the handshake is invalid or the socket is closed.
+ * Completes the handshake on `socket`. A message above `maxPayload` bytes closes the WebSocket with
+ * code 1009. Returns undefined if the handshake is invalid or the socket is closed.
  */
 export function acceptHandshake(
   { method, headers }: HttpRequestHead,

@@ -21,7 +21,9 @@ const CloseCode = { normal: 1000, goingAway: 1001, policyViolation: 1008, intern
 const closeReasonBytesMax = 123;
 const newline = Buffer.from("\n");
 
-/** The private fields in which `ws` buffers an incomplete message. It has no public way to report their size. */
+/**
+ * The private fields in which `ws` buffers an incomplete message. It has no public way to report their size.
+ */
 interface Receiver {
   readonly _buffers: readonly Buffer[];
   readonly _bufferedBytes: number;
@@ -43,7 +45,10 @@ export interface WebSocketOptions extends FetchService {
   readonly onBuffered: () => void;
 }
 
-/** `ws` reads the socket. The HTTP/1.1 connection that was upgraded still pauses it, and passes on its other events. */
+/**
+ * `ws` reads the socket. The HTTP/1.1 connection that was upgraded still pauses it, and passes on its other
+ * events.
+ */
 export class WebSocketConnection implements BodySource {
   readonly #socket: Duplex;
   readonly #webSocket: WebSocket;
@@ -52,7 +57,10 @@ export class WebSocketConnection implements BodySource {
   readonly #body: BodyQueue;
   /** The incomplete message. */
   #charge: MessageCharge;
-  /** The reservation of a complete message. It lasts until the handler has processed the message, so that other senders wait. */
+  /**
+   * The reservation of a complete message. It lasts until the handler has processed the message, so that
+   * other senders wait.
+   */
   #delivered: MessageCharge | undefined;
   /** Set while the sender of a large message is being identified, and once a message has been denied. */
   #isBlocked = false;

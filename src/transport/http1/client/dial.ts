@@ -20,7 +20,10 @@ export interface TlsSource {
   serverIdentityError?(socket: TLSSocket, handshake?: ConnectionOptions): string | undefined;
 }
 
-/** Returns the address to dial in place of `url`. A local cluster routes connections through its relays with it. */
+/**
+ * Returns the address to dial in place of `url`. A local cluster routes connections through its relays with
+ * it.
+ */
 export type Redirect = (url: EtcdUrl) => EtcdUrl;
 
 export interface DialOptions {

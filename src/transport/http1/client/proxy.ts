@@ -1,4 +1,7 @@
-/** Selects an HTTP proxy from `http_proxy`, `https_proxy` and `no_proxy`: for S3 by the AWS CLI's rules, and for gRPC by Go's. */
+/**
+ * Selects an HTTP proxy from `http_proxy`, `https_proxy` and `no_proxy`: for S3 by the AWS CLI's rules, and
+ * for gRPC by Go's.
+ */
 
 import { BlockList, isIP } from "node:net";
 import { isLoopback } from "../../../lib/loopback.ts";
@@ -21,9 +24,11 @@ const withoutBrackets = (host: string): string => host.replace(/^\[(.*)\]$/, "$1
 export const defaultPort = (protocol: string): number => (protocol === "https:" ? 443 : 80);
 
 /**
- * Returns the proxy for a destination, or undefined for a direct connection. Lower-case variables take precedence.
+ * Returns the proxy for a destination, or undefined for a direct connection. Lower-case variables take
+ * precedence.
  * @param protocol `http:` or `https:`.
- * @throws Error if the variable is not an HTTP or HTTPS URL. The message omits the value, which may contain a password.
+ * @throws Error if the variable is not an HTTP or HTTPS URL. The message omits the value, which may contain a
+ * password.
  */
 export function proxyFor(
   env: Environment,
@@ -49,8 +54,9 @@ export function proxyFor(
 }
 
 /**
- * Returns the proxy for a gRPC server, or undefined for a direct connection. As in grpc-go, `HTTPS_PROXY` also applies without TLS,
- * upper-case variables take precedence, an invalid value is ignored, and loopback is always direct.
+ * Returns the proxy for a gRPC server, or undefined for a direct connection. As in grpc-go, `HTTPS_PROXY`
+ * also applies without TLS, upper-case variables take precedence, an invalid value is ignored, and loopback
+ * is always direct.
  */
 export function grpcProxyFor(env: Environment, hostname: string, port: number): HttpProxy | undefined {
   const read = (name: string): string => (env[name] || env[name.toLowerCase()] || "").trim();
@@ -74,7 +80,8 @@ function parseProxyUrl(value: string): HttpProxy | undefined {
   const url = URL.parse(value.includes("://") ? value : `http://${value}`);
   if (url === null || !/^https?:$/.test(url.protocol)) return undefined;
 
-  // An unescaped "/", "?" or "#" in the password would turn the user name and password into the host and port.
+  // An unescaped "/", "?" or "#" in the password would turn the user name and password into the host and
+  // port.
   if (/@/.test(url.pathname + url.search + url.hash)) return undefined;
 
   const { unescape: percentDecode } = process.getBuiltinModule("node:querystring");
@@ -89,7 +96,9 @@ function parseProxyUrl(value: string): HttpProxy | undefined {
   };
 }
 
-/** An exclusion is `*`, a CIDR range, or a domain (including its subdomains) or address with an optional port. */
+/**
+ * An exclusion is `*`, a CIDR range, or a domain (including its subdomains) or address with an optional port.
+ */
 function matches(exclusion: string, host: string, port: number): boolean {
   if (exclusion === "*") return true;
   const [, network, bits] = /^(.+)\/(\d+)$/.exec(exclusion) ?? [];

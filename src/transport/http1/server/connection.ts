@@ -34,8 +34,8 @@ export interface Http1Host {
   /** The sockets that close after their next response. */
   readonly drained?: WeakSet<Socket>;
   /**
-   * If set, `100 Continue` is sent only once the handler reads the body, and a response that precedes the end of the body closes the
-   * connection.
+   * If set, `100 Continue` is sent only once the handler reads the body, and a response that precedes the end
+   * of the body closes the connection.
    */
   readonly readsOnDemand?: boolean;
   /** The connection has started a request. */
@@ -352,8 +352,9 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   /**
-   * Sends the head of a chunked response, and returns the socket to which the caller writes the encoded chunks. From then on the
-   * connection is neither charged nor delayed. It serves no further request, and closes on any input.
+   * Sends the head of a chunked response, and returns the socket to which the caller writes the encoded
+   * chunks. From then on the connection is neither charged nor delayed. It serves no further request, and
+   * closes on any input.
    */
   takeOver(status: number, fields: HeaderFields): Socket {
     const { response } = this.#exchange!;

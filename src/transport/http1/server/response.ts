@@ -78,7 +78,9 @@ export class Http1Response implements ResponseSink {
     if (!hasBody) this.end();
   }
 
-  /** Decides how a response without a Content-Length ends. Returns the header line that declares it, if any. */
+  /**
+   * Decides how a response without a Content-Length ends. Returns the header line that declares it, if any.
+   */
   #chooseFraming(status: number, hasBody: boolean): string {
     if (!hasBody) {
       const isNeverFollowedByBody = this.#framing.isHead || status === 204 || status === 304;
@@ -179,7 +181,9 @@ export class Http1Response implements ResponseSink {
     }
   }
 
-  /** Copies `before`, `parts` and `suffix`, which have `totalBytes` together, into one buffer, and sends it. */
+  /**
+   * Copies `before`, `parts` and `suffix`, which have `totalBytes` together, into one buffer, and sends it.
+   */
   #sendJoined(before: string, parts: readonly Uint8Array[], suffix: string, totalBytes: number): void {
     const connection = this.#connection;
     shared ??= Buffer.allocUnsafeSlow(sharedBytes);

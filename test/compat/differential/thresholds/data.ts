@@ -7,7 +7,10 @@ import { bytes, numbered } from "../requests.ts";
 export type Op = MessageInitShape<typeof rpc.RequestOpSchema>;
 export type RangeInit = MessageInitShape<typeof rpc.RangeRequestSchema>;
 
-/** The ends of a plain key, of the literal bytes after each code, and of the first two tails. See `long-keys.ts` of the SQLite backend. */
+/**
+ * The ends of a plain key, of the literal bytes after each code, and of the first two tails. See
+ * `long-keys.ts` of the SQLite backend.
+ */
 const keyThresholds = [256, 288, 320, 4352, 4384, 74_528, 74_560];
 /** Values move to their own file at 2 KiB, where they take blocks of 512 bytes. */
 const valueThresholds = [1, 1, 100, 2048, 2560, 9000];
@@ -117,7 +120,10 @@ export class RoundData {
     return threshold + this.#random.between(-1, 1);
   }
 
-  /** Long keys consist of one repeated byte, with up to two others near thresholds, so they branch from each other there. */
+  /**
+   * Long keys consist of one repeated byte, with up to two others near thresholds, so they branch from each
+   * other there.
+   */
   #longKey(): string {
     const random = this.#random;
     let key = this.prefix.padEnd(this.#near(random.pick(keyThresholds)) + random.pick([0, 0, 40]), "m");

@@ -1,4 +1,7 @@
-/** A watch that resumes after a lost connection as clientv3 does, and records a digest of each revision's events. */
+/**
+ * A watch that resumes after a lost connection as clientv3 does, and records a digest of each revision's
+ * events.
+ */
 import { createHash } from "node:crypto";
 import { type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import {
@@ -16,7 +19,9 @@ export type WatchInit = MessageInitShape<typeof WatchCreateRequestSchema> & { st
 const retryMs = 100;
 
 export class ResumedWatch {
-  /** One line for each revision of each response, so a revision that was divided without `fragment` has two. */
+  /**
+   * One line for each revision of each response, so a revision that was divided without `fragment` has two.
+   */
   readonly #lines: string[] = [];
   readonly #client: TestClient;
   readonly #request: WatchInit;

@@ -1,6 +1,6 @@
 /**
- * One seed of `--only thresholds`. A single etcd is the reference for three members, which also suffer a fault during each large
- * deletion. Their IDs and terms differ, so responses are compared without those.
+ * One seed of `--only thresholds`. A single etcd is the reference for three members, which also suffer a
+ * fault during each large deletion. Their IDs and terms differ, so responses are compared without those.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";

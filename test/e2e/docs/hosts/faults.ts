@@ -1,4 +1,7 @@
-/** Injects faults, and requires `ctl status` and the console to name each one, and to show no problem after its remedy. */
+/**
+ * Injects faults, and requires `ctl status` and the console to name each one, and to show no problem after
+ * its remedy.
+ */
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { launchChromium } from "../../browser/chromium.ts";

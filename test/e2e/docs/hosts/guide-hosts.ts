@@ -46,7 +46,10 @@ export class GuideHosts {
     for (const host of this.hosts) await host.must(script, input);
   }
 
-  /** Runs `body` while a client writes with the current `ctl()`, and requires every acknowledged key afterwards. Resolves with the failures. */
+  /**
+   * Runs `body` while a client writes with the current `ctl()`, and requires every acknowledged key
+   * afterwards. Resolves with the failures.
+   */
   async underWrites(client: Host, ctl: () => string, body: () => Promise<void>): Promise<string[]> {
     const [keys, failures]: [string[], string[]] = [[], []];
     let isDone = false;

@@ -95,7 +95,10 @@ class KubeWriter {
   }
 }
 
-/** Runs etcdctl on `host` with the files in `dir`, and the CAs in `caDir`, so that only the certificate can be the obstacle. */
+/**
+ * Runs etcdctl on `host` with the files in `dir`, and the CAs in `caDir`, so that only the certificate can be
+ * the obstacle.
+ */
 async function isAdmitted(host: Host, target: Host, dir: string, caDir: string): Promise<boolean> {
   assert.ok(existsSync(join(host.home, dir, "kube.key")));
   const files = `--cacert ${caDir}/ca.crt --cert ${dir}/kube.crt --key ${dir}/kube.key`;

@@ -1,4 +1,6 @@
-/** Adds, replaces, moves and removes hosts, and rebuilds a cluster, with the commands of "Routine operations". */
+/**
+ * Adds, replaces, moves and removes hosts, and rebuilds a cluster, with the commands of "Routine operations".
+ */
 import assert from "node:assert/strict";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { type GuideHosts, ready } from "./guide-hosts.ts";

@@ -1,4 +1,7 @@
-/** `npm run suite -- hosts`: follows the guides for several hosts in separate namespaces, and injects faults there. Needs root. */
+/**
+ * `npm run suite -- hosts`: follows the guides for several hosts in separate namespaces, and injects faults
+ * there. Needs root.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";

@@ -12,7 +12,9 @@ export interface Document {
   readonly workDir: "clone" | "empty";
   /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
-  /** The document assumes a PostgreSQL server with TLS. `PGPORT` has its port, and `DATABASE_CA` its CA file. */
+  /**
+   * The document assumes a PostgreSQL server with TLS. `PGPORT` has its port, and `DATABASE_CA` its CA file.
+   */
   readonly hasPostgres?: true;
   /** The document may require a newer Node version than the host has. */
   readonly needsNewNode?: true;

@@ -21,7 +21,9 @@ stop() { kill $server; wait $server || true; }
 const withPassword = (password: string, commands: string): string =>
   commands.replace(/^(?:\w+=\S+ )?etclite ctl/gm, `printf '${password}\\n${password}\\n' | $&`);
 
-/** Linux sends from 127.0.0.1 to every loopback address, so member certificates must also list that address. */
+/**
+ * Linux sends from 127.0.0.1 to every loopback address, so member certificates must also list that address.
+ */
 const certificates = (page: CodeBlocks): string =>
   page.take("openssl req -x509").replace("IP:10.0.0.$i", "$&,IP:127.0.0.1");
 
@@ -52,7 +54,10 @@ etclite ctl --user root:new user list`;
   return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
 }
 
-/** Stand-ins for the commands of a Debian host, and a configuration file. The systemd suite runs the restores on the real package. */
+/**
+ * Stand-ins for the commands of a Debian host, and a configuration file. The systemd suite runs the restores
+ * on the real package.
+ */
 const debianHost = `mkdir -p etc lib/data backups
 cat > etc/etclite.yml <<END
 data-dir: lib/data
@@ -147,7 +152,9 @@ ${page
   .replace(/"20\d\d-/, '"2000-')}`;
 }
 
-/** etclite's export supplies the etcd data directory. The `clients` suite migrates the data of a real etcd. */
+/**
+ * etclite's export supplies the etcd data directory. The `clients` suite migrates the data of a real etcd.
+ */
 function moving(page: CodeBlocks): string {
   const script = `${serverFunctions}etcdctl() { etclite ctl "$@"; }
 start

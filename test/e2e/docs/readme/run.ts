@@ -102,12 +102,16 @@ async function runDocument(document: Document): Promise<void> {
   }
 }
 
-/** The README runs its servers in the foreground. Here each runs in the background and replaces the previous one. */
+/**
+ * The README runs its servers in the foreground. Here each runs in the background and replaces the previous
+ * one.
+ */
 function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports);
   if (path !== "README.md") return script;
   const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
-  // The shell that npm starts does not forward signals, so the server of `npm start` is found by its arguments.
+  // The shell that npm starts does not forward signals, so the server of `npm start` is found by its
+  // arguments.
   const serve = `serve() {
   if [ -n "\${server:-}" ]; then pkill -f '^bun .* --listen-client-urls ${client} '; wait $server || true; fi
   "$@" & server=$!

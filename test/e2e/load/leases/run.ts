@@ -1,4 +1,7 @@
-/** `npm run suite -- leases`: clientv3 keeps many leases alive in a cluster whose members are 25 ms apart, and none is lost. */
+/**
+ * `npm run suite -- leases`: clientv3 keeps many leases alive in a cluster whose members are 25 ms apart, and
+ * none is lost.
+ */
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";

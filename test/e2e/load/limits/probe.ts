@@ -1,9 +1,9 @@
 /**
- * A process that measures a server from outside. It requests `/version` in a loop on one connection and samples the server's
- * RSS. For each IPC message it reports the maxima since the previous one.
+ * A process that measures a server from outside. It requests `/version` in a loop on one connection and
+ * samples the server's RSS. For each IPC message it reports the maxima since the previous one.
  *
- * Time that the server's main thread or this process spent waiting for a CPU is subtracted from each latency, so that other
- * load on the host does not count as event-loop delay. Linux only.
+ * Time that the server's main thread or this process spent waiting for a CPU is subtracted from each latency,
+ * so that other load on the host does not count as event-loop delay. Linux only.
  */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

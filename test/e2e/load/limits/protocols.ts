@@ -1,4 +1,7 @@
-/** A minimal client for each protocol of the client port. They count response bytes and do not decode messages. */
+/**
+ * A minimal client for each protocol of the client port. They count response bytes and do not decode
+ * messages.
+ */
 import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { gatewayPaths } from "../../../../src/api/http/json/paths.ts";

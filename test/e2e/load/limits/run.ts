@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- limits`: calls every method over every protocol with its largest request and response, while another
- * process measures the server's event-loop delay and RSS.
+ * `npm run suite -- limits`: calls every method over every protocol with its largest request and response,
+ * while another process measures the server's event-loop delay and RSS.
  */
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";

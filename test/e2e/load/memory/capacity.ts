@@ -1,6 +1,7 @@
 /**
- * Whatever etcd serves in N MiB of anonymous memory, etclite serves with a limit of N + 32 MiB. Each workload grows until etclite
- * rejects it, and then etcd gets as much. The full member must keep its clients and its limit, and serve heavy load from new clients.
+ * Whatever etcd serves in N MiB of anonymous memory, etclite serves with a limit of N + 32 MiB. Each workload
+ * grows until etclite rejects it, and then etcd gets as much. The full member must keep its clients and its
+ * limit, and serve heavy load from new clients.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -1,4 +1,6 @@
-/** Requests, connections and failures that leave a cluster's data as it was, however often they are repeated. */
+/**
+ * Requests, connections and failures that leave a cluster's data as it was, however often they are repeated.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";

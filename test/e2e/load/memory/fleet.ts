@@ -27,7 +27,10 @@ export class Fleet {
     return this.#clients.at(-1)!;
   }
 
-  /** Posts JSON on a new connection, which stays open. Resolves to the start of the response, which must include `expected`. */
+  /**
+   * Posts JSON on a new connection, which stays open. Resolves to the start of the response, which must
+   * include `expected`.
+   */
   post(path: string, json: object, expected = '"header"'): Promise<string> {
     const socket = connect(this.#server.clientPort, "127.0.0.1").on("error", () => {});
     this.#sockets.push(socket);
@@ -92,7 +95,10 @@ export class Fleet {
 export interface Workload {
   /** The number of items that one call of `add` creates. */
   readonly batch: number;
-  /** Set if the items are idle connections, of which a full server replaces the latest instead of rejecting a new one. */
+  /**
+   * Set if the items are idle connections, of which a full server replaces the latest instead of rejecting a
+   * new one.
+   */
   readonly isReplaced?: boolean;
   /** `add` rejects if the server does. `release` frees an item. */
   start(fleet: Fleet): Promise<{ add(round: number): Promise<unknown>; release?(): Promise<unknown> }>;

@@ -1,4 +1,7 @@
-/** Repeats each kind of request, connection and failure on three members with TLS, and compares heap snapshots. */
+/**
+ * Repeats each kind of request, connection and failure on three members with TLS, and compares heap
+ * snapshots.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
@@ -16,12 +19,21 @@ import { repeat } from "./workloads.ts";
 
 /** On a busy host, more concurrent handshakes than this would time out. */
 const callers = 24;
-/** These repetitions precede the first snapshot. They load the code, and fill the tail of the Raft log with entries of their size. */
+/**
+ * These repetitions precede the first snapshot. They load the code, and fill the tail of the Raft log with
+ * entries of their size.
+ */
 const warmUps = 3000;
-/** A leak takes at least one object or one slot of 8 bytes per repetition, on the third of them that a member receives. */
+/**
+ * A leak takes at least one object or one slot of 8 bytes per repetition, on the third of them that a member
+ * receives.
+ */
 const objectsPerRepetitionMax = 1 / 10;
 const bytesPerRepetitionMax = 2;
-/** Heaps of the same member differ by this much without any leak, because of the tail of the Raft log and the pools of buffers. */
+/**
+ * Heaps of the same member differ by this much without any leak, because of the tail of the Raft log and the
+ * pools of buffers.
+ */
 const noise = { objects: 4000, bytes: 256 * 1024, bufferBytes: 4 * 1024 * 1024, descriptors: 8 };
 /** Caches of bounded size, such as that of absent keys, are released within this time. */
 const settleMs = 90_000;
@@ -40,7 +52,9 @@ interface HeapSnapshot {
   readonly strings: readonly string[];
 }
 
-/** Measures the heap after a full collection, which the snapshot starts with. Saves the snapshot in `file`. */
+/**
+ * Measures the heap after a full collection, which the snapshot starts with. Saves the snapshot in `file`.
+ */
 async function usageOf({ url, server }: ClusterMember, ca: string, file: string): Promise<Usage> {
   const descriptors = readdirSync(`/proc/${server!.pid}/fd`).length;
   const response = new Promise<NodeJS.ReadableStream>((resolve, reject) =>

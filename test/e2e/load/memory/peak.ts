@@ -20,7 +20,10 @@ export async function peakDuring(
   return peakBytes;
 }
 
-/** Returns NaN, which fails every comparison, for a process that has died. Throwing in the timer would abort the suite. */
+/**
+ * Returns NaN, which fails every comparison, for a process that has died. Throwing in the timer would abort
+ * the suite.
+ */
 function anonymousBytes(server: ServerProcess): number {
   try {
     return server.anonymousBytes();

@@ -1,7 +1,8 @@
 /**
- * `npm run suite -- memory`: under heavy load with `--memory-limit`, no request fails, and the anonymous memory of every
- * member, sampled from /proc, stays below the limit. Under light load, machine code stays below etcd's, also a minute after a burst.
- * `--load capacity` fills a member with clients; see capacity.ts. `--load leaks` repeats operations; see leaks.ts.
+ * `npm run suite -- memory`: under heavy load with `--memory-limit`, no request fails, and the anonymous
+ * memory of every member, sampled from /proc, stays below the limit. Under light load, machine code stays
+ * below etcd's, also a minute after a burst. `--load capacity` fills a member with clients; see capacity.ts.
+ * `--load leaks` repeats operations; see leaks.ts.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

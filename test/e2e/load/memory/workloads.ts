@@ -113,7 +113,8 @@ export const workloads: Readonly<
   },
   "two watchers that replay 100 MB": (clients) =>
     Promise.all(clients.slice(0, 2).map((client) => watchObjects(client, objects))),
-  // With Bun's node:http2 as the client, some of these calls would be reset: it ignores smaller windows on open streams.
+  // With Bun's node:http2 as the client, some of these calls would be reset: it ignores smaller windows on
+  // open streams.
   "150 concurrent puts of 1 MB": (_, urls) => {
     const clients = urls.map((url) => new Client({ endpoints: [url] }));
     const request = { key: Buffer.from("large"), value: randomBytes(1_000_000) };

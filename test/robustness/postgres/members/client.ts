@@ -11,7 +11,10 @@ export async function isHealthy({ clientPort }: ClusterMember): Promise<boolean>
   return (await httpGet(clientPort, "/health")).status === 200;
 }
 
-/** Resolves to the call's result or to its gRPC error, so that the call can stay pending while the check continues. */
+/**
+ * Resolves to the call's result or to its gRPC error, so that the call can stay pending while the check
+ * continues.
+ */
 export const outcomeOf = <T>(call: Promise<T>): Promise<T | GrpcError> =>
   call.catch((cause) => {
     if (cause instanceof GrpcError) return cause;

@@ -1,4 +1,7 @@
-/** Mistakes in the flags, the database or the data directory: the member exits with a clear error, and changes nothing. */
+/**
+ * Mistakes in the flags, the database or the data directory: the member exits with a clear error, and changes
+ * nothing.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -29,7 +32,10 @@ const contentsOf = ({ database }: SharedLogCluster) =>
     FROM pg_namespace LEFT JOIN pg_tables ON schemaname = nspname
     WHERE nspname !~ '^pg_|^information_schema$' ORDER BY 1, 2`);
 
-/** Starts `member`, by default one without data, and asserts that it exits with `expected` as its last message. */
+/**
+ * Starts `member`, by default one without data, and asserts that it exits with `expected` as its last
+ * message.
+ */
 async function assertRejected(
   scene: SharedLogCluster,
   expected: RegExp,

@@ -31,7 +31,9 @@ async function writeUnreplicated(scene: SharedLogCluster, member: ClusterMember)
   return member.client.status();
 }
 
-/** Asserts that the cluster has moved past what a client has `seen` at `member`, and that only `keys` remain. */
+/**
+ * Asserts that the cluster has moved past what a client has `seen` at `member`, and that only `keys` remain.
+ */
 async function assertRecovered(
   scene: SharedLogCluster,
   member: ClusterMember,
@@ -58,8 +60,8 @@ async function assertRecovered(
 }
 
 /**
- * Pauses the only member, fails over, and lets a new member claim the shorter log and write to it. The lost term is higher
- * than that claim, so the term must be raised on purpose.
+ * Pauses the only member, fails over, and lets a new member claim the shorter log and write to it. The lost
+ * term is higher than that claim, so the term must be raised on purpose.
  */
 async function diverge(scene: SharedLogCluster) {
   const [member] = await scene.roles();

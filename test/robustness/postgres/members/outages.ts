@@ -1,4 +1,7 @@
-/** Outages and failovers of a database with a synchronous standby, which lose nothing, and each way to connect to it. */
+/**
+ * Outages and failovers of a database with a synchronous standby, which lose nothing, and each way to connect
+ * to it.
+ */
 
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
@@ -12,7 +15,10 @@ import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.
 
 const awaitsStandby = "wait_event = 'SyncRep'";
 
-/** Takes the database away for 13 s with `begin` and `end`, while a client renews a lease of 3 s at each member. */
+/**
+ * Takes the database away for 13 s with `begin` and `end`, while a client renews a lease of 3 s at each
+ * member.
+ */
 async function leasesSurvive(
   scene: SharedLogCluster,
   begin: () => unknown,

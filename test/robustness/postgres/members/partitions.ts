@@ -17,7 +17,8 @@ const cutFromEachOther: Check = {
     const { raftTerm } = await leader.client.status();
     scene.network.cut(leader.name, follower.name, "hold");
     scene.network.cut(follower.name, leader.name, "hold");
-    // Writes would also keep the follower from claiming, so the cluster is idle for three of its longest timeouts.
+    // Writes would also keep the follower from claiming, so the cluster is idle for three of its longest
+    // timeouts.
     await sleep(6_000);
     assert.equal(await isHealthy(follower), false);
     for (const value of ["1", "2", "3"]) {
@@ -53,7 +54,10 @@ const unreachableNewcomer: Check = {
   },
 };
 
-/** Cuts `member` from the database while a write to it is in flight, and heals the cut after `other` has written. */
+/**
+ * Cuts `member` from the database while a write to it is in flight, and heals the cut after `other` has
+ * written.
+ */
 async function cutFromLog(
   scene: SharedLogCluster,
   member: ClusterMember,

@@ -57,7 +57,10 @@ async function writeLost(member: ClusterMember) {
   return member.client.status();
 }
 
-/** Asserts that the members serve the backup, and that a client that has `seen` more cannot overlook the restore. */
+/**
+ * Asserts that the members serve the backup, and that a client that has `seen` more cannot overlook the
+ * restore.
+ */
 async function assertRestored(
   scene: SharedLogCluster,
   seen: { revision: number; raftTerm: number },

@@ -37,7 +37,9 @@ export class SharedLogCluster {
     this.dir = dir;
   }
 
-  /** Returns the leader and then the followers. With fewer than three members, ignore the rest of the tuple. */
+  /**
+   * Returns the leader and then the followers. With fewer than three members, ignore the rest of the tuple.
+   */
   async roles(): Promise<[ClusterMember, ClusterMember, ClusterMember]> {
     const leader = await this.cluster.waitForLeader();
     const followers = this.cluster.members.filter((member) => member !== leader);
@@ -77,8 +79,8 @@ export class SharedLogCluster {
   }
 
   /**
-   * Asserts that each running member accepts a write and that all have the same history, and returns the other keys.
-   * Unless `hasLostWrites`, also asserts that no member has reacted to a loss.
+   * Asserts that each running member accepts a write and that all have the same history, and returns the
+   * other keys. Unless `hasLostWrites`, also asserts that no member has reacted to a loss.
    */
   async agreedKeys({ hasLostWrites = false } = {}): Promise<Record<string, string>> {
     const members = this.cluster.members.filter(({ isUp }) => isUp);

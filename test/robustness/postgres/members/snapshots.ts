@@ -1,4 +1,7 @@
-/** Snapshots and trimming. The leader uploads a snapshot for every 64 MiB of log, so these checks write large values. */
+/**
+ * Snapshots and trimming. The leader uploads a snapshot for every 64 MiB of log, so these checks write large
+ * values.
+ */
 import assert from "node:assert/strict";
 import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
@@ -55,7 +58,10 @@ class Filler {
   }
 }
 
-/** Makes each `event` on `table` wait while the test holds the advisory lock `key`. Failover keeps no such lock. */
+/**
+ * Makes each `event` on `table` wait while the test holds the advisory lock `key`. Failover keeps no such
+ * lock.
+ */
 const pauseScript = (event: string, table: string, key: string) => `
   CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql
     AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(${key}); RETURN coalesce(NEW, OLD); END';

@@ -38,7 +38,10 @@ class Backup {
     return state;
   }
 
-  /** Restores into a new shared log or a data directory, and resolves to the state of a server that starts from there. */
+  /**
+   * Restores into a new shared log or a data directory, and resolves to the state of a server that starts
+   * from there.
+   */
   async restore(into: "log" | "dir", ...flags: readonly string[]): Promise<State> {
     const site = this.#site;
     const name = `restored-${++this.#restores}`;
@@ -83,7 +86,10 @@ async function acrossMembers(site: MigrationServers): Promise<void> {
   assert.equal(bumped.revision, latest.revision + 1e12);
 }
 
-/** Runs a member that writes, and then removes its entries from the log, as a failover to a lagging replica would. */
+/**
+ * Runs a member that writes, and then removes its entries from the log, as a failover to a lagging replica
+ * would.
+ */
 async function loseWrites(site: MigrationServers, { schema, flags }: Log, backup: Backup): Promise<State> {
   const [end] = await site.postgres.sql<{ max: string }>(`SELECT max(last_index) FROM ${schema}.log`);
   const member = await site.start("member", [...flags, ...backup.flags]);
@@ -95,7 +101,10 @@ async function loseWrites(site: MigrationServers, { schema, flags }: Log, backup
   return lost;
 }
 
-/** Loses writes that were backed up to `lostTo`, lets the member recover with a revision jump, and writes again. */
+/**
+ * Loses writes that were backed up to `lostTo`, lets the member recover with a revision jump, and writes
+ * again.
+ */
 async function jump(site: MigrationServers, backup: Backup, lostTo: Backup) {
   const log = site.newLog();
   const start = () => site.start("member", [...log.flags, ...backup.flags]);

@@ -1,4 +1,7 @@
-/** Writes data of every kind to a server, and reads back all that a client can observe of it. etcd and etclite are treated alike. */
+/**
+ * Writes data of every kind to a server, and reads back all that a client can observe of it. etcd and etclite
+ * are treated alike.
+ */
 import { postJson } from "../../../framework/http.ts";
 import type { ServerProcess } from "../../../framework/server-process.ts";
 
@@ -36,8 +39,8 @@ export async function fill(server: ServerProcess): Promise<void> {
 }
 
 /**
- * Adds a user with a role, a lease, and keys that are created, overwritten and deleted. The first and the last request create
- * revisions, so a revision identifies the state between two calls.
+ * Adds a user with a role, a lease, and keys that are created, overwritten and deleted. The first and the
+ * last request create revisions, so a revision identifies the state between two calls.
  */
 export async function write(server: ServerProcess, name: string): Promise<void> {
   const call = await asRoot(server);

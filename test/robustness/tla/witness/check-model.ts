@@ -1,4 +1,7 @@
-/** Checks Pair.tla exhaustively: the design keeps every invariant, and each wrong variant violates the expected one. */
+/**
+ * Checks Pair.tla exhaustively: the design keeps every invariant, and each wrong variant violates the
+ * expected one.
+ */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -11,8 +11,8 @@ async function countKeys({ client }: SimSharedLogCluster, member: SimMember): Pr
 }
 
 /**
- * `ahead` acknowledges a write after `lostClaims` further terms, and is paused. The store loses that write, and a new member
- * continues the log without it. Returns that member, and the header of the lost write.
+ * `ahead` acknowledges a write after `lostClaims` further terms, and is paused. The store loses that write,
+ * and a new member continues the log without it. Returns that member, and the header of the lost write.
  */
 async function fork(stage: SimSharedLogCluster, ahead: SimMember, lostClaims: number) {
   const { client, database } = stage;
@@ -46,7 +46,9 @@ async function assertRebuilt(
   assert.equal(resumed.compactRevision, Number(header!.revision));
 }
 
-/** Fails over to `version` just before the leader's next statement of that name. Then only the store is left. */
+/**
+ * Fails over to `version` just before the leader's next statement of that name. Then only the store is left.
+ */
 async function failOverBefore(
   stage: SimSharedLogCluster,
   leader: SimMember,

@@ -19,7 +19,10 @@ const interruptions: Record<string, Interruption> = {
   },
 };
 
-/** Sends five puts a second to each member, as a client that requires a leader. Each must be applied exactly once. */
+/**
+ * Sends five puts a second to each member, as a client that requires a leader. Each must be applied exactly
+ * once.
+ */
 async function writeThrough(stage: SimSharedLogCluster, ms: number): Promise<void> {
   const { client, cluster } = stage;
   client.network.timeoutMs = 10_000;

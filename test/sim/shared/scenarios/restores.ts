@@ -17,7 +17,10 @@ async function writeLost(stage: SimSharedLogCluster, member: SimMember) {
   return header!;
 }
 
-/** Asserts that `member` serves the backup, and that a client that has seen `lost` cannot overlook the restore. */
+/**
+ * Asserts that `member` serves the backup, and that a client that has seen `lost` cannot overlook the
+ * restore.
+ */
 async function assertRestored(
   stage: SimSharedLogCluster,
   member: SimMember,

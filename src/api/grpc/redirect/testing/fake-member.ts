@@ -1,4 +1,6 @@
-/** A member of a cluster of three whose condition a test sets, with the real `Availability` on a fake clock. */
+/**
+ * A member of a cluster of three whose condition a test sets, with the real `Availability` on a fake clock.
+ */
 
 import { type MemberId, noMember } from "../../../../lib/ids.ts";
 import { FakeClock } from "../../../../lib/testing/fake-clock.ts";

@@ -8,7 +8,10 @@ import { withDefaultCas } from "../../../../transport/tls/default-cas.ts";
 const timeoutMs = 10_000;
 const bytesMax = 64 * 1024 * 1024;
 
-/** Rejects if the server is unreachable, times out, responds with a status other than 200, or sends more than 64 MiB. */
+/**
+ * Rejects if the server is unreachable, times out, responds with a status other than 200, or sends more than
+ * 64 MiB.
+ */
 export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | undefined): Promise<string> {
   const scheme = tls === undefined ? "http" : "https";
   const url = new URL("/metrics", /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);

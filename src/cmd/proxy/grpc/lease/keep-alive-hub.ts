@@ -15,7 +15,8 @@ import { identityOf } from "../watch/watch-hub.ts";
 
 const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 /**
- * The coalescing window, as a fraction of the TTL. It applies only if another client renewed the lease recently.
+ * The coalescing window, as a fraction of the TTL. It applies only if another client renewed the lease
+ * recently.
  */
 const coalesceFraction = 0.1;
 const coalesceMsMax = 500;
@@ -167,7 +168,10 @@ export class KeepAliveSession {
     for (const renewer of new Set(failed)) renewer.onFailed(endError);
   }
 
-  /** Call when a client's stream closes. Its pending renewals still run, unless it was the session's last user. */
+  /**
+   * Call when a client's stream closes. Its pending renewals still run, unless it was the session's last
+   * user.
+   */
   release(): void {
     this.users--;
     if (this.users > 0) return;

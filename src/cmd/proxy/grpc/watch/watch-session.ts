@@ -20,7 +20,10 @@ export interface GroupOptions {
   readonly noPut: boolean;
   readonly noDelete: boolean;
   readonly prevKv: boolean;
-  /** The name of the clients' session. Watches of different tokens are never shared, so the server authorizes each one. */
+  /**
+   * The name of the clients' session. Watches of different tokens are never shared, so the server authorizes
+   * each one.
+   */
   readonly session: string;
 }
 
