@@ -1,9 +1,9 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { stackOf } from "../lib/caught.ts";
-import { restartWithinReservationLimit } from "../lib/runtime/memory/reservation-limit.ts";
 import { exitOnSignalsAsProcessOne, resetFatalSignals } from "../lib/runtime/process/fatal-signals.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/process/harmless-signals.ts";
 import { recordInheritedFds } from "../lib/runtime/process/inherited-fds.ts";
+import { restartWithinReservationLimit } from "../lib/runtime/process/reservation-limit.ts";
 import { exitProcess, keepOutputsBlocking, writeAll } from "../lib/runtime/process/stdio.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";

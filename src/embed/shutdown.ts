@@ -1,5 +1,5 @@
 /** Stops a member's components, both after a failed start and on request. */
-import { DirReplacedError } from "../lib/runtime/files/dir-claim.ts";
+import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
 
 /** Stops one component, and gives its in-flight work up to `graceMs` to complete. */
 type StopStep = (graceMs: number) => Promise<void> | void;

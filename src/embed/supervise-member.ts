@@ -6,7 +6,7 @@ import type { Config } from "../config/config.ts";
 import { checkIgnoredSettings } from "../config/ignored-settings.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
-import { rm } from "../lib/runtime/files/claimed-files.ts";
+import { rm } from "../lib/runtime/disk/claimed-files.ts";
 import { exists } from "../lib/runtime/files/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { CorruptionError } from "../codec/errors/etcd-error.ts";
-import { DirReplacedError } from "../lib/runtime/files/dir-claim.ts";
+import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";

@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
-import { DirReplacedError } from "../lib/runtime/files/dir-claim.ts";
+import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
 import type { RevisionBump } from "../replication/raft/revision-bump.ts";
 import { afterBump, type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";

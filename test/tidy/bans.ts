@@ -145,7 +145,7 @@ const bans: readonly Ban[] = [
     pattern:
       /^import \{[^}]*\b(?:appendFile|open|rename|rm|truncate|unlink|writeFile)\b[^}]*\} from "node:fs\/promises"/m,
     reason:
-      "change a data directory through lib/runtime/files/claimed-files.ts, which notices if it was replaced",
+      "change a data directory through lib/runtime/disk/claimed-files.ts, which notices if it was replaced",
     where: (source) => product(source) && source.path.startsWith("src/server/datadir/"),
     in: "code and strings",
   },

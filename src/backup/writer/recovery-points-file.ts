@@ -7,8 +7,8 @@ import { basename, dirname } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { appendFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { appendFile } from "../../lib/runtime/files/claimed-files.ts";
 import type { RecoveryPoint } from "../names.ts";
 
 /** A recovery point with its entry's term, which the log reader uses to verify the entry. */

@@ -14,8 +14,8 @@
 import { link, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { isFileLocked } from "../../lib/runtime/files/file-lock.ts";
 import {

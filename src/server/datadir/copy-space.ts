@@ -6,9 +6,9 @@
 import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
 import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import { entriesOfKind, type Inventory } from "./inventory.ts";

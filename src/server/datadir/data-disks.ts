@@ -5,9 +5,9 @@
 
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { rename, rm, truncate } from "../../lib/runtime/disk/claimed-files.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
-import { rename, rm, truncate } from "../../lib/runtime/files/claimed-files.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
 import type { DataDisk } from "../../state/store/disk-space-monitor.ts";
 import type { DataPaths } from "./layout.ts";

@@ -6,8 +6,8 @@
 import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { DiskFile } from "../../lib/disk.ts";
+import { rm, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm, writeFile } from "../../lib/runtime/files/claimed-files.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";

@@ -5,8 +5,8 @@
 
 import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { readState } from "../../lib/runtime/files/read-state.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";

@@ -4,8 +4,8 @@
 
 import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";

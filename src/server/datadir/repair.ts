@@ -6,9 +6,9 @@
 import { join } from "node:path";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import {
   appliedPosition,

@@ -12,8 +12,8 @@
 import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { rm } from "../../lib/runtime/files/claimed-files.ts";
 import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/files/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";

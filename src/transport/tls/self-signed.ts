@@ -6,9 +6,9 @@
 import { X509Certificate } from "node:crypto";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
+import { open, rename, rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
-import { open, rename, rm } from "../../lib/runtime/files/claimed-files.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { issue, lastMs, plausibleFromMs } from "./issue.ts";
 

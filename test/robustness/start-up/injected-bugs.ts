@@ -38,7 +38,7 @@ export const bugs: readonly Bug[] = [
   {
     rule: "a replaced directory is left alone",
     check: "sequence/1/auto/restore move-dir-running",
-    patch: ["lib/runtime/files/dir-claim.ts", "this.#pins.has(path)) return;", "path !== undefined) return;"],
+    patch: ["lib/runtime/disk/dir-claim.ts", "this.#pins.has(path)) return;", "path !== undefined) return;"],
   },
 ];
 

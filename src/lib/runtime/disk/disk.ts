@@ -29,8 +29,8 @@ import {
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../../disk.ts";
-import { claimed } from "../files/claimed-files.ts";
-import { claimOf, type DirClaim } from "../files/dir-claim.ts";
+import { claimed } from "./claimed-files.ts";
+import { claimOf, type DirClaim } from "./dir-claim.ts";
 import { flushDriveCache } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";

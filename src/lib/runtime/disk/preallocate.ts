@@ -9,8 +9,8 @@
 import { randomFillSync } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { open } from "../files/claimed-files.ts";
 import { openLibc } from "../libc.ts";
+import { open } from "./claimed-files.ts";
 
 const chunkBytes = 1024 * 1024;
 /** The pause after each chunk, as a multiple of the time it took to write. */

@@ -5,8 +5,8 @@
  */
 import type { Clock } from "../../clock.ts";
 import { memoryUsage, residentBytes } from "../process/process-stats.ts";
+import { readOrEmpty } from "../process/reservation-limit.ts";
 import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
-import { readOrEmpty } from "./reservation-limit.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;

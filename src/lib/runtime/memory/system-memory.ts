@@ -1,7 +1,7 @@
 /** The memory that the operating system allows this process. */
 import { totalmem } from "node:os";
 import { unescapeMountField } from "../files/mounts.ts";
-import { readOrEmpty, reservationLimit } from "./reservation-limit.ts";
+import { readOrEmpty, reservationLimit } from "../process/reservation-limit.ts";
 
 export interface SystemMemory {
   readonly bytes: number;

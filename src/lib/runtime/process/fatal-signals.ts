@@ -1,5 +1,5 @@
 /** The signals that request the termination of a process. */
-import { readOrEmpty } from "../memory/reservation-limit.ts";
+import { readOrEmpty } from "./reservation-limit.ts";
 
 /** Their numbers are the same on all POSIX systems. */
 const numbers = { SIGHUP: 1, SIGINT: 2, SIGQUIT: 3, SIGTERM: 15 } as const;

@@ -7,10 +7,10 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../../lib/disk.ts";
+import { open } from "../../../lib/runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../../lib/runtime/disk/drive-cache.ts";
-import { open } from "../../../lib/runtime/files/claimed-files.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 

@@ -11,7 +11,7 @@ import { dirname, join } from "node:path";
 import { type Arena, unclearedBytes } from "../../../lib/arena.ts";
 import { binaryKeyAt, fromBinaryKey } from "../../../lib/binary-key.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
-import { claimOf } from "../../../lib/runtime/files/dir-claim.ts";
+import { claimOf } from "../../../lib/runtime/disk/dir-claim.ts";
 import { noteGarbage } from "../../../lib/runtime/memory/memory-pressure.ts";
 import type { ValueDigest } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";

@@ -17,13 +17,13 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Revision } from "../../../lib/ids.ts";
+import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import {
   loadWriteBack,
   type SyncFileRange,
   stopWriteBack,
   WriteBack,
 } from "../../../lib/runtime/disk/write-back.ts";
-import { DirClaim } from "../../../lib/runtime/files/dir-claim.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";

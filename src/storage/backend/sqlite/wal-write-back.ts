@@ -7,8 +7,8 @@
  */
 
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { claimOf } from "../../../lib/runtime/disk/dir-claim.ts";
 import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
-import { claimOf } from "../../../lib/runtime/files/dir-claim.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 
 /**

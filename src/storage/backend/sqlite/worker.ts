@@ -1,6 +1,6 @@
 import { dirname } from "node:path";
+import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
-import { DirClaim } from "../../../lib/runtime/files/dir-claim.ts";
 import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { leanParentPort } from "../../../lib/runtime/start-worker.ts";

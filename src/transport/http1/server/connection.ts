@@ -7,12 +7,12 @@ import type { Peer } from "../../grpc.ts";
 import { BodyQueue, type BodySource } from "../../http/body-queue.ts";
 import { IncomingRequest } from "../../http/incoming-request.ts";
 import { type FetchService, plainText, runHandler, sendResponse } from "../../http/respond.ts";
-import type { WebSocketConnection } from "../../http/web-socket/web-socket.ts";
 import { CompleteResponse, type HeaderFields, type HttpHeaders } from "../../http.ts";
 import { UnsentBytes } from "../../http2/unsent-bytes.ts";
 import type { CoarseTimers, TimerEntry } from "../../timers/coarse-timers.ts";
 import { HttpError, parseRequestHead, type RequestHead, reasonOf, writeHead } from "../head.ts";
 import { HttpParser, type HttpSink } from "../parser.ts";
+import type { WebSocketConnection } from "../web-socket/web-socket.ts";
 import { type Http1Plan, planHttp1 } from "./plan.ts";
 import { Http1Response, type ResponseConnection } from "./response.ts";
 
@@ -301,8 +301,8 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   async #upgrade(request: IncomingRequest, { plan, response }: Exchange): Promise<void> {
     const { service, isStopping } = this.#host;
     if (isStopping) return this.destroy();
-    const { acceptHandshake, rejectHandshake } = await import("../../http/web-socket/handshake.ts");
-    const { WebSocketConnection } = await import("../../http/web-socket/web-socket.ts");
+    const { acceptHandshake, rejectHandshake } = await import("../web-socket/handshake.ts");
+    const { WebSocketConnection } = await import("../web-socket/web-socket.ts");
     const peer = this.#peer;
     const rejection = service.handler.webSockets!.check(request, peer);
     if (rejection !== undefined) return sendResponse(rejection, request.method, response, service.onError);

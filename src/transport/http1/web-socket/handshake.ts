@@ -4,6 +4,7 @@ import type { Duplex } from "node:stream";
 // An alias of `ws`. Bun resolves that name to its own module, which accepts only sockets of Bun's HTTP
 // server.
 import { type WebSocket, WebSocketServer } from "ws-library";
+import { plainText } from "../../http/respond.ts";
 import {
   CompleteResponse,
   HeaderMap,
@@ -11,8 +12,7 @@ import {
   type HttpRequestHead,
   PreparedHead,
 } from "../../http.ts";
-import { reasonOf } from "../../http1/head.ts";
-import { plainText } from "../respond.ts";
+import { reasonOf } from "../head.ts";
 
 const serverOptions = {
   noServer: true,

@@ -8,11 +8,11 @@ import type { WebSocket } from "ws-library";
 import { type Account, overheadBytes } from "../../admission/account.ts";
 import { MessageCharge, unreservedBytesMax } from "../../admission/request-budget.ts";
 import type { Peer } from "../../grpc.ts";
+import { BodyQueue, type BodySource } from "../../http/body-queue.ts";
+import { IncomingRequest } from "../../http/incoming-request.ts";
+import type { FetchService } from "../../http/respond.ts";
 import { CompleteResponse, type HttpRequestHead, type HttpResponse } from "../../http.ts";
 import type { UnsentBytes } from "../../http2/unsent-bytes.ts";
-import { BodyQueue, type BodySource } from "../body-queue.ts";
-import { IncomingRequest } from "../incoming-request.ts";
-import type { FetchService } from "../respond.ts";
 import { requestHeaders } from "./handshake.ts";
 import { LineFrames } from "./line-frames.ts";
 

@@ -14,9 +14,9 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../disk/disk.ts";
 import { appendFile, rm } from "./claimed-files.ts";
 import { DirClaim, DirReplacedError, leadsTo } from "./dir-claim.ts";
+import { nodeDisk } from "./disk.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-claim-"));
 const claims: DirClaim[] = [];
