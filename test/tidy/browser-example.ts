@@ -1,7 +1,4 @@
-/**
- * The TypeScript sample in docs/clients/http-api.md, kept here so that it is type-checked. tidy.test.ts
- * compares the two.
- */
+/** The sample in docs/clients/http-api.md, kept here to be type-checked. tidy.test.ts compares the two. */
 import { create } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcWebTransport } from "@connectrpc/connect-web";

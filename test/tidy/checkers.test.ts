@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
-import { longFiles } from "./sizes.ts";
+import { longFiles, wideComments } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
 const repo = (files: Record<string, string>): Source[] =>
@@ -141,6 +141,14 @@ describe("size limits", () => {
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(800) })), []);
     const reason = "/**\n * Tables.\n *\n * Long because it is one table.\n */\n";
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(801) })), []);
+  });
+
+  it("apply to the width of comments", () => {
+    const problemsOf = (line: string) => wideComments(repo({ "src/raft/a.ts": `\n${line}\n` }));
+    for (const start of ["  // ", "/** ", " * "]) {
+      assertOneProblem(problemsOf(start.padEnd(111, "x")), /a\.ts:2: wrap this comment at 110 columns/);
+      assert.deepEqual(problemsOf(start.padEnd(110, "x")), []);
+    }
   });
 });
 

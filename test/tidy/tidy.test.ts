@@ -9,7 +9,7 @@ import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, importsOf, layerViolations, missingExtensions } from "./imports.ts";
 import { directories, pureDirs } from "./layers.ts";
-import { longFiles } from "./sizes.ts";
+import { longFiles, wideComments } from "./sizes.ts";
 import { allSources, inSrc, isTest, isTypeScript } from "./sources.ts";
 
 const sources = allSources();
@@ -25,6 +25,7 @@ describe("tidy", () => {
   it("has no import cycles between directories", () => none(dirCycles(sources)));
   it("imports files with their extension", () => none(missingExtensions(sources)));
   it("keeps files short unless they state a reason", () => none(longFiles(sources)));
+  it("wraps comments at the formatter's width", () => none(wideComments(sources)));
   it("contains no banned constructs", () => none(banViolations(sources)));
   it("gives every class its own name", () => none(repeatedClassNames(sources)));
   it("has no generic directory names", () => none(genericDirNames(sources)));
