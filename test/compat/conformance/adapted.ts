@@ -2,22 +2,13 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { exec, mustExec } from "../../framework/exec.ts";
+import { mustExec } from "../../framework/exec.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { buildAdaptedTests, integrationPackages, type TestPackage } from "./etcd-module.ts";
 import type { EtcdSuite, EtcdTest } from "./etcd-suite.ts";
 import { expectations } from "./expectations.ts";
 import { listTests, testArguments } from "./go-test.ts";
-
-/**
- * Arguments of `unshare` that run a command in its own network, in which all ports are free, and its own PID
- * namespace, so that no server outlives it. An ordinary user also needs a user namespace.
- */
-const isolation = [
-  ...(process.getuid?.() === 0 ? [] : ["--map-root-user"]),
-  ...["--net", "--pid", "--mount-proc", "--kill-child"],
-  ...["sh", "-c", 'ip link set lo up && "$@" 2>&1', "-"],
-];
+import { checkIsolation, execIsolated } from "./isolation.ts";
 
 interface Options {
   readonly binary: string;
@@ -76,11 +67,6 @@ export async function robustnessSuite({ binary, dir }: Options): Promise<EtcdSui
   };
 }
 
-/** Fails once, with the cause, on a host where every test would fail. */
-async function checkIsolation(): Promise<void> {
-  await mustExec("unshare", [...isolation, "true"]);
-}
-
 interface RunOptions {
   readonly dir: string;
   readonly env: NodeJS.ProcessEnv;
@@ -92,7 +78,7 @@ async function runIsolated(pkg: TestPackage, name: string, options: RunOptions):
   const env = { ...cleanEnvironment(), ...options.env, TMPDIR: temporary };
   const { args, timeoutMs } = testArguments(name, options.timeoutMinutes);
 
-  const result = await exec("unshare", [...isolation, pkg.binary, ...args], { cwd: pkg.cwd, env, timeoutMs });
+  const result = await execIsolated(pkg.binary, args, { cwd: pkg.cwd, env, timeoutMs });
   rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
   return result.stdout + result.stderr;
 }

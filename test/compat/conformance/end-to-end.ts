@@ -4,13 +4,13 @@
  */
 import { cpSync, mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { exec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
 import { buildOriginalTests, copyWritable, originalModule } from "./etcd-module.ts";
 import type { EtcdSuite } from "./etcd-suite.ts";
 import { listTests, testArguments } from "./go-test.ts";
+import { checkIsolation, execIsolated } from "./isolation.ts";
 import type { Expectation } from "./verdicts.ts";
 
 /**
@@ -30,6 +30,7 @@ interface Options {
 }
 
 export async function endToEndSuite(options: Options): Promise<EtcdSuite> {
+  await checkIsolation();
   const binary = await buildOriginalTests(options.name);
   const { bin, fixtures, cwd, env } = await prepare(options);
 
@@ -37,7 +38,7 @@ export async function endToEndSuite(options: Options): Promise<EtcdSuite> {
     // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
     rmSync(join(cwd, "default.etcd"), { recursive: true, force: true });
     const { args, timeoutMs } = testArguments(name, timeoutMinutes[options.name]);
-    const result = await exec(binary, [...args, "-bin-dir", bin, "-cert-dir", fixtures], {
+    const result = await execIsolated(binary, [...args, "-bin-dir", bin, "-cert-dir", fixtures], {
       cwd,
       env,
       timeoutMs,
@@ -50,7 +51,7 @@ export async function endToEndSuite(options: Options): Promise<EtcdSuite> {
     name: options.name,
     tests: names.map((name) => ({ name, run: () => run(name) })),
     expectations: options.expectations,
-    // All tests use the same ports.
+    // All tests use the same working directory.
     concurrency: 1,
     rerunsAlone: false,
   };
