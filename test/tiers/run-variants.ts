@@ -6,8 +6,8 @@ import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
 
-/** Only detects a hang. A suite may first build its tools, and a background variant waits for the others. */
-const variantMsMax = 4 * 3_600_000;
+/** Only detects a hang. A suite may first build its tools. */
+const variantMsMax = 3_600_000;
 
 export interface RunSettings {
   readonly binary: string;
@@ -38,15 +38,21 @@ export async function runVariants(
   const scheduled = (schedule: Variant["schedule"]) =>
     variants.filter((variant) => variant.schedule === schedule);
 
-  // All workers take their next variant from this iterator.
-  const queue = [...scheduled("long"), ...scheduled(undefined)].values();
-  const work = async () => {
-    for (const variant of queue) await run(variant);
+  const runQueue = async (queued: readonly Variant[], workerCount: number) => {
+    // All workers take their next variant from this iterator.
+    const queue = queued.values();
+    const work = async () => {
+      for (const variant of queue) await run(variant);
+    };
+    await Promise.all(Array.from({ length: workerCount }, work));
   };
-  const workers = Array.from({ length: availableParallelism() }, work);
-  await Promise.all([...workers, ...scheduled("background").map(run)]);
 
-  for (const variant of scheduled("alone")) await run(variant);
+  const runForeground = async () => {
+    await runQueue(scheduled("alone"), 1);
+    // Most suites spend much of their time waiting for elections and timeouts.
+    await runQueue([...scheduled("long"), ...scheduled(undefined)], availableParallelism() + 1);
+  };
+  await Promise.all([runForeground(), runQueue(scheduled("background"), 1)]);
 }
 
 async function runVariant(variant: Variant, settings: RunSettings): Promise<Outcome> {

@@ -32,9 +32,9 @@ const variantSchema = z.strictObject({
    */
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
-   * By default, one variant runs per core, and the `long` ones start first. A `background` variant has a low
-   * priority and uses the CPU time that those leave. Variants that assert on latency, or rebuild dist/npm,
-   * run `alone`, afterwards.
+   * Variants that need a fast response from the host, use etcd's default ports or rebuild dist/npm run first,
+   * `alone`. The others share the host, and the `long` ones start first. Meanwhile, the `background`
+   * variants, which only compute, run one at a time at the lowest priority.
    */
   schedule: z.enum(["long", "background", "alone"]).optional(),
 });

@@ -26,6 +26,7 @@ const passed: Result = { status: 0, date: "2026-12-23", commit: "987654321", fai
 const reportWith = (changes: Partial<Result> = {}) => ({
   candidate,
   results: { [variant.name]: { ...passed, ...changes } },
+  seconds: 61,
 });
 
 describe("the report of the proof", () => {
@@ -47,12 +48,15 @@ describe("the report of the proof", () => {
   });
 
   it("shows the checksums, and whether a row has tested the binary or the source", () => {
-    assert.match(reportText(reportWith(), [variant]), /`aaaa`.*`bbbb`.*\| binary \| Passed \| 2026-12-23, /s);
+    assert.match(
+      reportText(reportWith(), [variant]),
+      /`aaaa`.*`bbbb`.*2 minutes.*\| binary \| Passed \| 2026-12-23, /s,
+    );
     assert.match(
       reportText(reportWith(), [{ ...variant, subject: "source" }]),
       /\| source \| .* 987654321 \|/,
     );
-    assert.match(reportText({ candidate, results: {} }, [variant]), /Not verified/);
+    assert.match(reportText({ candidate, results: {}, seconds: 0 }, [variant]), /Not verified/);
   });
 
   it("shows every failure, also after a later pass", () => {

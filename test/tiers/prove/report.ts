@@ -27,6 +27,8 @@ export interface ProofReport {
   readonly candidate: Candidate;
   /** By the variant's name, so that a variant with changed options has no result. */
   readonly results: Record<string, Result>;
+  /** The wall-clock time of all runs of `npm run prove`, each up to its last result. */
+  readonly seconds: number;
 }
 
 const dataName = "PROOF.json";
@@ -38,7 +40,7 @@ export function readReport(dir: string, candidate: Candidate): ProofReport {
   const stored: ProofReport | undefined = existsSync(file)
     ? JSON.parse(readFileSync(file, "utf8"))
     : undefined;
-  return isDeepStrictEqual(stored?.candidate, candidate) ? stored! : { candidate, results: {} };
+  return isDeepStrictEqual(stored?.candidate, candidate) ? stored! : { candidate, results: {}, seconds: 0 };
 }
 
 export function writeReport(dir: string, report: ProofReport, variants: readonly Variant[]): void {
@@ -58,7 +60,10 @@ export function releaseBlockers({ results }: ProofReport, variants: readonly Var
 }
 
 /** Returns Markdown: the binaries with their SHA-256, and the table of results. */
-export function reportText({ candidate, results }: ProofReport, variants: readonly Variant[]): string {
+export function reportText(
+  { candidate, results, seconds }: ProofReport,
+  variants: readonly Variant[],
+): string {
   const { commit, binary, jitBinary } = candidate;
   const binaries = tableOf(
     ["Tested as", "The file `etcd` in", "SHA-256"],
@@ -75,7 +80,9 @@ export function reportText({ candidate, results }: ProofReport, variants: readon
     ...resultCells(results[name]),
   ]);
   const table = tableOf(["Tier", "Suite", "Subject", "Result", "Run"], rows);
-  return `These results belong to the following binaries, which were built from commit ${commit}.\n\n${binaries}\n${table}`;
+  const introduction = `These results belong to the following binaries, which were built from commit ${commit}.`;
+  const duration = `The suites ran for ${Math.ceil(seconds / 60)} minutes, several at a time.`;
+  return `${introduction}\n\n${binaries}\n${duration}\n\n${table}`;
 }
 
 function resultCells(result: Result | undefined): [string, string] {

@@ -85,12 +85,14 @@ const settings = {
   logDir: join(repository, ".scratch", "prove"),
   env: { ...process.env, ETCLITE_REQUIRE_TOOLS: "1" },
 };
+const startedMs = performance.now();
 await runVariants(chosen.filter(isDue), settings, ({ name }, outcome) => {
   const { status, seconds } = outcome;
   const date = new Date().toISOString().slice(0, 10);
   const failures = (results[name]?.failures ?? 0) + (status === 0 ? 0 : 1);
   results[name] = { status, date, commit, failures, seconds };
-  writeReport(releaseDir, proof, variants);
+  const elapsedSeconds = Math.round((performance.now() - startedMs) / 1000);
+  writeReport(releaseDir, { ...proof, seconds: proof.seconds + elapsedSeconds }, variants);
 
   if (status === 0) report.pass(name, `(${seconds} s)`);
   else report.fail(name, failureOf(outcome));
