@@ -76,10 +76,12 @@ export const rotation: Record<string, (site: GuideHosts) => Promise<void>> = {
     );
     assert.deepEqual(failures, []);
 
+    const textOf = (name: string) => readFileSync(join(first.home, name), "utf8");
+    assert.doesNotMatch(textOf("renewals"), /expired/, textOf("errors"));
     await first.must(": > renewals");
     await eventually(
       "the lease is renewed",
-      () => readFileSync(join(first.home, "renewals"), "utf8").includes("keepalived"),
+      async () => assert.match(textOf("renewals"), /keepalived/, textOf("errors")),
       despiteErrors,
     );
     assert.doesNotMatch(await first.must(ready), /rotation/);
