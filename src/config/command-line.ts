@@ -1,7 +1,6 @@
 /** Parses the command line into settings. */
 import { nearMiss } from "../lib/near-miss.ts";
 import { entries, type FieldName, fieldOfFlag, options } from "./config.ts";
-import { formerSettingMessage } from "./former-settings.ts";
 import { type GoFlag, readGoFlags, type UsageError } from "./go-flags.ts";
 import type { Kind } from "./option.ts";
 import { expectationOf, type Plain, parseValue } from "./parse-value.ts";
@@ -79,9 +78,6 @@ export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plai
 export function adviceOn(error: UsageError, args: readonly string[]): string | undefined {
   if (error.flag === undefined) return undefined;
   if (error.unknown) {
-    const former = formerSettingMessage(error.flag, `--${error.flag}`);
-    if (former !== undefined) return former;
-
     const near = nearMiss(error.flag, [
       ...entries.map(([, option]) => option.flag),
       "config-file",

@@ -2,7 +2,6 @@
 import { goQuote } from "../lib/go-quote.ts";
 import { put } from "./command-line.ts";
 import { ConfigError, entries, type FieldName, fieldOfFlag, type Notice, options } from "./config.ts";
-import { formerSettingMessage } from "./former-settings.ts";
 import {
   ignoredNotice,
   intendedFlag,
@@ -39,15 +38,14 @@ const versionVariable = variableOf("version");
 /**
  * Reads the variables. As in etcd, setting both a flag and its variable is an error, because the intent is
  * ambiguous.
- * @throws ConfigError if a value is invalid, a variable is shadowed by a flag, or its setting no longer
- * exists.
+ * @throws ConfigError if a value is invalid, or a variable is shadowed by a flag.
  */
 export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<string>): FromEnvironment {
   const values = new Map<FieldName, Plain>();
   const old = new Map<string, LegacySetting>();
   const notices = specialVariableNotices(env);
   const given: string[] = [];
-  const errors = formerVariableErrors(env);
+  const errors: string[] = [];
   const hasBackup = onCommandLine.has("backup-to") || Boolean(env[variableOf("backup-to")]);
 
   const keep = (flag: string, value: Plain) => {
@@ -80,12 +78,6 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
   notices.push(...unknownVariables(env));
   if (errors.length > 0) throw new ConfigError(errors.join("; "));
   return { values, old, given, notices };
-}
-
-function formerVariableErrors(env: Environment): string[] {
-  return Object.keys(env)
-    .filter((variable) => variable.startsWith(prefix) && env[variable])
-    .flatMap((variable) => formerSettingMessage(variable.slice(prefix.length), variable) ?? []);
 }
 
 function specialVariableNotices(env: Environment): Notice[] {

@@ -3,7 +3,6 @@ import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
-import { formerSettingMessage } from "./former-settings.ts";
 import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
@@ -29,9 +28,6 @@ function withoutUnit(kind: Kind, plain: unknown): unknown {
 }
 
 function unknownFieldMessage(name: string, names: readonly string[]): string {
-  const former = formerSettingMessage(name, `"${name}"`);
-  if (former !== undefined) return former;
-
   const near = nearMiss(name, names);
   return `unknown setting "${name}"${near ? `; did you mean "${near}"?` : ""}`;
 }

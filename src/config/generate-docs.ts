@@ -4,7 +4,6 @@
  */
 import { optionSections } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";
-import { formerSettings } from "./former-settings.ts";
 import { typeName } from "./kind-descriptions.ts";
 import type { Option, Status } from "./option.ts";
 import {
@@ -75,7 +74,6 @@ function removedFlagTables(): string {
     else renamed.push([name, `\`${current}\``]);
   }
   const rows = [...dropped].map(([advice, names]) => [names.join(", "), advice]);
-  const former = Object.entries(formerSettings).map(([flag, advice]) => [`\`--${flag}\``, advice]);
   return `These flags are [ignored](#ignored-settings) with a warning:
 
 ${markdownTable(["Flag", "Migration"], rows)}
@@ -83,10 +81,7 @@ These flags are treated as their replacement, with a warning:
 
 ${markdownTable(["Flag", "Replacement"], renamed)}
 So are these, whose replacement has the same name without \`experimental-\`: ${graduated.join(", ")}.
-
-These former settings of etclite stop the start, as a flag, a variable or a key:
-
-${markdownTable(["Flag", "Migration"], former)}`;
+`;
 }
 
 function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {

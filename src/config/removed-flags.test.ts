@@ -120,18 +120,6 @@ describe("when both the legacy and the current flag are set", () => {
   }
 });
 
-it("accepts keep-logins as an alias of auth-token-persistent, with a warning", async () => {
-  const forms = [
-    loadValid({ args: ["--keep-logins"] }),
-    loadValid({ env: { ETCD_KEEP_LOGINS: "true" } }),
-    loadYaml("keep-logins: true"),
-  ];
-  for (const { config, notices } of await Promise.all(forms)) {
-    assert.equal(config.authTokenPersistent, true);
-    assert.equal(warnings(notices).filter((text) => text.includes("--auth-token-persistent")).length, 1);
-  }
-});
-
 describe("a TLS key of an old sample file", () => {
   const file = (keys: string) => `peer-transport-security: { ${keys}, cert-file: c, key-file: k }`;
 

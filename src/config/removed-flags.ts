@@ -77,8 +77,6 @@ export const removedFlags: Readonly<Record<string, Replacement | string>> = {
   "experimental-warning-apply-duration": renamed("warningApplyDurationMs"),
   "experimental-warning-unary-request-duration": renamed("warningUnaryRequestDurationMs"),
   "experimental-watch-progress-notify-interval": renamed("watchProgressNotifyIntervalMs"),
-  // The former name of an etclite flag.
-  "keep-logins": renamed("authTokenPersistent"),
 };
 
 const removed = (flag: string): Replacement | string | undefined =>

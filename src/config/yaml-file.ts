@@ -19,7 +19,6 @@ import {
   type UnusedSetting,
 } from "./config.ts";
 import { hasCredentials } from "./credentials.ts";
-import { formerSettingMessage } from "./former-settings.ts";
 import {
   intendedFlag,
   invalidValueMessage,
@@ -242,12 +241,6 @@ class SettingsReader {
 
     // Lines from an environment file are often pasted with their prefix.
     const name = key.toLowerCase().replace(/^etcd[-_]/, "");
-    const former = formerSettingMessage(name, `"${key}"`);
-    if (former !== undefined) {
-      this.addError(at, former);
-      return;
-    }
-
     const setting = unusedSetting(name, unusedValue(value));
     if (adviceFor(setting.name)) {
       if (unusedValue(value) !== "") this.#ignore(at, removedMessage(`"${key}"`, setting.name), setting);

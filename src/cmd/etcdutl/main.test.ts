@@ -23,18 +23,6 @@ it("generates shell completion scripts and completes arguments", async () => {
   assert.equal((await utl("__complete", "snapshot", "re")).out.split("\t")[0], "restore");
 });
 
-it("names the replacement of a flag that no longer exists", async () => {
-  const verify = await utl("backups", "--from", "x", "--verify");
-  assert.equal(verify.status, 1);
-  assert.match(verify.err, /^Error: unknown flag: --verify: use "etclite utl drill --all" instead$/m);
-
-  const branch = await utl("restore", "--from", "x", "--branch=y");
-  assert.match(branch.err, /^Error: unknown flag: --branch: use "--timeline" instead$/m);
-
-  const other = await utl("drill", "--verify");
-  assert.match(other.err, /^Error: unknown flag: --verify$/m);
-});
-
 it("explains why nothing is migrated", async () => {
   const missing = await utl("migrate", "--data-dir", "x");
   assert.deepEqual(

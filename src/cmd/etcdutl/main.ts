@@ -68,7 +68,6 @@ export const utlCommands: Command = {
             "Delete the histories that are listed as replaced, after reading the latest recovery point that replaces them",
         },
       ],
-      replacements: { "--verify": "etclite utl drill --all" },
       run: async (call) => (await import("./backup/backups.ts")).backups(call),
     },
     {
@@ -231,7 +230,6 @@ export const utlCommands: Command = {
       short:
         "Restores a data directory or a shared log to a point in time from a continuous backup (see --backup-to)",
       flags: backupRestoreFlags,
-      replacements: { "--branch": "--timeline" },
       run: async (call) => (await import("./backup/restore.ts")).restore(call),
     },
     snapshot,

@@ -4,14 +4,7 @@
  */
 import { goQuote } from "../../lib/go-quote.ts";
 import { editDistance } from "../../lib/near-miss.ts";
-import {
-  describeFlags,
-  type Flag,
-  FlagError,
-  type FlagValues,
-  parseArgv,
-  UnknownFlagError,
-} from "./flags.ts";
+import { describeFlags, type Flag, FlagError, type FlagValues, parseArgv } from "./flags.ts";
 
 /** A command's standard output and standard error. */
 export interface CommandOutput {
@@ -37,8 +30,6 @@ export interface Command {
   /** Flags that all subcommands inherit. */
   readonly persistentFlags?: readonly Flag[];
   readonly commands?: readonly Command[];
-  /** For each subcommand or `--flag` that no longer exists, what replaces it. */
-  readonly replacements?: Readonly<Record<string, string>>;
   /** Resolves to the exit code. */
   readonly run?: (call: CommandCall) => Promise<number>;
 }
@@ -93,7 +84,7 @@ export async function runCommand(
   const unknown = unknownCommandOf(path, positional(rest, known), parsed);
   if (unknown !== undefined) return rejectUnknown(path, unknown, output, style);
 
-  if (parsed instanceof FlagError) return reject(describeError(parsed, command, style), path, output, style);
+  if (parsed instanceof FlagError) return reject(describeError(parsed, style), path, output, style);
 
   const { values, args } = parsed;
   if (values.bool("help") || command.run === undefined) {
@@ -118,11 +109,10 @@ function tryParse(argv: readonly string[], flags: readonly Flag[]): Parsed {
   }
 }
 
-/** Returns pflag's message, followed by the flag's replacement or by the hint. */
-function describeError(error: FlagError, command: Command, { isNative }: CommandStyle): string {
-  const replacement = error instanceof UnknownFlagError ? replacementOf(error.flag, command) : undefined;
+/** Returns pflag's message, followed by the hint. */
+function describeError(error: FlagError, { isNative }: CommandStyle): string {
   const hint = isNative && error.hint ? `; ${error.hint}` : "";
-  return error.message + (replacement ?? hint);
+  return error.message + hint;
 }
 
 /**
@@ -211,19 +201,8 @@ function rejectUnknown(
   return 1;
 }
 
-/**
- * Returns the end of the error for a subcommand or flag that has been replaced, and undefined for any other
- * `arg`.
- */
-function replacementOf(arg: string, { replacements = {} }: Command): string | undefined {
-  return Object.hasOwn(replacements, arg) ? `: use ${goQuote(replacements[arg]!)} instead` : undefined;
-}
-
 /** Returns the end of the error for the unknown subcommand `arg`, which may be empty. */
 function adviceFor(arg: string, parent: Command): string {
-  const replacement = replacementOf(arg, parent);
-  if (replacement !== undefined) return replacement;
-
   const near = suggestCommands(arg, parent);
   if (near.length === 0) return "";
   return `\n\nDid you mean this?\n${near.map((name) => `\t${name}\n`).join("")}`;

@@ -49,16 +49,6 @@ export class FlagError extends Error {
   }
 }
 
-export class UnknownFlagError extends FlagError {
-  /** The flag with its dashes, such as `--verify`. */
-  readonly flag: string;
-
-  constructor(flag: string, hint?: string) {
-    super(`unknown flag: ${flag}`, hint);
-    this.flag = flag;
-  }
-}
-
 type FlagValue = string | boolean | bigint | number | readonly string[];
 
 /** Parsed flag values, with defaults for flags that were not set. */
@@ -154,7 +144,7 @@ function parseLong(arg: string, rest: string[], flags: readonly Flag[], values: 
       name,
       flags.map((known) => known.name),
     );
-    throw new UnknownFlagError(`--${name}`, near && `did you mean --${near}?`);
+    throw new FlagError(`unknown flag: --${name}`, near && `did you mean --${near}?`);
   }
   values.set(
     flag,

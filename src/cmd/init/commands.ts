@@ -129,7 +129,6 @@ const secretCommands: readonly Command[] = [
 
 export const withSecretCommands = (utl: Command): Command => ({
   ...utl,
-  replacements: { cert: "etclite ctl cert issue" },
   commands: [...utl.commands!, ...secretCommands].sort((a, b) => (a.use < b.use ? -1 : 1)),
 });
 

@@ -208,7 +208,6 @@ describe("a client certificate", () => {
       (await ctl(["cert", "issue", "root"])).err,
       /needs the cluster secret.*--cluster-secret-file/,
     );
-    await assert.rejects(utl("cert", "root"), /use "etclite ctl cert issue" instead/);
     assert.match((await host.tryCtl("cert", "revoke", "root")).err, /has 2 certificates/);
 
     await host.ctl("cert", "revoke", leaked.file);
