@@ -139,7 +139,7 @@ export const fieldsByMessage: Readonly<Record<string, string>> = {
   "RemoveWitnessResponse": "etclitepb.RemoveWitnessResponse",
   "RenewConnectionsRequest": "etclitepb.RenewConnectionsRequest",
   "RenewConnectionsResponse": "etclitepb.RenewConnectionsResponse",
-  "RetireSecretsRequest": "etclitepb.RetireSecretsRequest 1:ids:ids:string:list 2:successor:successor:string",
+  "RetireSecretsRequest": "etclitepb.RetireSecretsRequest 1:ids:ids:string:list",
   "RetireSecretsResponse": "etclitepb.RetireSecretsResponse",
   "RetiredSecret": "etclitepb.RetiredSecret 1:id:id:string 2:successor:successor:string",
   "RevisionAtRequest": "etclitepb.RevisionAtRequest 1:time_ms:timeMs:int64",

@@ -35,7 +35,6 @@ const loggableFields: ReadonlySet<string> = new Set([
   "serial",
   "secret_id",
   "ids",
-  "successor",
   // Members and maintenance.
   "peerURLs",
   "isLearner",

@@ -66,27 +66,5 @@ const factsOf = ({ retired, certificates }: MessageOf<"TrustChange">): TrustFact
   })),
 });
 
-// Only earlier development builds have proposed the next two kinds. Their WALs and backups must replay with
-// the same auth revisions.
-
-const certificateRevoke = authChange({
-  field: 10_003,
-  name: "certificateRevoke",
-  schema: "RevokeCertificateRequest",
-  authorize: rootOnly,
-  change: ({ trust }, { serial }) => trust.merge(trust.revocationOf(serial)),
-  logMessage: "revoked a client certificate",
-  fields: ({ serial }) => ({ serial }),
-});
-
-const secretsRetire = authChange({
-  field: 10_004,
-  name: "secretsRetire",
-  schema: "RetireSecretsRequest",
-  authorize: rootOnly,
-  change: ({ trust }, { ids, successor }) => trust.merge(trust.retirementOf(ids, successor)),
-  logMessage: "retired cluster secrets",
-  fields: ({ ids, successor }) => ({ "secret-ids": ids, successor }),
-});
-
-export const trustKinds = [certificateAdd, trustMerge, certificateRevoke, secretsRetire];
+/** The field numbers 10,003 and 10,004 are reserved, and must not be used for a new kind. */
+export const trustKinds = [certificateAdd, trustMerge];
