@@ -79,9 +79,6 @@ if (![npmMarker, bunMarker].some(isCurrent)) {
   if (code !== 0) fail(code);
 }
 
-// Git leaves ignored files behind when their directory moves, and these would fail lint and test/tidy.
-for (const name of ["console-assets.ts", "plain.ts"]) rmSync(join(root, "src", "gen", name), { force: true });
-
 /** Runs the pinned Bun, and exits if it fails. */
 function bun(args, stdio) {
   const binary = join(modules, "bun", "bin", "bun.exe"); // the same name on every platform

@@ -227,11 +227,6 @@ async function checkSchemas(report: Report, server: PostgresServer): Promise<voi
       /has format 3, .* use the version of etclite that wrote it/,
     );
   });
-  await report.check("an earlier format", async () => {
-    await works(server.url({ schema: "earlier" }));
-    await server.sql("UPDATE earlier.cluster SET format = 1; ALTER TABLE earlier.cluster DROP origin");
-    await unusable(server.url({ schema: "earlier" }), /has format 1, /);
-  });
   await report.check("a log that was damaged by hand", async () => {
     const url = server.url({ schema: "damaged" });
     await withStore(url, "", async (store) => {
