@@ -14,14 +14,14 @@ import { eventually } from "../../src/lib/testing/eventually.ts";
 import { Cluster } from "../framework/cluster/cluster.ts";
 import { mustExec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
-import { type Released, releasedBinary, taggedCommit } from "../framework/released.ts";
+import { type Released, releasedBinary } from "../framework/released.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import { type Login, TestClient } from "../framework/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
 const scratch = scratchDir("data-folders");
-const binary = (await taggedCommit(version)) ? await releasedBinary(version) : await compileWorkingTree();
+const binary = (await releasedBinary(version)) ?? (await compileWorkingTree());
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });
 

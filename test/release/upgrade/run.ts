@@ -44,14 +44,20 @@ await report.check(
 );
 
 for (const version of releasedVersions) {
+  const name = `three members upgrade from ${version} to the current build and back without data loss`;
   const released = await releasedBinary(version);
+  if (released === undefined) {
+    report.skipped(name, `${version} is not released: this clone has no tag v${version}`);
+    continue;
+  }
+
   const binaries = new Map([
     ["the current build", binary],
     [version, released],
   ]);
   const nemesis = (context: NemesisContext) => new RollingUpgrade(context, binaries);
   await report.check(
-    `three members upgrade from ${version} to ${[...binaries.keys()].join(" and back to ")} without data loss`,
+    name,
     async () => {
       const paths = { binary: released, dir: join(dir, version) };
       printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
