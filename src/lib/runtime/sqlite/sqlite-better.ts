@@ -1,6 +1,6 @@
 /**
- * The better-sqlite3 driver, for Node versions without node:sqlite. It is a native addon that users must
- * install themselves. The module name is computed, so that bundlers do not include it in the executable.
+ * The better-sqlite3 driver, the fallback for a Node without node:sqlite. It is a native addon that users
+ * must install themselves. The module name is computed, so that bundlers do not include it in the executable.
  */
 import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
 

@@ -3,7 +3,8 @@ import type { SqliteDriver, SqliteDriverName } from "./sqlite.ts";
 
 /**
  * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/storage/backend/DESIGN.md
- * compares it with node:sqlite), otherwise node:sqlite, or better-sqlite3 on Node before 22.13.
+ * compares it with node:sqlite), otherwise node:sqlite. better-sqlite3 is the fallback for a Node that was
+ * built or started without node:sqlite.
  * @throws Error if no driver is available.
  */
 export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDriver> {
@@ -16,7 +17,7 @@ export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDrive
       // Try the next driver.
     }
   }
-  throw new Error("no SQLite driver: use Node 22.13 or newer, Bun or Deno, or install better-sqlite3");
+  throw new Error("no SQLite driver: use a Node that has node:sqlite, or install better-sqlite3");
 }
 
 async function load(name: SqliteDriverName): Promise<SqliteDriver> {
