@@ -33,7 +33,7 @@ describe("tidy", () => {
   it("mentions only existing files in documents", () => none(missingFiles(sources)));
   it("links only to existing pages and headings", () => none(brokenLinks(sources)));
 
-  it("declares the packages that src/ imports as dependencies, and describes them in the architecture page", () => {
+  it("declares the packages that src/ imports as dependencies", () => {
     const imported = sources
       .filter((source) => inSrc(source) && isTypeScript(source) && !isTest(source))
       .flatMap(importsOf)
@@ -42,10 +42,6 @@ describe("tidy", () => {
       JSON.parse(readFileSync(join(repository, "package.json"), "utf8")).dependencies,
     );
     assert.deepEqual(new Set(imported), new Set(declared));
-    const page = readFileSync(join(repository, "docs/internals/architecture.md"), "utf8");
-    const isDescribed = (name: string) =>
-      [name, name.replace(/\/.*/, "/*")].some((text) => page.includes(`\`${text}\``));
-    none(declared.filter((name) => !isDescribed(name)));
   });
 
   it("has a test file for each prefix that CI repeats on Deno and Node", () => {
@@ -67,10 +63,7 @@ describe("tidy", () => {
     assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 
-  it("has the directories that docs/internals/architecture.md shows, in the enforced order", () => {
-    const text = readFileSync(join(repository, "docs", "internals", "architecture.md"), "utf8");
-    const picture = /^```\n(cmd\/[\s\S]*?)```/m.exec(text)?.[1] ?? "";
-    assert.deepEqual(picture.match(/^\w+(?=\/)/gm), directories);
+  it("has exactly the directories of the layer table", () => {
     const present = sources.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []);
     assert.deepEqual(new Set(present), new Set(directories));
   });

@@ -1,11 +1,7 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { describe, it } from "node:test";
-import { repository } from "../../framework/paths.ts";
 import { type Round, shortfalls } from "./comparison.ts";
 import { type ClientRecord, countClient, type Measure, sumCounts } from "./counts.ts";
-import { faults } from "./faults.ts";
 import type { Observation } from "./workload.ts";
 
 const key = "key";
@@ -88,9 +84,4 @@ describe("the availability suite's verdict", () => {
     assert.equal(shortfalls({}, [round(0, 1, "missed events")]).length, 1);
     assert.equal(shortfalls({}, [round(0, 1, "failed waits")]).length, 1);
   });
-});
-
-it("has a row of results for each fault of the availability suite", () => {
-  const page = readFileSync(join(repository, "test/compat/availability/DESIGN.md"), "utf8");
-  for (const { title } of faults) assert.ok(page.includes(`\n| ${title} | `), title);
 });

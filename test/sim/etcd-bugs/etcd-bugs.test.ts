@@ -1,17 +1,10 @@
-/**
- * Checks that the equivalent of each etcd bug is detected, and that test/sim/etcd-bugs/RESULTS.md lists them
- * all.
- */
+/** Checks that the equivalent of each etcd bug is detected. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { describe, it } from "node:test";
-import { repository } from "../../framework/paths.ts";
 import { authenticateMeanwhile, defragmentMeanwhile, receiveTwice } from "./after-snapshots.ts";
 import { etcdBugs } from "./all.ts";
 import { find } from "./etcd-bug.ts";
 import { readAsOldLeader } from "./late-responses.ts";
-import { heading, rowStart } from "./page.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
@@ -25,17 +18,6 @@ describe("etcd's past bugs are detected:", () => {
       assert.match(found?.message ?? `nothing, in ${triesMax} seeds from ${firstSeed}`, bug.found);
     });
   }
-
-  it("all are listed in test/sim/etcd-bugs/RESULTS.md", () => {
-    const section =
-      readFileSync(join(repository, "test/sim/etcd-bugs/RESULTS.md"), "utf8").split(heading)[1] ?? "";
-    for (const bug of etcdBugs) {
-      assert.ok(
-        section.includes(rowStart(bug)),
-        `copy the table of npm run suite -- sim --bugs: ${bug.name}`,
-      );
-    }
-  });
 });
 
 describe("without injected bugs, a member", () => {

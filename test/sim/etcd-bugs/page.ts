@@ -1,8 +1,6 @@
 /** The table of etcd's bugs in test/sim/etcd-bugs/RESULTS.md. */
 import type { EtcdBug, Found } from "./etcd-bug.ts";
 
-export const heading = "# Detecting etcd's past bugs\n";
-
 export function tableOf(results: readonly { readonly bug: EtcdBug; readonly found: Found }[]): string {
   const rows = results.map(
     ({ bug, found }) => `${rowStart(bug)} ${foundBy(bug, found)} | ${afterOf(bug, found)} |\n`,
@@ -11,7 +9,7 @@ export function tableOf(results: readonly { readonly bug: EtcdBug; readonly foun
 }
 
 /** The columns that do not depend on a run. */
-export function rowStart({ name, issue, equivalent }: EtcdBug): string {
+function rowStart({ name, issue, equivalent }: EtcdBug): string {
   return `| ${name} ([#${issue}](https://github.com/etcd-io/etcd/issues/${issue})) | ${equivalent} |`;
 }
 
