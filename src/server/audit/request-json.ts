@@ -32,8 +32,12 @@ const loggableFields: ReadonlySet<string> = new Set([
   "permType",
   // Certificates and cluster secrets.
   "certificate",
+  "certificates",
   "serial",
+  "status",
   "secret_id",
+  "retired",
+  "id",
   "ids",
   // Members and maintenance.
   "peerURLs",
