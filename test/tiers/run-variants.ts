@@ -4,6 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
+import { type Counts, countsOf } from "./counts.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
 
 /** Only detects a hang. A suite may first build its tools. */
@@ -23,6 +24,8 @@ export interface Outcome {
   readonly status: number;
   /** Wall-clock duration. */
   readonly seconds: number;
+  /** The checks that the suite has reported, if it prints their number. */
+  readonly counts: Counts | undefined;
   /** The path of the suite's output. */
   readonly log: string;
 }
@@ -69,7 +72,8 @@ async function runVariant(variant: Variant, settings: RunSettings): Promise<Outc
 
   const log = join(settings.logDir, `${variant.name.replaceAll(/\W+/g, "-")}-${Date.now()}.log`);
   writeFileSync(log, stdout + stderr);
-  return { status, seconds, log };
+  const counts = countsOf(stdout, /^(\d+) passed, /m, /^(\d+) skipped$/m, /^\d+ passed, (\d+) failed$/m);
+  return { status, seconds, counts, log };
 }
 
 /** Describes a failed run for a person. */

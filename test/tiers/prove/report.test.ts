@@ -59,6 +59,11 @@ describe("the report of the proof", () => {
     assert.match(reportText({ candidate, results: {}, seconds: 0 }, [variant]), /Not verified/);
   });
 
+  it("shows the checks that a suite has skipped", () => {
+    const counts = { passed: 3, failed: 0, skipped: 2 };
+    assert.match(reportText(reportWith({ counts }), [variant]), /\| Passed checks: 3; skipped: 2 \|/);
+  });
+
   it("shows every failure, also after a later pass", () => {
     assert.match(reportText(reportWith({ status: 1, failures: 1 }), [variant]), /\| \*\*Failed\*\*/);
     assert.match(reportText(reportWith({ failures: 1 }), [variant]), /Passed; \*\*failed runs: 1/);

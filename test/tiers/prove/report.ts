@@ -6,6 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { tableOf } from "../../framework/markdown-table.ts";
+import type { Counts } from "../counts.ts";
 import type { Variant } from "../variants.ts";
 import type { Candidate } from "./candidate.ts";
 
@@ -13,6 +14,8 @@ import type { Candidate } from "./candidate.ts";
 export interface Result {
   /** The suite's exit status. 0 means that it has passed. */
   readonly status: number;
+  /** The suite's checks. A random search may print no counts. */
+  readonly counts?: Counts | undefined;
   /** ISO date, such as `2026-12-23`. */
   readonly date: string;
   /** The commit of the work tree, which has the suites and the tested source. */
@@ -88,9 +91,12 @@ export function reportText(
 function resultCells(result: Result | undefined): [string, string] {
   if (result === undefined) return ["**Not verified**", "None"];
 
-  const { status, failures, date, commit, seconds } = result;
+  const { status, counts, failures, date, commit, seconds } = result;
   const run = `${date}, ${seconds} s, with the source of ${commit}`;
   if (status !== 0) return [`**Failed** with exit status ${status}`, run];
 
-  return [failures > 0 ? `Passed; **failed runs: ${failures}**` : "Passed", run];
+  const parts = [counts === undefined ? "Passed" : `Passed checks: ${counts.passed}`];
+  if (counts !== undefined && counts.skipped > 0) parts.push(`skipped: ${counts.skipped}`);
+  if (failures > 0) parts.push(`**failed runs: ${failures}**`);
+  return [parts.join("; "), run];
 }

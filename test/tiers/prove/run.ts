@@ -87,10 +87,10 @@ const settings = {
 };
 const startedMs = performance.now();
 await runVariants(chosen.filter(isDue), settings, ({ name }, outcome) => {
-  const { status, seconds } = outcome;
+  const { status, counts, seconds } = outcome;
   const date = new Date().toISOString().slice(0, 10);
   const failures = (results[name]?.failures ?? 0) + (status === 0 ? 0 : 1);
-  results[name] = { status, date, commit, failures, seconds };
+  results[name] = { status, counts, date, commit, failures, seconds };
   const elapsedSeconds = Math.round((performance.now() - startedMs) / 1000);
   writeReport(releaseDir, { ...proof, seconds: proof.seconds + elapsedSeconds }, variants);
 
