@@ -9,6 +9,7 @@ import { finish, type Steps } from "../lib/steps.ts";
 import { encodeUtf8 } from "../lib/utf8.ts";
 import { FieldWriter } from "./field-writer.ts";
 import type { PlainMessages } from "./gen/plain.ts";
+// biome-ignore lint/correctness/useImportExtensions: the rule mistakes the declaration file for the module.
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { anyMessage, type Field, messageType, scalars } from "./message-fields.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";

@@ -115,19 +115,6 @@ const bans: readonly Ban[] = [
     where: (source) => product(source) && !terminalUsers.includes(source.path),
     in: "code",
   },
-  { pattern: /^[ \t]*export default\b/m, reason: "use named exports", where: handwritten, in: "code" },
-  {
-    pattern: /^[ \t]*(?:export )?(?:declare )?(?:const )?enum \w/m,
-    reason: "enums are not erasable syntax",
-    where: handwritten,
-    in: "code",
-  },
-  {
-    pattern: /^[ \t]*(?:export )?(?:declare )?namespace \w/m,
-    reason: "namespaces are not erasable syntax",
-    where: handwritten,
-    in: "code",
-  },
   {
     pattern: /^[ \t]*private (?!constructor\b)/m,
     reason: "use #private members",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
-import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
+import { dirCycles, layerViolations } from "./imports.ts";
 import { longFiles, wideComments } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
@@ -104,21 +104,6 @@ describe("imports", () => {
       [],
     );
   });
-  it("end in .ts", () =>
-    assertOneProblem(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /has no file extension/));
-  it("must not form a cycle", () => {
-    const files = {
-      "src/raft/a.ts": to("./b.ts"),
-      "src/raft/b.ts": to("./c.ts"),
-      "src/raft/c.ts": to("./a.ts"),
-    };
-    assertOneProblem(fileCycles(repo(files)), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
-    assert.deepEqual(fileCycles(repo({ ...files, "src/raft/c.ts": "" })), []);
-  });
-  it("of types must not form a cycle", () => {
-    const files = { "src/raft/a.ts": to("./b.ts"), "src/raft/b.ts": `import type { A } from "./a.ts";` };
-    assertOneProblem(fileCycles(repo(files)), /^cycle/);
-  });
   it("must not form a cycle between sibling directories", () => {
     const files = {
       "src/server/main.ts": to("./a/one.ts"),
@@ -160,10 +145,6 @@ describe("bans", () => {
     ["src/codec/a.ts", 'import fs from "node:fs";'],
     ["src/state/mvcc/a.ts", "async function f() {}"],
     ["src/api/grpc/a.ts", "console.log(1)"],
-    ["src/api/grpc/a.ts", "export default 1;"],
-    ["src/api/grpc/a.ts", "export enum E { a }"],
-    ["src/api/grpc/a.ts", "const enum E { a }"],
-    ["test/x/a.ts", "namespace N {}"],
     ["src/api/grpc/a.test.ts", "it.only(1)"],
     ["src/api/grpc/a.test.ts", `it(x, { ${"skip"}: true }, f)`],
     ["src/api/grpc/a.test.ts", `it(x, { ${"skip"}: "later" }, f)`],

@@ -8,8 +8,6 @@ export interface Import {
   readonly specifier: string;
   /** The imported file, relative to the repository, if the specifier is a path. */
   readonly target: string | undefined;
-  /** The import is erased at run time. */
-  readonly isTypeOnly: boolean;
 }
 
 type Edge = readonly [from: string, to: string];
@@ -28,18 +26,9 @@ export function importsOf(source: Source): Import[] {
       const specifier = match[1] as string;
       const offset = match.index + match[0].length - specifier.length;
       const target = resolve(source.path, specifier);
-      return { from: source, offset, specifier, target, isTypeOnly: importsTypesOnly(match[0]) };
+      return { from: source, offset, specifier, target };
     }),
   );
-}
-
-/** Matches `import type …` and imports in which every name has the `type` modifier. */
-function importsTypesOnly(statement: string): boolean {
-  if (/^\s*(?:import|export)\s+type\b/.test(statement)) return true;
-  const names = /^\s*(?:import|export)\s*\{([^}]*)\}/.exec(statement)?.[1];
-  if (names === undefined) return false;
-  const each = names.split(",").filter((name) => name.trim() !== "");
-  return each.length > 0 && each.every((name) => /^\s*type\s/.test(name));
 }
 
 function resolve(from: string, specifier: string): string | undefined {
@@ -90,29 +79,12 @@ function layerViolation(source: Source, from: string, found: Import): string | u
   return `${from} must not import ${to}: they are in the same layer`;
 }
 
-/**
- * Reports relative imports without a file extension, which every runtime needs to resolve them without a
- * build step.
- */
-export function missingExtensions(sources: readonly Source[]): string[] {
-  return sources.filter(isTypeScript).flatMap((source) =>
-    importsOf(source)
-      .filter((found) => found.target !== undefined && !/\.(ts|json|js|mjs|cjs)$/.test(found.specifier))
-      .map((found) => at(source, found.offset, `import ${found.specifier} has no file extension`)),
-  );
-}
-
 /** The imports of the files in src/, including type-only and dynamic ones. */
 function fileEdges(sources: readonly Source[]): Edge[] {
   const files = sources.filter((s) => inSrc(s) && isTypeScript(s));
   return files.flatMap((source) =>
     importsOf(source).flatMap(({ target }): Edge[] => (target === undefined ? [] : [[source.path, target]])),
   );
-}
-
-/** Reports import cycles between files, types included. */
-export function fileCycles(sources: readonly Source[]): string[] {
-  return cyclesOf(fileEdges(sources));
 }
 
 /**

@@ -7,7 +7,7 @@ import { repository } from "../framework/paths.ts";
 import { runtimeDependent } from "../release/runtimes/selection.ts";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
-import { dirCycles, fileCycles, importsOf, layerViolations, missingExtensions } from "./imports.ts";
+import { dirCycles, importsOf, layerViolations } from "./imports.ts";
 import { directories, pureDirs } from "./layers.ts";
 import { longFiles, wideComments } from "./sizes.ts";
 import { allSources, inSrc, isTest, isTypeScript } from "./sources.ts";
@@ -21,9 +21,7 @@ describe("tidy", () => {
     assert.ok(!sources.some((s) => s.path.startsWith("node_modules/")));
   });
   it("imports only from lower layers", () => none(layerViolations(sources)));
-  it("has no import cycles between files", () => none(fileCycles(sources)));
   it("has no import cycles between directories", () => none(dirCycles(sources)));
-  it("imports files with their extension", () => none(missingExtensions(sources)));
   it("keeps files short unless they state a reason", () => none(longFiles(sources)));
   it("wraps comments at the formatter's width", () => none(wideComments(sources)));
   it("contains no banned constructs", () => none(banViolations(sources)));
