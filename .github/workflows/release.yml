@@ -1,4 +1,5 @@
-# Builds, tests and signs the artifacts of a version tag, and attaches them to a draft release. See CONTRIBUTING.md.
+# Builds, tests and signs the artifacts of a version tag, and attaches them to a draft release. See
+# docs/internals/releasing.md.
 name: Release
 
 on:
