@@ -33,6 +33,8 @@ const { options, binary, dir } = setUpSuite(
     seed: { type: "string" },
   },
   `  --only REGEX    the checks that match, of ${names.join()}
+                  churn looks for writes that are applied twice while members move in and out of sick states;
+                  patroni compares Patroni's failover times; the others are faults
   --clients LIST  any of ${libraryNames.join()}
   --rounds N      the number of rounds after which a worse median fails (default: 6)
   --parallel N    the number of faults that run at the same time (default: one per two CPUs)

@@ -25,6 +25,7 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log("usage: npm run suite -- x509 [--chains N] [--seed N]");
+  console.log("  --chains N      number of generated chains (default 5000)");
   process.exit(0);
 }
 

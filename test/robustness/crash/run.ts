@@ -31,6 +31,8 @@ const { options, binary, dir } = setUpSuite(
   },
   `  --only REGEX    the groups that match, of ${groups.join()}
                   (default: the first three; stall needs Linux and strace, and the last three need root on Linux, to mount disks)
+                  wal crashes the WAL alone; recovery tests the ways out of a lost or corrupt WAL or database;
+                  stall, full and read-only are those disk failures; budget checks the disk space that a member needs
   --run REGEX     only checks whose name matches
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)

@@ -34,6 +34,7 @@ const { options, binary, dir } = setUpSuite(
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --only REGEX    the groups that match, of ${groups.join()} (default: the first two)
+                  in self-healing, members with --initial-cluster-state auto lose data, join, leave and change address
   --minutes N     duration of fault injection (default 10)
   --shared-log    runs the members on PostgreSQL, adds database faults, and omits lost-majority
   --witness KIND  runs two members with a witness in etcd, s3 or minio, cuts their links to it, and omits lost-majority

@@ -68,6 +68,9 @@ if (options.help) {
   console.log(`usage: npm run suite -- postgres [options]
 ${commonHelp}
   --only REGEX    the groups that match, of ${Object.keys(parts).join(", ")}
+                  store tests the log store directly, and needs no binary; members, what clients observe under faults;
+                  smoke is a short check of two members; operations checks health, Status and metrics during outages;
+                  migration moves data between etcd, Raft and a shared log, and needs Go
   --etcd-dir DIR  directory of etcd, etcdctl and etcdutl (default: 3.7.5, built from their Go modules)
   --run REGEX     only checks whose name matches
   --seed S        repeat the random choices of a run, but not its timing`);

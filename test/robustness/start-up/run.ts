@@ -34,6 +34,8 @@ const { options, binary, dir } = setUpSuite(
     bugs: { type: "boolean", default: false },
   },
   `  --only REGEX    the groups: state/MEMBERS/STATE/BACKUP/ORIGIN and sequence/MEMBERS/STATE/BACKUP
+                  state removes, empties, zeroes and renames each entry of real data directories;
+                  sequence combines recoveries and the steps of etcd's runbooks
   --run REGEX     the trials of each group, such as "store.db zeroed"
   --sample N      run N random trials of each group (default: every state, and 20 sequences)
   --steps LIST    run this sequence, of ${stepNames.join()},

@@ -24,6 +24,7 @@ const { options, binary, dir } = setUpSuite(
     inside: { type: "boolean" },
   },
   `  --only REGEX          the checks, whose names begin with "guide", "membership", "rotation", "fault" or "life"
+                        "life" takes one cluster from its first host through a rotation and a theft to a rebuild
   --kubernetes-dir DIR  has kube-apiserver, for "life" (default: build it, which takes 15 minutes)`,
 );
 const filter = new RegExp(options.only);

@@ -33,6 +33,8 @@ const { binary, dir, options } = setUpSuite(
   },
   `  --members N,...  the cluster sizes to test (default: 1,3)
   --load NAME,...  any of light,heavy,capacity,leaks (default: the first two)
+                   capacity: the clients that etcd serves in N MiB must fit a limit of N + 32 MiB;
+                   leaks: repeated operations must leave the heaps no larger; --keep keeps the last heap snapshots
   --limits N,...   the limits in MiB for heavy load and capacity (default: 64,128)
   --clients NAME,...  the kinds of clients for capacity (default: ${clientKinds})
   --repetitions N  how often leaks repeats each operation (default: 100000)
