@@ -1,4 +1,4 @@
-/** The three figures on the README's first screen. */
+/** The README's figures: the table on its first screen, and the range among its limitations. */
 import type { Recording } from "./chart.ts";
 import { format } from "./results.ts";
 
@@ -9,11 +9,21 @@ interface Figure {
   readonly isRelative?: true;
 }
 
+/** Lower is better for each. */
 const figures: readonly Figure[] = [
   {
     label: "CPU time under a Kubernetes control plane",
     title: "Kubernetes control plane: three members with TLS, geometric mean, server CPU",
     isRelative: true,
+  },
+  {
+    label: "Mean latency under a Kubernetes control plane",
+    title: "Kubernetes control plane: three members with TLS, geometric mean, mean latency",
+    isRelative: true,
+  },
+  {
+    label: "Memory (peak RSS) with 100 keys and one writer",
+    title: "Warm servers: three members with TLS, serial-put, peak RSS",
   },
   { label: "Memory (RSS) after loading a million keys", title: "RSS after loading 1,000,000 keys" },
   {
@@ -22,23 +32,44 @@ const figures: readonly Figure[] = [
   },
 ];
 
-function rowOf({ label, title, isRelative }: Figure, { metrics }: Recording): string {
+/** The metrics behind the README's "counts of keys, snapshots and hashes". */
+const scanTitles = [
+  "count of 1,000,000 keys",
+  "Operations on much data: one member, snapshot, server CPU",
+  "Operations on much data: one member, hashkv, server CPU",
+];
+
+function comparisonOf(title: string, { metrics }: Recording) {
   const metric = metrics.find((candidate) => candidate.title === title);
   const [etcd, own] = [metric?.etcd?.median, metric?.ours.median];
-  if (!metric || !etcd || !own) throw new Error(`the recording has no comparison for "${label}"`);
+  if (!metric || !etcd || !own) throw new Error(`the recording has no comparison for "${title}"`);
+  return { metric, etcd, own };
+}
 
+/** The better value is bold, whichever server has it. */
+function rowOf({ label, title, isRelative }: Figure, recording: Recording): string {
+  const { metric, etcd, own } = comparisonOf(title, recording);
   const show = (value: number) =>
     isRelative ? `${Math.round((100 * value) / etcd)}%` : `${format(value, metric)} ${metric.unit}`;
-  return `| ${label} | ${show(etcd)} | **${show(own)}** |\n`;
+  const cell = (value: number, other: number) => (value < other ? `**${show(value)}**` : show(value));
+  return `| ${label} | ${cell(etcd, own)} | ${cell(own, etcd)} |\n`;
+}
+
+function scanRangeOf(recording: Recording): string {
+  const ratios = scanTitles.map((title) => comparisonOf(title, recording)).map(({ etcd, own }) => own / etcd);
+  return `${Math.min(...ratios).toFixed(1)} to ${Math.max(...ratios).toFixed(1)}`;
 }
 
 /**
- * Replaces the rows of the README's table of measurements. @throws Error if the table or a figure is missing.
+ * Replaces the rows of the README's table of measurements, and the range of the cost of scans.
+ * @throws Error if the README lacks one of those places, or the recording lacks a figure.
  */
 export function withHeadline(readme: string, recording: Recording): string {
   const table = /^(\| Measured on .*\n.*\n)(?:\|.*\n)+/m;
   if (!table.test(readme)) throw new Error("the README has no table of measurements");
+  const scanRange = /(?<=snapshots and hashes cost \[)[\d.]+ to [\d.]+/;
+  if (!scanRange.test(readme)) throw new Error("the README has no range for counts, snapshots and hashes");
 
   const rows = figures.map((figure) => rowOf(figure, recording));
-  return readme.replace(table, (_, head) => head + rows.join(""));
+  return readme.replace(table, (_, head) => head + rows.join("")).replace(scanRange, scanRangeOf(recording));
 }

@@ -22,7 +22,7 @@ export function record(recording: Recording, tables: string): void {
   write(page, `${introduction}${heading}\n${recording.source.join("\n")}\n\n${tables}\n`);
 }
 
-/** Draws the README's chart, and updates the figures on its first screen. */
+/** Draws the README's chart, and updates its figures. */
 export function drawChart(): void {
   const recording: Recording = JSON.parse(read(recordingPath));
   write(chartPath, chartOf(recording));

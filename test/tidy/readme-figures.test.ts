@@ -2,13 +2,33 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
+import { chartOf, type Recording } from "../../bench/chart.ts";
 import { withHeadline } from "../../bench/headline.ts";
 import { repository } from "../framework/paths.ts";
 
 const read = (path: string) => readFileSync(join(repository, path), "utf8").replaceAll("\r\n", "\n");
+const recording: Recording = JSON.parse(read("bench/recorded.json"));
 
 it("has the figures of the recorded benchmarks in the README", () => {
   const readme = read("README.md");
-  const expected = withHeadline(readme, JSON.parse(read("bench/recorded.json")));
+  const expected = withHeadline(readme, recording);
   assert.ok(readme === expected, "run bun bench/publish.ts");
+});
+
+it("updates the README's range and its winners from another recording", () => {
+  const swapped = recording.metrics.map((metric) => ({ ...metric, ours: metric.etcd!, etcd: metric.ours }));
+  const [before, after] = [recording.metrics, swapped].map((metrics) =>
+    withHeadline(read("README.md"), { ...recording, metrics }),
+  );
+
+  const rangeIn = (readme: string) => /hashes cost \[[\d.]+ to [\d.]+/.exec(readme)![0];
+  assert.notEqual(rangeIn(after!), rangeIn(before!));
+  const isEtcliteBold = (readme: string) => /^\| Memory \(RSS\).*\*\* \|$/m.test(readme);
+  assert.notEqual(isEtcliteBold(after!), isEtcliteBold(before!));
+});
+
+it("has the recorded benchmarks in the chart and on the performance page", () => {
+  assert.ok(read("docs/reference/performance.svg") === chartOf(recording), "run bun bench/publish.ts");
+  const hasSource = read("docs/reference/performance.md").includes(recording.source.join("\n"));
+  assert.ok(hasSource, "the performance page is from another recording");
 });
