@@ -170,6 +170,7 @@ export class StateMachine {
     this.#watches = new WatchDriver({ hub: this.watchHub, clock, onBacklog, onFatal });
     options.diskSpace.subscribe({
       spareBytes: () => this.#storage.backend.sizes().spareBytes,
+      measureSpare: () => this.#measureSpareSpace(),
       deletionBytes: () => this.#storage.backend.sizes().deletionBytes,
       reclaim: () => this.#reclaimDiskSpace(),
     });
@@ -427,12 +428,16 @@ export class StateMachine {
     if (totalBytes - inUseBytes >= Math.max(inUseBytes, reclaimBytesMin)) await this.defragment(false);
   }
 
+  /** A sync also measures the spare space again. The writer reports its failure. */
+  #measureSpareSpace(): Promise<void> {
+    return this.#storage.backend.sync().catch(() => {});
+  }
+
   /** Frees old log entries and the store's free pages. Resolves to false if nothing was freed. */
   async #reclaimDiskSpace(): Promise<boolean> {
     const { backend } = this.#storage;
     const isLogShorter = (await this.#source?.reclaimDiskSpace?.()) ?? false;
-    // The sync also measures the spare space again. The writer reports its failure.
-    await backend.sync().catch(() => {});
+    await this.#measureSpareSpace();
     const { totalBytes, inUseBytes } = backend.sizes();
     if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopped) return isLogShorter;
     const { logger } = this.#options;

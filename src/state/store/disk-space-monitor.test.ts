@@ -87,6 +87,25 @@ describe("DiskSpaceMonitor", () => {
     assert.deepEqual([monitor.usesReserve, disk.reserved], [false, 64 * MiB]);
   });
 
+  it("creates the reserve again although no write has measured the freed space", async () => {
+    const { clock, disk, monitor } = await startMonitor();
+    let spareBytes = disk.freeBytes;
+    monitor.subscribe({
+      spareBytes: () => spareBytes,
+      measureSpare: async () => {
+        spareBytes = disk.freeBytes;
+      },
+    });
+    await clock.advance(5_000);
+    disk.othersBytes += disk.freeBytes;
+    await monitor.whenFull(full);
+    spareBytes = disk.freeBytes;
+
+    disk.othersBytes = 0;
+    await clock.advance(10_000);
+    assert.deepEqual([monitor.usesReserve, disk.reserved], [false, 64 * MiB]);
+  });
+
   it("reports how much of the reserve is left for deletions", async () => {
     const { clock, monitor } = await startMonitor();
     const reported = () => [monitor.releasableBytes / MiB, monitor.reservedForDeletionsBytes / MiB];

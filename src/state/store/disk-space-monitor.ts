@@ -45,6 +45,8 @@ export interface DiskSpaceListener {
   onMeasured?(): void;
   /** Returns the part of the free space on the store's disk that new data may take. */
   spareBytes?(): number | undefined;
+  /** Updates `spareBytes`, which otherwise changes only when the store is written. Never rejects. */
+  measureSpare?(): Promise<void>;
   /** Returns the space that deleting every key would take, which `spareBytes` leaves free. */
   deletionBytes?(): number | undefined;
   /** Called when a disk becomes full. */
@@ -344,6 +346,11 @@ export class DiskSpaceMonitor {
   async #poll(): Promise<boolean> {
     // The disk may become full during the awaits below.
     const wasFull = this.#isFull;
+
+    // An idle member would otherwise never learn that the reserve fits again.
+    const awaitsReserve = this.usesReserve && !wasFull;
+    if (awaitsReserve) await Promise.all(this.#listeners.map((each) => each.measureSpare?.()));
+
     await this.measure();
     const hasSpace = await this.#createReserves();
     await this.#readReserves();
