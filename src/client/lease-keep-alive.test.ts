@@ -114,6 +114,44 @@ describe("keepAlive", () => {
     });
   }
 
+  it("repeats a rejected renewal at once, but only once per endpoint", { timeout }, async () => {
+    const rejecting: GrpcHandler = {
+      kind: "stream",
+      open: (call) => ({ onMessage: () => call.fail(errors.noLeader()), onHalfClose() {} }),
+    };
+    const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", rejecting]]);
+    const servers = [await TestServer.start({ routes }), await TestServer.start({ routes })];
+    const endpoints = servers.map(({ port }) => `127.0.0.1:${port}`);
+    let openCount = 0;
+    const client = await Client.connect({ endpoints, onRetry: () => openCount-- });
+    try {
+      await withFakeTimers(async (clock) => {
+        const startMs = clock.monotonicMs();
+        const sentMs: number[] = [];
+        const duplex = client.duplex.bind(client);
+        client.duplex = (...call) => {
+          openCount++;
+          sentMs.push(clock.monotonicMs() - startMs);
+          return duplex(...call);
+        };
+
+        const stop = new AbortController();
+        const ended = keepAlive(client, 7n, stop.signal, 60).next();
+        for (const delayMs of [0, 500]) {
+          await clock.advance(delayMs);
+          do await setImmediate();
+          while (openCount > 0);
+        }
+        stop.abort();
+        await ended;
+        assert.deepEqual(sentMs, [0, 0, 500, 500]);
+      });
+    } finally {
+      client.close();
+      await Promise.all(servers.map((server) => server.stop()));
+    }
+  });
+
   it("ends when the client is closed, regardless of the TTL", { timeout }, async () => {
     const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(1, 600n)]]);
     const server = await TestServer.start({ routes });

@@ -166,7 +166,7 @@ export class LeaseRenewer {
       sentLastMs = sentMs;
       openCount++;
       try {
-        const response = await keepAliveOnce(this.#client, this.#id, options);
+        const response = await this.#tryEachEndpoint(options);
         if (round.signal.aborted) return;
         renewed = response;
         this.#extend(Number(response.TTL), sentMs);
@@ -187,6 +187,25 @@ export class LeaseRenewer {
       await pause(Math.min(retryMsMax, this.#ttlMs / 10), round.signal);
     }
     return renewed;
+  }
+
+  /**
+   * Repeats a rejected renewal at once, so that it goes to the next endpoint. During a pause, other calls
+   * would move the shared rotation on. Each of them ends at a member that serves, so with two endpoints every
+   * later attempt would reach the member that does not.
+   */
+  async #tryEachEndpoint(options: RequestOptions): Promise<LeaseKeepAliveResponse> {
+    const client = this.#client;
+    for (let attempts = 1; ; attempts++) {
+      try {
+        return await keepAliveOnce(client, this.#id, options);
+      } catch (error) {
+        const mayRepeat = attempts < client.endpoints.length && client.isTransient(error);
+        if (!mayRepeat || options.signal?.aborted) throw error;
+
+        client.reportRetry(error);
+      }
+    }
   }
 
   /**
