@@ -43,7 +43,7 @@ async function checksAgainst(name: string, serverBinary: string, suite: ProxySui
     const report = newReport(`proxy to ${name}:`);
     const etcdctl = await tool("etcdctl");
     const ctl = new Ctl(etcdctl, proxy.address);
-    const context = { ctl, server, report, quick: true };
+    const context = { ctl, server, report };
     for (const checks of [kvChecks, txnChecks, watchChecks, leaseChecks]) await checks(context);
     await goChecks(proxy, report, suite.run);
     await sharingChecks(context, proxy);

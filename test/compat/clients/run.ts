@@ -18,7 +18,7 @@ import { documentChecks } from "./documents.ts";
 import { Ctl, type CtlContext } from "./etcdctl/ctl.ts";
 import { kvChecks } from "./etcdctl/kv.ts";
 import { leaseChecks } from "./etcdctl/lease.ts";
-import { maintenanceChecks } from "./etcdctl/maintenance.ts";
+import { maintenanceChecks, performanceCheck } from "./etcdctl/maintenance.ts";
 import { createTls, tlsChecks } from "./etcdctl/tls.ts";
 import { txnChecks } from "./etcdctl/txn.ts";
 import { watchChecks } from "./etcdctl/watch.ts";
@@ -54,11 +54,11 @@ const { options, binary, dir } = setUpSuite(
   {
     only: { type: "string" },
     run: { type: "string" },
-    quick: { type: "boolean", default: false },
+    perf: { type: "boolean", default: false },
   },
   `  --only REGEX    the groups that match, of ${clients.join()}
   --run REGEX     only checks whose name matches ("etcdctl watch of a key")
-  --quick         skip check perf, which takes a minute`,
+  --perf          also run etcdctl check perf, which takes a minute and judges the host's speed`,
 );
 
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
@@ -73,7 +73,8 @@ if (only.includes("etcdctl")) {
   const report = newReport("etcdctl");
   await withServer("etcdctl", async (server) => {
     const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${server.clientPort}`);
-    await etcdctlChecks({ ctl, server, report, quick: options.quick });
+    await etcdctlChecks({ ctl, server, report });
+    if (options.perf) await performanceCheck({ ctl, server, report });
   });
 }
 if (only.includes("etcdctl-tls")) {
@@ -85,7 +86,7 @@ if (only.includes("etcdctl-tls")) {
     "etcdctl-tls",
     async (server) => {
       const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${clientPort}`, tls.client);
-      await etcdctlChecks({ ctl, server, report, quick: true });
+      await etcdctlChecks({ ctl, server, report });
       await tlsChecks(server, tls, report);
     },
     from,

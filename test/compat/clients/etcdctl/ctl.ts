@@ -12,8 +12,6 @@ export interface CtlContext {
   readonly ctl: Ctl;
   readonly server: ServerProcess;
   readonly report: Report;
-  /** Skips the checks that take a minute. */
-  readonly quick: boolean;
 }
 
 export interface JsonHeader {

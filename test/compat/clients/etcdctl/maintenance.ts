@@ -1,7 +1,6 @@
 /** etcdctl compaction, endpoint, defrag, member, alarm, check perf, make-mirror. */
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import { skip } from "../../../framework/report.ts";
 import type { CtlContext, JsonHeader } from "./ctl.ts";
 
 export async function maintenanceChecks(context: CtlContext): Promise<void> {
@@ -9,7 +8,6 @@ export async function maintenanceChecks(context: CtlContext): Promise<void> {
   await endpointChecks(context);
   await memberChecks(context);
   await mirrorCheck(context);
-  await performanceCheck(context);
 }
 
 async function compactionChecks({ ctl, report }: CtlContext): Promise<void> {
@@ -161,11 +159,11 @@ async function mirrorCheck({ ctl, report }: CtlContext): Promise<void> {
   });
 }
 
-async function performanceCheck({ ctl, report, quick }: CtlContext): Promise<void> {
+/** etcdctl's verdict depends on the speed of the host. */
+export async function performanceCheck({ ctl, report }: CtlContext): Promise<void> {
   await report.check(
     "check perf --load=s",
     async () => {
-      if (quick) skip("takes a minute");
       const result = await ctl.run(["check", "perf", "--load=s"], { timeoutMs: 150_000 });
       assert.match(result.stdout, /PASS: Throughput is \d+ writes\/s/, result.stdout.slice(-600));
       assert.equal(result.status, 0, result.stdout.slice(-600));
