@@ -116,7 +116,7 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     ...binding,
     entries,
     databases,
-    mixedDatabases: await findMixedDatabases(present, complete),
+    mixedDatabases: await findMixedDatabases(complete),
     etcd,
     guard,
     operations,
@@ -156,20 +156,16 @@ async function describeDatabase(dir: string): Promise<Database> {
 }
 
 /**
- * A copy that was put back may have the leftover marker of an incomplete database, so it counts even with
- * one.
+ * Pass only complete databases. Where inode numbers change with a mount, the one that a crash has left
+ * incomplete would pass for a copy.
  */
-async function findMixedDatabases(
-  present: readonly string[],
-  complete: readonly string[],
-): Promise<Inventory["mixedDatabases"]> {
-  if (present.length < 2) return undefined;
+async function findMixedDatabases(complete: readonly string[]): Promise<Inventory["mixedDatabases"]> {
+  if (complete.length < 2) return undefined;
 
-  const origins = await Promise.all(present.map((dir) => originOf(join(dir, databaseFileName))));
-  const copy = present[origins.indexOf("copy")];
-  const original = present[origins.indexOf("original")];
-  const isMixed = copy !== undefined && original !== undefined && complete.includes(original);
-  return isMixed ? { copy, original } : undefined;
+  const origins = await Promise.all(complete.map((dir) => originOf(join(dir, databaseFileName))));
+  const copy = complete[origins.indexOf("copy")];
+  const original = complete[origins.indexOf("original")];
+  return copy !== undefined && original !== undefined ? { copy, original } : undefined;
 }
 
 async function findGuard(member: string): Promise<Inventory["guard"]> {

@@ -121,18 +121,24 @@ describe("a data directory", () => {
     return { dir, copy, original };
   }
 
-  for (const hasMarker of [false, true]) {
-    it(`is rejected if a copy lies beside the last database, ${hasMarker ? "with" : "without"} a marker`, async () => {
-      const { dir, copy, original } = await afterSnapshot(`mixed-${hasMarker}`);
-      if (hasMarker) writeFileSync(incompleteMarker(copy), "");
+  it("is rejected if a copy lies beside the last database", async () => {
+    const { dir, copy, original } = await afterSnapshot("mixed");
 
-      await assert.rejects(open(dir), /store was copied beside .*store\.2, which this member used last/);
-      assert.deepEqual([existsSync(copy), existsSync(original)], [true, true]);
+    await assert.rejects(open(dir), /store was copied beside .*store\.2, which this member used last/);
+    assert.deepEqual([existsSync(copy), existsSync(original)], [true, true]);
 
-      rmSync(copy, { recursive: true });
-      await close(await open(dir));
-    });
-  }
+    rmSync(copy, { recursive: true });
+    await close(await open(dir));
+  });
+
+  it("starts beside an incomplete database whose inode number has changed", async () => {
+    const { dir, copy } = await afterSnapshot("renumbered");
+    writeFileSync(incompleteMarker(copy), "");
+
+    const data = await open(dir);
+    assert.equal(Number(data.stores.current.position.revision), 2);
+    await close(data);
+  });
 
   it("starts from a copy beside an incomplete database, and from a copy of both", async () => {
     const { dir, original } = await afterSnapshot("not-mixed");
