@@ -23,6 +23,7 @@ import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts
 import { databaseNames, incompleteMarker, storesDirOf } from "./layout.ts";
 import { createMemberDir } from "./new-member.ts";
 import { type DataDir, openData } from "./open-data.ts";
+import { stageMember } from "./staging.ts";
 import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-data-"));
@@ -193,6 +194,22 @@ describe("a data directory", () => {
       await close(data);
     }
     assert.deepEqual(acted, [false, false, true]);
+  });
+
+  it("starts after a restore onto a linked disk has ended before its last rename", async () => {
+    const [dataDir, disk] = [join(root, "interrupted"), join(root, "interrupted-disk")];
+    for (const dir of [dataDir, disk]) mkdirSync(dir);
+    symlinkSync(disk, join(dataDir, "member"), "junction");
+
+    const obstacle = storesDirOf(dataDir);
+    const restored = stageMember({ dataDir, walDir: undefined }, "automatic restore", async (staged) => {
+      await staged.prepareWal();
+      mkdirSync(join(obstacle, "occupied"), { recursive: true });
+    });
+    await assert.rejects(restored, { syscall: "rename" });
+    rmSync(obstacle, { recursive: true });
+
+    await close(await open(dataDir));
   });
 
   it("written by etcd is converted by only one of two concurrent servers", async () => {

@@ -213,11 +213,14 @@ class StagingAttempt {
     const { staging, stores } = this.#output;
     const member = memberDirOf(dataDir);
 
-    await writeEtcdGuardFile(member);
     await makeDirForOwner(walDirIn(member));
-    for (const path of [stores, databaseIn(member)]) chownTreeToDirOwner(dataDir, path);
+    chownTreeToDirOwner(dataDir, stores);
     await nodeDisk.rename(stores, storesDirIn(member));
     await nodeDisk.syncDir(dirname(stores));
+
+    // The guard file comes last. If an interruption left it alone, it would stop the next start.
+    await writeEtcdGuardFile(member);
+    chownTreeToDirOwner(dataDir, databaseIn(member));
 
     this.release();
     await rm(staging, { recursive: true, force: true });
