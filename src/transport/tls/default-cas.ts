@@ -39,7 +39,7 @@ export function hostCas(): string[] {
 
 /**
  * Adds the default CAs to the options of an outgoing connection that has no `ca`. Those are the host's, or
- * the runtime's on a host that has none, and the ones in `NODE_EXTRA_CA_CERTS`.
+ * the runtime's on a host that has none, and the ones in `NODE_EXTRA_CA_CERTS` and, on Deno, `DENO_CERT`.
  */
 export function withDefaultCas(options: ConnectionOptions = {}): ConnectionOptions {
   if (options.ca !== undefined || options.rejectUnauthorized === false) return options;
@@ -48,9 +48,12 @@ export function withDefaultCas(options: ConnectionOptions = {}): ConnectionOptio
   return { ...options, ca: cachedClientCas, allowPartialTrustChain: true };
 }
 
-function clientCas({ SSL_CERT_FILE, SSL_CERT_DIR, NODE_EXTRA_CA_CERTS }: NodeJS.ProcessEnv): string[] {
+function clientCas(env: NodeJS.ProcessEnv): string[] {
+  const { SSL_CERT_FILE, SSL_CERT_DIR, NODE_EXTRA_CA_CERTS, DENO_CERT } = env;
+  const extraFiles = "deno" in process.versions ? [NODE_EXTRA_CA_CERTS, DENO_CERT] : [NODE_EXTRA_CA_CERTS];
+  const extra = usable(extraFiles.map((path) => path && readText(path)));
+
   const isConfigured = hostCas().length > 0 || Boolean(SSL_CERT_FILE || SSL_CERT_DIR);
-  const extra = NODE_EXTRA_CA_CERTS ? usable([readText(NODE_EXTRA_CA_CERTS)]) : [];
   return [...(isConfigured ? hostCas() : tls().rootCertificates), ...extra];
 }
 

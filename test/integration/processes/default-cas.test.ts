@@ -76,6 +76,13 @@ describe("the default CAs", needsLinux, () => {
     );
   });
 
+  const needsDeno = { skip: !("deno" in process.versions) && "needs Deno" };
+
+  it("verify a server with DENO_CERT too", needsDeno, async () => {
+    await using server = await startServer({});
+    assert.equal(put(server.url, { DENO_CERT: "ca.crt" }), "OK\n");
+  });
+
   it("verify a client if --client-cert-auth has no CA file", async () => {
     await using server = await startServer({ SSL_CERT_DIR: "." }, "--client-cert-auth");
     assert.equal(put(server.url, {}, "--cacert=ca.crt"), "OK\n");
