@@ -195,7 +195,7 @@ export class Storage {
   /** Stops all work on the store. With `flush`, also writes all applied entries to the backend. */
   async stop(options: { readonly flush: boolean }): Promise<void> {
     this.#beginStop();
-    this.backend.stopPacing?.();
+    this.backend.suspendPacing?.();
     await this.compaction.stop();
 
     if (options.flush) await this.writer.stop();

@@ -106,6 +106,8 @@ export class StoreWriter {
   #isWaiting = false;
   #writeStartMs = Number.NEGATIVE_INFINITY;
   #full = false;
+  /** Set from when entries have to wait for the backend until the overlay is half empty again. */
+  #resumePacing: (() => void) | undefined;
   /**
    * Overlay bytes added by a single large entry, such as a deletion of all keys. They do not count against
    * the limit, so that other writers need not wait for them to be written.
@@ -141,7 +143,15 @@ export class StoreWriter {
     const { store, limits, clock } = this.#options;
     const capacityBytes = limits.overlayBytesMax + this.#largeBytes - store.overlayBytes;
     if (!this.#writing || capacityBytes > limits.overlayBytesMax / 2) return entries.length;
-    return this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
+
+    const count = this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
+    if (count < entries.length) this.#suspendPacing();
+    return count;
+  }
+
+  /** The backend paces its writes for the sake of new entries, but these are now waiting for those writes. */
+  #suspendPacing(): void {
+    this.#resumePacing ??= this.#options.backend.suspendPacing?.();
   }
 
   /** Call after entries are applied. */
@@ -154,6 +164,7 @@ export class StoreWriter {
     if (addedBytes > limits.overlayBytesMax / 4) this.#largeBytes = Math.max(this.#largeBytes, addedBytes);
     if (!this.#full && overlayBytes > limits.overlayBytesMax + this.#largeBytes) {
       this.#full = true;
+      this.#suspendPacing();
       this.#options.onFull();
     }
     if (this.#writing || this.#stopped) return;
@@ -348,6 +359,8 @@ export class StoreWriter {
     onWritten(applied);
     if (store.overlayBytes <= limits.overlayBytesMax / 2) {
       this.#largeBytes = 0;
+      this.#resumePacing?.();
+      this.#resumePacing = undefined;
       if (this.#full) onCapacity();
       this.#full = false;
     }

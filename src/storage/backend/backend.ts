@@ -399,10 +399,10 @@ export interface Backend {
   /** May be a few seconds old. */
   sizes(): BackendSizes;
   /**
-   * Lets all writes use the disk's full speed from now on, including the one in progress. Call when a
-   * shutdown starts.
+   * Lets all writes use the disk's full speed, including the one in progress, until the returned function is
+   * called. Call while clients or a shutdown wait for the backend.
    */
-  stopPacing?(): void;
+  suspendPacing?(): () => void;
   /** Waits for pending writes, then closes the backend. */
   close(): Promise<void>;
 }

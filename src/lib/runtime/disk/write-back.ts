@@ -29,21 +29,24 @@ export interface DirtyRange {
 }
 
 /** Resolves to undefined where the system call cannot be made. */
-export async function loadWriteBack(stopFlag?: SharedArrayBuffer): Promise<WriteBack | undefined> {
+export async function loadWriteBack(suspensions?: SharedArrayBuffer): Promise<WriteBack | undefined> {
   if (process.platform !== "linux") return undefined;
 
   const libc = await openLibc({
     sync_file_range: { parameters: ["i32", "u64", "u64", "u32"], result: "i32" },
   }).catch(() => undefined);
-  return libc && new WriteBack(libc.sync_file_range, stopFlag);
+  return libc && new WriteBack(libc.sync_file_range, suspensions);
 }
 
 /**
- * Ends the write-back that has `stopFlag`, from any thread and also in the middle of a file. The syncs then
- * write everything at once, which is faster once nothing else waits for the disk.
+ * Suspends the write-back that has `suspensions`, from any thread and also in the middle of a file. The syncs
+ * then write everything at once, which is faster once nothing else waits for the disk.
+ * @returns A function that ends this suspension. Call it at most once.
  */
-export function stopWriteBack(stopFlag: SharedArrayBuffer): void {
-  Atomics.store(new Int32Array(stopFlag), 0, 1);
+export function suspendWriteBack(suspensions: SharedArrayBuffer): () => void {
+  const count = new Int32Array(suspensions);
+  Atomics.add(count, 0, 1);
+  return () => void Atomics.sub(count, 0, 1);
 }
 
 export class WriteBack {
@@ -52,11 +55,11 @@ export class WriteBack {
   waitedMs = 0;
   readonly #syncFileRange: SyncFileRange;
   readonly #pacer = new DiskPacer();
-  readonly #stopFlag: Int32Array;
+  readonly #suspensions: Int32Array;
 
-  /** @param stopFlag Four bytes, for `stopWriteBack`. */
-  constructor(syncFileRange: SyncFileRange, stopFlag = new SharedArrayBuffer(4)) {
-    this.#stopFlag = new Int32Array(stopFlag);
+  /** @param suspensions Four bytes, in which `suspendWriteBack` counts. */
+  constructor(syncFileRange: SyncFileRange, suspensions = new SharedArrayBuffer(4)) {
+    this.#suspensions = new Int32Array(suspensions);
     this.#syncFileRange = syncFileRange;
   }
 
@@ -78,7 +81,7 @@ export class WriteBack {
     const isMeasurable = !this.fitsOneChunk(dirtyBytes);
     let busyMs = 0;
     for (let at = start; at < end; ) {
-      if (Atomics.load(this.#stopFlag, 0) !== 0) return;
+      if (Atomics.load(this.#suspensions, 0) !== 0) return;
 
       const bytes = this.priority === "high" ? chunkBytesMax : this.#pacer.chunkBytes;
       const startMs = performance.now();
@@ -90,7 +93,7 @@ export class WriteBack {
       at += bytes;
 
       const pauseMs = this.#pacer.pauseAfter(bytes, tookMs);
-      if (this.priority === "low" && pauseMs > 0) Atomics.wait(this.#stopFlag, 0, 0, pauseMs);
+      if (this.priority === "low" && pauseMs > 0) Atomics.wait(this.#suspensions, 0, 0, pauseMs);
       this.waitedMs += performance.now() - startMs;
     }
     if (isMeasurable) this.#pacer.measured(dirtyBytes, busyMs);

@@ -15,8 +15,8 @@ export interface WorkerStart {
   readonly options: WriterOptions;
   /** Whether to check the entire store first. */
   readonly isSuspect?: boolean;
-  /** @see stopWriteBack */
-  readonly stopFlag?: SharedArrayBuffer;
+  /** @see suspendWriteBack */
+  readonly suspensions?: SharedArrayBuffer;
 }
 
 export type Request =

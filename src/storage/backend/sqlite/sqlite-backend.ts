@@ -9,7 +9,7 @@ import type { Logger } from "../../../lib/logger.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { diskReadCount, dropCachedPages } from "../../../lib/runtime/disk/page-cache.ts";
-import { stopWriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { suspendWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type {
@@ -123,7 +123,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   await nodeDisk.makeDir(options.dir);
   const file = join(options.dir, fileName);
   const readEpoch = new SharedArrayBuffer(4);
-  const stopFlag = new SharedArrayBuffer(4);
+  const suspensions = new SharedArrayBuffer(4);
   const journal = await openCorruptionJournal(options.dir);
   const isSuspect = storedAlarm(journal.records) !== undefined;
   const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
@@ -141,7 +141,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     {
       file,
       isSuspect,
-      stopFlag,
+      suspensions,
       driver: options.driver,
       options: {
         pageSize,
@@ -165,7 +165,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       let db: SqliteDatabase | undefined;
       try {
         db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
-        return new SqliteBackend(file, db, client, { ...options, readEpoch, stopFlag }, checked);
+        return new SqliteBackend(file, db, client, { ...options, readEpoch, suspensions }, checked);
       } catch (error) {
         db?.close();
         // The writer has just read the same pages.
@@ -181,7 +181,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
 /** The memory that the main thread shares with the writer. */
 interface WriterMemory {
   readonly readEpoch?: SharedArrayBuffer;
-  readonly stopFlag?: SharedArrayBuffer;
+  readonly suspensions?: SharedArrayBuffer;
 }
 
 export class SqliteBackend implements Backend {
@@ -189,7 +189,7 @@ export class SqliteBackend implements Backend {
   readonly file: string;
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
-  readonly #stopFlag: SharedArrayBuffer | undefined;
+  readonly #suspensions: SharedArrayBuffer;
   readonly #horizon: Horizon;
   readonly #values: ValueReader;
   readonly #points: PointReader;
@@ -231,7 +231,7 @@ export class SqliteBackend implements Backend {
     journal?: CorruptionJournal,
   ) {
     this.#isBulkLoad = options.isBulkLoad ?? false;
-    this.#stopFlag = options.stopFlag;
+    this.#suspensions = options.suspensions ?? new SharedArrayBuffer(4);
     this.#logger = options.logger;
     this.corruptionJournal = journal;
     this.#keys = new KnownKeys(options.missesBeforeFilter);
@@ -504,14 +504,14 @@ export class SqliteBackend implements Backend {
     return this.#client.status.sizes;
   }
 
-  stopPacing(): void {
-    if (this.#stopFlag) stopWriteBack(this.#stopFlag);
+  suspendPacing(): () => void {
+    return suspendWriteBack(this.#suspensions);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    this.stopPacing();
+    this.suspendPacing();
     this.#values.close();
     this.#transaction.end();
     await this.#background.catch(() => undefined);

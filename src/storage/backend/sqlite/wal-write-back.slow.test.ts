@@ -21,7 +21,7 @@ import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import {
   loadWriteBack,
   type SyncFileRange,
-  stopWriteBack,
+  suspendWriteBack,
   WriteBack,
 } from "../../../lib/runtime/disk/write-back.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
@@ -283,23 +283,44 @@ describe("paced write-back", { skip }, () => {
 
   it("can be stopped in the middle of a checkpoint, which still completes", async () => {
     const dir = mkdtempSync(join(root, "store-"));
-    const stopFlag = new SharedArrayBuffer(4);
+    const suspensions = new SharedArrayBuffer(4);
     let databaseChunks = 0;
     const syncFileRange: SyncFileRange = (fd, _offset, _bytes, flags) => {
       const isDatabase = fstatSync(fd).ino === statSync(join(dir, fileName)).ino;
       if (flags === 0 || !isDatabase) return 0;
 
       databaseChunks++;
-      stopWriteBack(stopFlag);
+      suspendWriteBack(suspensions);
       return 0;
     };
-    const store = await openLocally(dir, { sync: true, writeBack: new WriteBack(syncFileRange, stopFlag) });
+    const store = await openLocally(dir, {
+      sync: true,
+      writeBack: new WriteBack(syncFileRange, suspensions),
+    });
     await writeAndCheckpoint(store);
 
     assert.equal(databaseChunks, 1);
     assert.equal(statSync(`${store.file}-wal`).size, 0);
     await store.close();
     await assertComplete(dir);
+  });
+
+  it("resumes once every suspension has ended", () => {
+    const suspensions = new SharedArrayBuffer(4);
+    let chunks = 0;
+    const syncFileRange: SyncFileRange = (_fd, _offset, _bytes, flags) => {
+      if (flags !== 0) chunks++;
+      return 0;
+    };
+    const writeBack = new WriteBack(syncFileRange, suspensions);
+
+    for (const resume of [suspendWriteBack(suspensions), suspendWriteBack(suspensions)]) {
+      writeBack.write(0, { start: 0, end: 1 });
+      assert.equal(chunks, 0);
+      resume();
+    }
+    writeBack.write(0, { start: 0, end: 1 });
+    assert.equal(chunks, 1);
   });
 
   it("only commits if it can open none of the files", async () => {

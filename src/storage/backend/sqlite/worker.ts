@@ -59,7 +59,7 @@ async function open(message: WorkerStart): Promise<void> {
   let isIntact: boolean;
   try {
     const driver = await sqliteDriver(start.driver);
-    const writeBack = start.options.sync ? await loadWriteBack(start.stopFlag) : undefined;
+    const writeBack = start.options.sync ? await loadWriteBack(start.suspensions) : undefined;
     isIntact = await verifyBeforeOpen(start);
     writer = await confirmStoreRead(start.file, async () => {
       const recovered = await recoverWal(driver, start.file);
