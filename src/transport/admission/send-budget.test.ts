@@ -211,6 +211,30 @@ describe("ServerSendBudget", () => {
     assert.deepEqual(log, ["a1", "b1", "a2", "b2"]);
   });
 
+  it("lets a read keep the turn while the server is briefly below its limit", () => {
+    const { memory: server, drain } = setUp();
+    const unread = server.open(noConnection);
+    unread.changePending(1300);
+
+    const log: string[] = [];
+    const [first, second] = [reserve(server.open(noConnection), 30), reserve(server.open(noConnection), 30)];
+    proceed(first, log, "first");
+    proceed(second, log, "second");
+    drain();
+    assert.deepEqual(log, ["first"]);
+
+    unread.changePending(-1300);
+    drain();
+    assert.deepEqual(log, ["first", "second"]);
+
+    // The first read is still running when the budget fills up again.
+    unread.changePending(1300);
+    proceed(second, log, "second again");
+    proceed(first, log, "first again");
+    drain();
+    assert.deepEqual(log, ["first", "second", "first again"]);
+  });
+
   it("lets small responses overtake a large one on the same connection", () => {
     const { memory: server, drain } = setUp();
     const budget = server.open(noConnection);

@@ -212,7 +212,10 @@ export class ServerSendBudget {
   #serve(): void {
     this.#isServeScheduled = false;
     const isLate = () => this.#clock.iterationBudget.isOver();
-    this.#turn = this.usedBytes > this.limits.serverBytes ? this.#nextTurn() : undefined;
+
+    // Also below the limit. A read that lost the turn there would wait behind all others once they have
+    // filled the budget again, and so on at every dip.
+    this.#turn = this.#nextTurn();
 
     const ready = this.#ready;
     this.#ready = new Set();
