@@ -1,6 +1,7 @@
 /**
  * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
  */
+import { abuse } from "./abuse.ts";
 import { aging } from "./aging.ts";
 import { applications } from "./applications.ts";
 import { failover } from "./cluster/failover.ts";
@@ -34,6 +35,7 @@ export const publishedNames = [
   "slow-disk",
   "slow-card",
   "slow-network",
+  "abuse",
   "startup",
   "idle",
   "memory",
@@ -54,6 +56,7 @@ export const workloads: readonly Workload[] = [
   { names: ["slow-disk"], run: slowDisk },
   { names: ["slow-card"], run: slowCard },
   { names: ["slow-network"], run: slowNetwork },
+  { names: ["abuse"], run: abuse },
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },

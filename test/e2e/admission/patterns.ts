@@ -40,6 +40,9 @@ setInterval(() => {
   for (const open of due.splice(0, 5)) open();
 }, 10).unref();
 
+/** One promise for each connection that the patterns keep. It resolves at the first attempt to open it. */
+export const firstAttempts: Promise<void>[] = [];
+
 /** Keeps `count` connections to `port`, and replaces at most 20 of them per second. */
 function keep(count: number, port: number, use: (socket: Socket) => void): void {
   const open = () => {
@@ -48,7 +51,10 @@ function keep(count: number, port: number, use: (socket: Socket) => void): void 
     socket.on("close", () => setTimeout(() => due.push(open), Math.max(1_000, 50 * count)));
   };
   // A pattern with many connections does not delay the start of the others.
-  for (let at = 0; at < count; at++) setTimeout(() => due.push(open), 2 * at);
+  for (let at = 0; at < count; at++) {
+    const turn = new Promise<void>((resolve) => setTimeout(() => due.push(resolve), 2 * at));
+    firstAttempts.push(turn.then(open));
+  }
 }
 
 /** Sends what `next` returns at intervals, unless earlier bytes are still unsent. */
