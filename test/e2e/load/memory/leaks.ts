@@ -88,11 +88,16 @@ export interface LeakOptions {
   readonly repetitions: number;
   /** Selects operations by name. */
   readonly filter: RegExp;
+  /**
+   * Mixes the operations in one check, which needs far fewer snapshots. All of them together may then leave
+   * only as much as one may otherwise, but a failure does not name the operation.
+   */
+  readonly isMixed: boolean;
 }
 
 export async function checkLeaks(
   report: Report,
-  { binary, dir, repetitions, filter }: LeakOptions,
+  { binary, dir, repetitions, filter, isMixed }: LeakOptions,
 ): Promise<void> {
   const ca = await TestCa.create();
   const { cert, key } = await ca.issue({ ips: ["127.0.0.1"] });
@@ -110,8 +115,8 @@ export async function checkLeaks(
 
   const targets = await Promise.all(cluster.urls.map((url) => Target.whenReady(url, ca.cert)));
   let lastId = 0;
-  const run = (operation: Operation, count: number) =>
-    repeat(targets, { count, callers }, (target) => operation(target, ++lastId));
+  const run = (mix: readonly Operation[], count: number) =>
+    repeat(targets, { count, callers }, (target, index) => mix[index % mix.length]!(target, ++lastId));
   const measure = async (when: string) => {
     await settle(targets[0]!);
     return Promise.all(
@@ -124,12 +129,11 @@ export async function checkLeaks(
   // The first snapshot loads the profiler.
   await measure("before");
 
-  const operations = Object.entries<Operation>({ ...requests, ...connections, ...failures });
-  for (const [name, operation] of operations.filter(([name]) => filter.test(name))) {
+  for (const [name, mix] of mixesOf(filter, isMixed)) {
     const check = async () => {
-      await run(operation, warmUps);
+      await run(mix, warmUps);
       const before = await measure("before");
-      await run(operation, repetitions);
+      await run(mix, repetitions * mix.length);
 
       const endMs = performance.now() + settleMs;
       let growth = largestGrowth(before, await measure("after"));
@@ -144,6 +148,17 @@ export async function checkLeaks(
     await report.check(`${repetitions} ${name} leave nothing behind`, check, 3_600_000);
   }
   for (const { client } of targets) client.close();
+}
+
+/** Returns the operations of each check, by its name. */
+function mixesOf(filter: RegExp, isMixed: boolean): Map<string, Operation[]> {
+  const all = Object.entries<Operation>({ ...requests, ...connections, ...failures });
+  const selected = all.filter(([name]) => filter.test(name));
+  if (!isMixed || selected.length === 0)
+    return new Map(selected.map(([name, operation]) => [name, [operation]]));
+
+  const mix = selected.map(([, operation]) => operation);
+  return new Map([[`repetitions of ${mix.length} operations`, mix]]);
 }
 
 function largestGrowth(before: readonly Usage[], after: readonly Usage[]): Usage {

@@ -30,6 +30,7 @@ const { binary, dir, options } = setUpSuite(
     clients: { type: "string", default: clientKinds },
     repetitions: { type: "string", default: "100000" },
     operations: { type: "string", default: "" },
+    checks: { type: "string", default: "each" },
   },
   `  --members N,...  the cluster sizes to test (default: 1,3)
   --load NAME,...  any of light,heavy,capacity,leaks (default: the first two)
@@ -39,6 +40,7 @@ const { binary, dir, options } = setUpSuite(
   --clients NAME,...  the kinds of clients for capacity (default: ${clientKinds})
   --repetitions N  how often leaks repeats each operation (default: 100000)
   --operations REGEX  the operations of churn.ts that leaks repeats (default: all)
+  --checks each|mixed  whether leaks checks each operation separately, or all at once (default: each)
   --light-seconds N  the duration of light load, during which etcd's memory grows (default: 600)`,
 );
 const report = new Report({ prefix: "memory" });
@@ -146,7 +148,8 @@ if (loads.includes("capacity")) {
 
 if (loads.includes("leaks")) {
   const repetitions = Number(options.repetitions);
-  await checkLeaks(report, { binary, dir, repetitions, filter: new RegExp(options.operations) });
+  const filter = new RegExp(options.operations);
+  await checkLeaks(report, { binary, dir, repetitions, filter, isMixed: options.checks === "mixed" });
 }
 
 report.finish();
