@@ -6,7 +6,7 @@ import { describe, it } from "node:test";
 import { repository } from "../framework/paths.ts";
 import { suites } from "../framework/suites.ts";
 import { testFiles } from "../tiers/files.ts";
-import { allVariants, takesBinary } from "../tiers/variants.ts";
+import { allVariants, takesBinary, tierVariants } from "../tiers/variants.ts";
 import { directories } from "./layers.ts";
 import { allSources } from "./sources.ts";
 
@@ -25,7 +25,7 @@ describe("the tiers", () => {
   });
 
   it("contain every suite", () => {
-    assert.deepEqual(new Set(allVariants().map(({ suite }) => suite)), new Set(suites.keys()));
+    assert.deepEqual(new Set(tierVariants().map(({ suite }) => suite)), new Set(suites.keys()));
   });
 
   it("read every list of variants", () => {

@@ -50,12 +50,11 @@ export async function runVariants(
     await Promise.all(Array.from({ length: workerCount }, work));
   };
 
-  const runForeground = async () => {
-    await runQueue(scheduled("alone"), 1);
-    // Most suites spend much of their time waiting for elections and timeouts.
-    await runQueue([...scheduled("long"), ...scheduled(undefined)], availableParallelism() + 1);
-  };
-  await Promise.all([runForeground(), runQueue(scheduled("background"), 1)]);
+  // Beside several suites, a background variant would get so little CPU time that it would seem to hang.
+  await Promise.all([runQueue(scheduled("alone"), 1), runQueue(scheduled("background"), 1)]);
+
+  // Most suites spend much of their time waiting for elections and timeouts.
+  await runQueue([...scheduled("long"), ...scheduled(undefined)], availableParallelism() + 1);
 }
 
 async function runVariant(variant: Variant, settings: RunSettings): Promise<Outcome> {

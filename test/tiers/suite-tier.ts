@@ -7,7 +7,7 @@ import { Report } from "../framework/report.ts";
 import { scratchDir, serverBinary } from "../framework/scratch.ts";
 import { buildJitBinary, jitBinaryIn } from "./jit-binary.ts";
 import { failureOf, runVariants } from "./run-variants.ts";
-import { allVariants, takesBinary } from "./variants.ts";
+import { takesBinary, tierVariants } from "./variants.ts";
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -28,7 +28,7 @@ if (options.help || others.length > 0) {
 }
 
 const pattern = new RegExp(options.only);
-const variants = allVariants().filter((variant) => variant.tier === tier && pattern.test(variant.name));
+const variants = tierVariants().filter((variant) => variant.tier === tier && pattern.test(variant.name));
 if (variants.length === 0) {
   console.error(
     `--only: no variant of the ${tier} tier matches "${options.only}"; --list prints their names`,

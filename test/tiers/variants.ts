@@ -32,11 +32,12 @@ const variantSchema = z.strictObject({
    */
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
-   * Variants that need a fast response from the host, use etcd's default ports or rebuild dist/npm run first,
-   * `alone`. The others share the host, and the `long` ones start first. Meanwhile, the `background`
-   * variants, which only compute, run one at a time at the lowest priority.
+   * Variants that need a fast response from the host or rebuild dist/npm run first, `alone`. Meanwhile, the
+   * `background` variants, which only compute, run one at a time at the lowest priority. Then the others
+   * share the host, and the `long` ones start first. A `nightly` variant is too slow for a tier, and runs
+   * only in that workflow.
    */
-  schedule: z.enum(["long", "background", "alone"]).optional(),
+  schedule: z.enum(["long", "background", "alone", "nightly"]).optional(),
 });
 
 export interface Variant extends z.infer<typeof variantSchema> {
@@ -61,6 +62,9 @@ export function allVariants(): Variant[] {
     });
   });
 }
+
+/** Returns the variants that the tier commands and `npm run prove` run. */
+export const tierVariants = (): Variant[] => allVariants().filter(({ schedule }) => schedule !== "nightly");
 
 /** Splits each text at spaces. */
 export const wordsOf = (...texts: string[]): string[] => texts.join(" ").split(" ").filter(Boolean);

@@ -15,7 +15,7 @@ import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { failureOf, runVariants } from "../run-variants.ts";
-import { allVariants, type Variant } from "../variants.ts";
+import { tierVariants, type Variant } from "../variants.ts";
 import { unpackCandidate } from "./candidate.ts";
 import { readReport, releaseBlockers, writeReport } from "./report.ts";
 
@@ -46,7 +46,7 @@ const { candidate, binaryPath, jitBinaryPath } = await unpackCandidate(releaseDi
 );
 const proof = readReport(releaseDir, candidate);
 const { results } = proof;
-const variants = allVariants();
+const variants = tierVariants();
 
 /** Some suites run the binary as another user. */
 function workDir(): string {
