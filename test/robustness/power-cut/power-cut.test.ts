@@ -6,7 +6,7 @@ import { repository } from "../../framework/paths.ts";
 import { Random } from "../../framework/random.ts";
 import { chooseCuts } from "./choose-cuts.ts";
 import { type Cut, Disk, imageAfter, type Request } from "./disk.ts";
-import { syncSites, withSwitch } from "./removed-syncs.ts";
+import { syncSites, variableOf, withSwitch } from "./removed-syncs.ts";
 import { Timeline } from "./timeline.ts";
 
 const flush: Request = { kind: "flush" };
@@ -78,7 +78,7 @@ describe("the list of syncs", () => {
   it("matches the sources", () => {
     for (const site of syncSites) {
       const text = readFileSync(join(repository, "src", site.file), "utf8").replaceAll("\r\n", "\n");
-      assert.ok(withSwitch(text, site).includes(`REMOVED_SYNC === "${site.name}"`));
+      assert.ok(withSwitch(text, site).includes(`process.env.${variableOf(site.name)} ?`));
     }
   });
 });

@@ -61,6 +61,14 @@ export const syncSites: readonly SyncSite[] = [
   // Not a sync: without it, the WAL uses fdatasync. That shows whether a loss is the fault of O_DSYNC.
   { name: "o-dsync", file: disk, code: "«await mayWriteThrough(this.#path)»", instead: "false" },
 
+  // Not a sync either. Every removal includes it, because it can hide a missing sync (see DESIGN.md).
+  {
+    name: "write-back",
+    file: "lib/runtime/disk/write-back.ts",
+    code: "const isSupported = «this.#syncFileRange(fd, 0, 0, 0) === 0»",
+    instead: "false",
+  },
+
   // The database
   {
     name: "checkpoint",
@@ -74,7 +82,8 @@ export const syncSites: readonly SyncSite[] = [
     file: "storage/backend/sqlite/page-file.ts",
     code: "«syncDataBlocking(this.#descriptor)»",
   },
-  { name: "database-wal", file: connection, code: "«syncDataBlocking(descriptor)»", neededIn: "ext4/store" },
+  // This includes opening and closing the file: ext4 writes a truncated file's new data when it is closed.
+  { name: "database-wal", file: writer, code: "«syncWal(this.file)»", neededIn: "ext4/store" },
   {
     name: "database-name",
     file: connection,
@@ -169,12 +178,15 @@ export const syncSites: readonly SyncSite[] = [
   { name: "small-file-name", file: "lib/disk.ts", code: "await «disk.syncDir(dir)»" },
 ];
 
-/** Returns the assignment that removes a sync from the binary of `compileWithSwitches`. */
+/** The environment variable that removes a site, such as `WITHOUT_SEGMENT_FILE`. */
+export const variableOf = (name: string): string => `WITHOUT_${name.toUpperCase().replaceAll("-", "_")}`;
+
+/** Returns the assignments that remove a sync and the write-back from the binary of `compileWithSwitches`. */
 export function environmentWithout(name: string): string {
   const names = syncSites.map((site) => site.name);
   if (!names.includes(name))
     throw new Error(`there is no sync "${name}"; expected one of ${names.join(", ")}`);
-  return `REMOVED_SYNC=${name}`;
+  return `${variableOf(name)}=1 ${variableOf("write-back")}=1`;
 }
 
 /**
@@ -192,7 +204,7 @@ export function withSwitch(
 
   const start = text.indexOf(original, text.indexOf(anchor));
   assert.ok(start >= 0, `${file} must contain \`${original}\` after \`${anchor}\``);
-  const switched = `(process.env.REMOVED_SYNC === "${name}" ? ${instead} : ${sync})`;
+  const switched = `(process.env.${variableOf(name)} ? ${instead} : ${sync})`;
   return text.slice(0, start) + before + switched + after + text.slice(start + original.length);
 }
 

@@ -36,7 +36,8 @@ const { options, binary, dir } = setUpSuite(
   --guests N      guests that run in parallel (default: one more than there are cores, up to 4)
   --unsafe        include ext4 without a journal and ext2, on which Linux 6.1 loses synced data
   --bugs          remove one necessary sync at a time, and require a trial to lose data
-  --without LIST  run the trials once without each of these syncs, which removed-syncs.ts names`,
+  --without LIST  run the trials once without each of these syncs, which removed-syncs.ts names;
+                  like --bugs, it also removes the paced write-back`,
 );
 
 interface Trial {
