@@ -120,13 +120,13 @@ async function jump(site: MigrationServers, backup: Backup, lostTo: Backup) {
   await write(member, "after");
   const after = await backup.reaches(await stateOf(member));
   await member.stop();
-  await site.utl("drill", backup.from, "--all");
   return { before, lost, jumped, file, after };
 }
 
 async function throughJump(site: MigrationServers): Promise<void> {
   const backup = new Backup(site);
   const { before, lost, jumped, file, after } = await jump(site, backup, new Backup(site, "elsewhere"));
+  await site.utl("drill", backup.from, "--all");
   assert.deepEqual(
     (await backup.chains()).map(({ snapshots }) => snapshots.length),
     [1],
@@ -147,9 +147,11 @@ async function keepsLostWrites(site: MigrationServers): Promise<void> {
   const backup = new Backup(site);
   const { lost, after } = await jump(site, backup, backup);
   await site.utlFails(/2 separate histories/, "restore", backup.from, ...site.newLog().flags);
+  await site.utlFails(/2 separate histories/, "drill", backup.from, "--all");
   const chains = await backup.chains();
   for (const state of [lost, after]) {
     const { timeline } = chains.find(({ to }) => to.revision === state.revision)!;
+    await site.utl("drill", backup.from, "--all", `--timeline=${timeline}`);
     assert.deepEqual(await backup.restore("log", `--timeline=${timeline}`, "--keep-revisions"), state);
   }
 }
