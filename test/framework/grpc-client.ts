@@ -2,7 +2,7 @@
  * A minimal gRPC client over node:http2 for suites that kill the server. It never retries or reconnects,
  * because the caller must know when the outcome of a call is indeterminate.
  */
-import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
 import type { SecureContextOptions } from "node:tls";
 
 /** gRPC status codes that the suites check for. */
@@ -21,6 +21,14 @@ export class GrpcError extends Error {
 /** Size of the message prefix: a compression flag and a 4-byte length. */
 const prefixBytes = 5;
 
+export interface ConnectionOptions extends SecureContextOptions {
+  /**
+   * Whether open calls continue after a graceful GOAWAY, as those of gRPC's libraries do. By default they
+   * fail at once, so that the caller can move to another member. New calls fail in either case.
+   */
+  readonly drains?: boolean;
+}
+
 /** A gRPC client with a single connection. */
 export class GrpcClient {
   /**
@@ -33,7 +41,7 @@ export class GrpcClient {
   #broken: GrpcError | undefined;
   readonly #calls = new Set<GrpcCall>();
 
-  constructor(url: string, tls: SecureContextOptions = {}) {
+  constructor(url: string, { drains = false, ...tls }: ConnectionOptions = {}) {
     this.#authority = new URL(url).host;
     // Avoid setLocalWindowSize: after it, Bun 1.4.5 never reopens the connection window.
     this.#session = connect(url, { settings: { initialWindowSize: 16 * 1024 * 1024 }, ...tls });
@@ -45,7 +53,11 @@ export class GrpcClient {
     });
     this.connected.catch(() => undefined); // awaiting this promise is optional
     this.#session.on("error", (error) => this.#break(error.message));
-    this.#session.on("goaway", () => this.#break("the server is going away"));
+    this.#session.on("goaway", (code) => {
+      const message = "the server is going away";
+      if (drains && code === constants.NGHTTP2_NO_ERROR) this.#broken ??= new GrpcError(unavailable, message);
+      else this.#break(message);
+    });
     this.#session.on("close", () => this.#break("the connection is closed"));
   }
 

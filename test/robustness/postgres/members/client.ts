@@ -1,11 +1,13 @@
 /** What the checks observe of a member, in addition to the calls of its `client`. */
-import type { WatchResponse } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+
+import assert from "node:assert/strict";
+import { KV, type WatchResponse } from "../../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
-import { GrpcError } from "../../../framework/grpc-client.ts";
+import { GrpcClient, GrpcError, unavailable } from "../../../framework/grpc-client.ts";
 import { httpGet } from "../../../framework/http.ts";
 import { withTimeout } from "../../../framework/report.ts";
-import { eventOf } from "../../../framework/test-client.ts";
+import { bytesOf, eventOf, TestClient } from "../../../framework/test-client.ts";
 
 export async function isHealthy({ clientPort }: ClusterMember): Promise<boolean> {
   return (await httpGet(clientPort, "/health")).status === 200;
@@ -20,6 +22,28 @@ export const outcomeOf = <T>(call: Promise<T>): Promise<T | GrpcError> =>
     if (cause instanceof GrpcError) return cause;
     throw cause;
   });
+
+/**
+ * Opens a connection that lasts until the server ends it. A member that redirects its clients does that with
+ * a GOAWAY, which must not hide the results of the open calls.
+ */
+export const connect = ({ url }: ClusterMember): GrpcClient => new GrpcClient(url, { drains: true });
+
+/** A member recognizes clientv3 by this header. */
+export const asClientv3 = { metadata: { "client-api-version": "3.7" } };
+
+/** The status after which clientv3 repeats even a write on another endpoint. */
+export const redirect = { code: unavailable, message: "there is no connection available" };
+
+/** Reads a key linearizably, as clientv3 does. */
+export const readAsClientv3 = (connection: GrpcClient, key: string): Promise<unknown> =>
+  new TestClient(connection).call(KV.method.range, { key: bytesOf(key) }, asClientv3);
+
+/** Asserts that a member redirects a write of the key `unsent` and a linearizable read. */
+export async function assertRedirects(member: ClusterMember): Promise<void> {
+  await assert.rejects(new TestClient(connect(member)).put("unsent", "1", asClientv3), redirect);
+  await assert.rejects(readAsClientv3(connect(member), "key"), redirect);
+}
 
 /** Repeats a call until it succeeds, for at most a minute. */
 export async function retried<T>(call: () => Promise<T>): Promise<T> {
@@ -44,9 +68,10 @@ export class Watch {
 
   /** Resolves when the server has created the watch. It ends with the server. */
   static async open(
-    { client }: ClusterMember,
-    { startRevision = 0, requiresLeader = false } = {},
+    member: ClusterMember,
+    { startRevision = 0, requiresLeader = false, connection = connect(member) } = {},
   ): Promise<Watch> {
+    const client = new TestClient(connection);
     const watch = new Watch();
     const metadata = requiresLeader ? { hasleader: "true" } : {};
     const call = client.watchAll(startRevision, (response) => watch.#receive(response), metadata);

@@ -4,16 +4,27 @@ import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { freePort } from "../../../framework/ports.ts";
-import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
+import {
+  assertRedirects,
+  connect,
+  isHealthy,
+  outcomeOf,
+  readAsClientv3,
+  redirect,
+  retried,
+  sleep,
+  Watch,
+} from "./client.ts";
 import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const cutFromEachOther: Check = {
-  name: "members that are cut from each other keep their leader, and the follower reads and watches",
+  name: "members that are cut from each other keep their leader, and the follower redirects calls and keeps its watches",
   size: 2,
   hasNetwork: true,
   async run(scene) {
     const [leader, follower] = await scene.roles();
-    const watch = await Watch.open(follower);
+    const connection = connect(follower);
+    const watch = await Watch.open(follower, { connection });
     const { raftTerm } = await leader.client.status();
     scene.network.cut(leader.name, follower.name, "hold");
     scene.network.cut(follower.name, leader.name, "hold");
@@ -21,9 +32,16 @@ const cutFromEachOther: Check = {
     // timeouts.
     await sleep(6_000);
     assert.equal(await isHealthy(follower), false);
+    await assertRedirects(follower);
+
+    // The watch must outlast the graceful end of its connection.
+    await assert.rejects(readAsClientv3(connection, "key"), redirect);
+    await eventually("the follower sends GOAWAY", () => connection.isBroken);
+
     for (const value of ["1", "2", "3"]) {
       await leader.client.put("key", value);
-      assert.equal(await follower.client.get("key"), value);
+      await watch.until(`key=${value}`);
+      assert.equal(await follower.client.get("key", { serializable: true }), value);
     }
     await leader.client.put("key", "4");
     assert.deepEqual(await watch.until("key=4"), ["key=1", "key=2", "key=3", "key=4"]);
@@ -69,10 +87,10 @@ async function cutFromLog(
   for (const link of links) link.cut();
   const write = outcomeOf(member.client.put("in flight", "1"));
   await retried(() => other.client.put("key", "new"));
-  const read = outcomeOf(member.client.get("key"));
+  const read = outcomeOf(readAsClientv3(connect(member), "key"));
   await eventually("the watch that requires a leader ends", () => strict.error !== undefined);
   assert.equal(strict.error!.message, "etcdserver: no leader");
-  await assert.rejects(member.client.put("unsent", "1", { timeoutMs: 3_000 }), /no leader/);
+  await assertRedirects(member);
   assert.equal(await isHealthy(member), false);
   assert.equal(await isHealthy(other), true);
   assert.equal(await member.client.get("key", { serializable: true }), "old");
@@ -101,7 +119,9 @@ const followerCutFromLog: Check = {
     const [leader, follower] = await scene.roles();
     const { raftTerm } = await leader.client.status();
     await cutFromLog(scene, follower, leader);
-    assert.equal((await scene.agreedKeys())["key"], "new");
+    // The write that was in flight may have reached the leader.
+    const { "in flight": _, ...keys } = await scene.agreedKeys();
+    assert.deepEqual(keys, { key: "new" });
     assert.equal((await leader.client.status()).raftTerm, raftTerm);
   },
 };
