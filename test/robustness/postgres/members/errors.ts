@@ -140,7 +140,7 @@ const newerFormat: Check = {
     const member = await stoppedMember(scene);
     await scene.database.primary.sql("UPDATE etclite.cluster SET format = format + 1");
     for (const started of [member, undefined])
-      await assertRejected(scene, /has format \d+, .* upgrade etclite/, {}, started);
+      await assertRejected(scene, /has format 3, .* use the version of etclite that wrote it/, {}, started);
   },
 };
 
