@@ -54,7 +54,7 @@ export async function runVariants(
   await Promise.all([runQueue(scheduled("alone"), 1), runQueue(scheduled("background"), 1)]);
 
   // Most suites spend much of their time waiting for elections and timeouts.
-  await runQueue([...scheduled("long"), ...scheduled(undefined)], availableParallelism() + 1);
+  await runQueue([...scheduled("long"), ...scheduled(undefined)], 2 * availableParallelism());
 }
 
 async function runVariant(variant: Variant, settings: RunSettings): Promise<Outcome> {
