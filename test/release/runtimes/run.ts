@@ -24,7 +24,7 @@ import {
 import { scratchDir } from "../../framework/scratch.ts";
 import { bunCountsOf, type Counts, countsOf, finishWith, sumOf, withExitStatus } from "../../tiers/counts.ts";
 import { testFiles, tierOfFile } from "../../tiers/files.ts";
-import { batchesOf, dependsOnRuntime } from "./selection.ts";
+import { batchesOf, canParse, dependsOnRuntime } from "./selection.ts";
 
 interface Runtime extends NpmBinary {
   /** The arguments that precede the path of a test file. */
@@ -128,7 +128,7 @@ const dir = scratchDir("runtimes");
 let batchCount = 0;
 // All workers take their next batch from this iterator.
 const queue = runs
-  .flatMap((run) => batchesOf(files).map((batch) => ({ run, batch })))
+  .flatMap((run) => batchesOf(filesFor(run.runtime)).map((batch) => ({ run, batch })))
   .toSorted((a, b) => files.indexOf(a.batch[0]!) - files.indexOf(b.batch[0]!))
   .values();
 const durations: { readonly name: string; readonly seconds: number }[] = [];
@@ -166,6 +166,13 @@ async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: stri
   if (options.oldest) version = oldestVersion(pinned);
   const runtime = { ...pinned, version };
   return { runtime, binary: version === running ? process.execPath : await fetchBinary(runtime) };
+}
+
+/** Returns the selected files that `runtime` can parse, and names the others. */
+function filesFor(runtime: Runtime): string[] {
+  const omitted = files.filter((file) => !canParse(runtime, file));
+  for (const file of omitted) console.log(`SKIP ${file}  ${runtime.name} ${runtime.version} cannot parse it`);
+  return files.filter((file) => !omitted.includes(file));
 }
 
 function nameOf(batch: readonly string[]): string {

@@ -23,6 +23,18 @@ export const runtimeDependent: readonly string[] = [
 export const dependsOnRuntime = (file: string): boolean =>
   runtimeDependent.some((prefix) => file.startsWith(prefix));
 
+/**
+ * Whether a runtime can parse a test file. Node before 24 lacks `using`, which the product does not need. The
+ * `package` suite tests the library on that version instead.
+ */
+export function canParse(
+  runtime: { readonly name: string; readonly version: string },
+  file: string,
+): boolean {
+  const lacksUsing = runtime.name === "node" && Number.parseInt(runtime.version, 10) < 24;
+  return !lacksUsing || !/^\s*(await )?using /m.test(readFileSync(join(repository, file), "utf8"));
+}
+
 const batchFilesMax = 12;
 /**
  * A top-level hook would also apply to other files' tests, those would start during a top-level `await`, and
