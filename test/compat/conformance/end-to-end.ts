@@ -53,7 +53,8 @@ export async function endToEndSuite(options: Options): Promise<EtcdSuite> {
     expectations: options.expectations,
     // All tests use the same working directory.
     concurrency: 1,
-    rerunsAlone: false,
+    // Their time limits of 10 to 40 s include starting dozens of processes, which a busy host delays.
+    rerunsAlone: true,
   };
 }
 
