@@ -17,6 +17,7 @@ import type { Report } from "../../../framework/report.ts";
 import { connections, failures, type Operation, requests, Target } from "./churn.ts";
 import { repeat } from "./workloads.ts";
 
+const allOperations = Object.entries<Operation>({ ...requests, ...connections, ...failures });
 /** On a busy host, more concurrent handshakes than this would time out. */
 const callers = 24;
 /**
@@ -34,12 +35,27 @@ const bytesPerRepetitionMax = 2;
  * Heaps of the same member differ by this much without any leak, because of the tail of the Raft log and the
  * pools of buffers.
  */
-const noise = { objects: 4000, bytes: 256 * 1024, bufferBytes: 4 * 1024 * 1024, descriptors: 8 };
+const noise: Usage = {
+  objects: 4000,
+  buffers: 4000,
+  bytes: 256 * 1024,
+  bufferBytes: 4 * 1024 * 1024,
+  descriptors: 8,
+};
+/**
+ * A mix of all operations fills the tail of the Raft log with the same entries before both snapshots. It runs
+ * with so few repetitions that `noise` would hide a leak of one buffer or three objects in each. At 2,000,
+ * about 700 of these objects are the boundaries that `LiveCounts` caches for the ranges.
+ */
+const fullMixNoise: Usage = { ...noise, objects: 1500, buffers: 200 };
 /** Caches of bounded size, such as that of absent keys, are released within this time. */
 const settleMs = 90_000;
 
 interface Usage {
+  /** The number of objects, except for the strings in the engine's caches. */
   readonly objects: number;
+  /** The number of Uint8Arrays and Buffers. */
+  readonly buffers: number;
   /** The size of everything but ArrayBuffers. */
   readonly bytes: number;
   readonly bufferBytes: number;
@@ -47,9 +63,42 @@ interface Usage {
 }
 
 interface HeapSnapshot {
-  readonly snapshot: { readonly meta: { readonly node_fields: readonly string[] } };
+  readonly snapshot: {
+    readonly meta: {
+      readonly node_fields: readonly string[];
+      readonly node_types: readonly [readonly string[]];
+      readonly edge_fields: readonly string[];
+    };
+  };
   readonly nodes: readonly number[];
+  /** Grouped by the node that they start from, in the order of `nodes`. */
+  readonly edges: readonly number[];
   readonly strings: readonly string[];
+}
+
+/**
+ * Counts the strings that no object refers to, only the engine. It caches the text of up to 4,096 fractions
+ * and 1,024 integers, which no collection frees, and takes thousands of scrapes and connections to get there.
+ */
+function countEngineStrings({ snapshot, nodes, edges, strings }: HeapSnapshot): number {
+  const { node_fields: nodeFields, node_types: nodeTypes, edge_fields: edgeFields } = snapshot.meta;
+  const typeAt = nodeFields.indexOf("type");
+  const nameAt = nodeFields.indexOf("name");
+  const edgeCountAt = nodeFields.indexOf("edge_count");
+
+  const heldByEngine = new Set<number>();
+  const heldByObjects = new Set<number>();
+  let targetAt = edgeFields.indexOf("to_node");
+  for (let at = 0; at < nodes.length; at += nodeFields.length) {
+    const held = strings[nodes[at + nameAt]!] === "(GC roots)" ? heldByEngine : heldByObjects;
+    for (let edge = 0; edge < nodes[at + edgeCountAt]!; edge++) {
+      held.add(edges[targetAt]!);
+      targetAt += edgeFields.length;
+    }
+  }
+
+  const isString = (at: number) => nodeTypes[0][nodes[at + typeAt]!] === "string";
+  return [...heldByEngine].filter((at) => isString(at) && !heldByObjects.has(at)).length;
 }
 
 /**
@@ -63,13 +112,16 @@ async function usageOf({ url, server }: ClusterMember, ca: string, file: string)
   const json = await text(await response);
   writeFileSync(file, json);
 
-  const { snapshot, nodes, strings } = JSON.parse(json) as HeapSnapshot;
+  const heap = JSON.parse(json) as HeapSnapshot;
+  const { snapshot, nodes, strings } = heap;
   const fields = snapshot.meta.node_fields;
   const [nameAt, sizeAt] = [fields.indexOf("name"), fields.indexOf("self_size")];
-  const usage = { objects: nodes.length / fields.length, bytes: 0, bufferBytes: 0, descriptors };
+  const objects = nodes.length / fields.length - countEngineStrings(heap);
+  const usage = { objects, buffers: 0, bytes: 0, bufferBytes: 0, descriptors };
   for (let at = 0; at < nodes.length; at += fields.length) {
-    const isBuffer = strings[nodes[at + nameAt]!] === "ArrayBuffer";
-    usage[isBuffer ? "bufferBytes" : "bytes"] += nodes[at + sizeAt]!;
+    const name = strings[nodes[at + nameAt]!];
+    if (name === "Uint8Array" || name === "Buffer") usage.buffers++;
+    usage[name === "ArrayBuffer" ? "bufferBytes" : "bytes"] += nodes[at + sizeAt]!;
   }
   return usage;
 }
@@ -130,6 +182,7 @@ export async function checkLeaks(
   await measure("before");
 
   for (const [name, mix] of mixesOf(filter, isMixed)) {
+    const allowed = mix.length === allOperations.length ? fullMixNoise : noise;
     const check = async () => {
       await run(mix, warmUps);
       const before = await measure("before");
@@ -137,13 +190,13 @@ export async function checkLeaks(
 
       const endMs = performance.now() + settleMs;
       let growth = largestGrowth(before, await measure("after"));
-      while (isLeak(growth, repetitions) && performance.now() < endMs) {
+      while (isLeak(growth, allowed, repetitions) && performance.now() < endMs) {
         await sleep(settleMs / 6);
         growth = largestGrowth(before, await measure("after"));
       }
 
       console.log(`largest growth of a member: ${JSON.stringify(growth)}`);
-      assert.ok(!isLeak(growth, repetitions), "the heap or the number of descriptors has grown");
+      assert.ok(!isLeak(growth, allowed, repetitions), "the heap or the number of descriptors has grown");
     };
     await report.check(`${repetitions} ${name} leave nothing behind`, check, 3_600_000);
   }
@@ -152,8 +205,7 @@ export async function checkLeaks(
 
 /** Returns the operations of each check, by its name. */
 function mixesOf(filter: RegExp, isMixed: boolean): Map<string, Operation[]> {
-  const all = Object.entries<Operation>({ ...requests, ...connections, ...failures });
-  const selected = all.filter(([name]) => filter.test(name));
+  const selected = allOperations.filter(([name]) => filter.test(name));
   if (!isMixed || selected.length === 0)
     return new Map(selected.map(([name, operation]) => [name, [operation]]));
 
@@ -165,14 +217,16 @@ function largestGrowth(before: readonly Usage[], after: readonly Usage[]): Usage
   const of = (what: keyof Usage) => Math.max(...after.map((usage, at) => usage[what] - before[at]![what]));
   return {
     objects: of("objects"),
+    buffers: of("buffers"),
     bytes: of("bytes"),
     bufferBytes: of("bufferBytes"),
     descriptors: of("descriptors"),
   };
 }
 
-const isLeak = ({ objects, bytes, bufferBytes, descriptors }: Usage, repetitions: number): boolean =>
-  objects > noise.objects + objectsPerRepetitionMax * repetitions ||
-  bytes > noise.bytes + bytesPerRepetitionMax * repetitions ||
-  bufferBytes > noise.bufferBytes ||
-  descriptors > noise.descriptors;
+const isLeak = (growth: Usage, allowed: Usage, repetitions: number): boolean =>
+  growth.objects > allowed.objects + objectsPerRepetitionMax * repetitions ||
+  growth.buffers > allowed.buffers + objectsPerRepetitionMax * repetitions ||
+  growth.bytes > allowed.bytes + bytesPerRepetitionMax * repetitions ||
+  growth.bufferBytes > allowed.bufferBytes ||
+  growth.descriptors > allowed.descriptors;
