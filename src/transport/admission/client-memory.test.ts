@@ -38,7 +38,7 @@ describe("long-lived state", () => {
   it("grows until memory is short, and within its promised size until memory is critical", () => {
     assert.deepEqual(
       [0.5, 1, 2, 4].map((factor) => fill(setUp(factor).account)),
-      [126, 63, 41, 24],
+      [94, 47, 41, 24],
     );
   });
 

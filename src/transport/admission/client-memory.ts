@@ -18,7 +18,7 @@ const levelsOf = (limitBytes: number) => ({
   /** Measured use up to which long-lived state is admitted. The rest is needed for short calls. */
   full: Math.max(
     (limitBytes * 3) / 4 - loadBytes,
-    Math.min((limitBytes * 7) / 8 - loadBytes, (limitBytes * 5) / 8),
+    Math.min((limitBytes * 7) / 8 - loadBytes, limitBytes / 2),
   ),
   /** Measured use above which short calls stay within their budget. */
   short: (limitBytes * 3) / 4 - loadBytes,
