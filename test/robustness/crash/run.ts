@@ -1,5 +1,6 @@
 /** `npm run suite -- crash`: tests kills, corruption and disk stalls. See DESIGN.md for the checks. */
 
+import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { randomFor, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
@@ -84,7 +85,11 @@ if (parts.includes("damage")) {
 }
 if (parts.includes("wal")) await walTrials(report, seed, Number(options.kills));
 if (parts.includes("recovery")) await recoveryTrials(report, common);
-if (parts.includes("stall")) await stallTrials({ ...common, random: randomFor(seed, "stall"), report });
+if (parts.includes("stall")) {
+  // The kill trials have left their data in `dir`.
+  const stallDir = mkdtempSync(join(dir, "stall-"));
+  await stallTrials({ ...common, dir: stallDir, random: randomFor(seed, "stall"), report });
+}
 if (parts.includes("full")) await fullDiskTrials(report, common);
 if (parts.includes("full")) await absenceTrials(report, common);
 if (parts.includes("budget")) await diskBudgetTrials(report, common);
