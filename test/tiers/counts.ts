@@ -47,3 +47,7 @@ export function finishWith({ passed, failed, skipped }: Counts): void {
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 }
+
+/** Parses the lines of `finishWith` and `Report.finish`. */
+export const suiteCountsOf = (output: string): Counts | undefined =>
+  countsOf(output, /^(\d+) passed, /m, /^(\d+) skipped$/m, /^\d+ passed, (\d+) failed$/m);

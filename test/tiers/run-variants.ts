@@ -4,7 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
-import { type Counts, countsOf } from "./counts.ts";
+import { type Counts, suiteCountsOf } from "./counts.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
 
 /** Only detects a hang. A suite may first build its tools. */
@@ -71,8 +71,7 @@ async function runVariant(variant: Variant, settings: RunSettings): Promise<Outc
 
   const log = join(settings.logDir, `${variant.name.replaceAll(/\W+/g, "-")}-${Date.now()}.log`);
   writeFileSync(log, stdout + stderr);
-  const counts = countsOf(stdout, /^(\d+) passed, /m, /^(\d+) skipped$/m, /^\d+ passed, (\d+) failed$/m);
-  return { status, seconds, counts, log };
+  return { status, seconds, counts: suiteCountsOf(stdout), log };
 }
 
 /** Describes a failed run for a person. */
