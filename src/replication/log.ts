@@ -160,7 +160,7 @@ export interface LogReader {
    * if the entries were trimmed or are unreadable, after which the reader is unusable.
    */
   read(to: LogPosition, onRun: (run: EntryRun) => void, bytesMax?: number): Promise<void>;
-  /** Frees the entries that are buffered for this reader. It remains usable. */
+  /** Frees the entries that are buffered for this reader, and buffers no more until the next `read`. */
   releaseMemory(): void;
 }
 

@@ -58,10 +58,7 @@ export class EntriesGatherer {
     }
     if (this.#sinceMs !== undefined) this.#idlePolls = 0;
     else if (this.#failure !== undefined) throw this.#failure;
-    else if (++this.#idlePolls === idlePollsMax) {
-      this.#writer = new EntriesWriter();
-      this.releaseMemory();
-    }
+    else if (++this.#idlePolls === idlePollsMax) this.#writer = new EntriesWriter();
   }
 
   /** Frees the entries that the log buffers for this gatherer. */

@@ -119,6 +119,7 @@ export class GroupCommit implements Wal {
 
   releaseMemory(): void {
     this.#spare = [];
+    this.#recent?.releaseMemory();
   }
 
   openCursor(): SegmentCursor {

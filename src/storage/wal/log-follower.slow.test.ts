@@ -44,6 +44,21 @@ describe("LogFollower", () => {
     assert.equal(follower.index, 11);
   });
 
+  it("reads from memory what was written before its first read, also after the WAL was idle", async () => {
+    const log = new SmallLog();
+    await log.open();
+    await log.save({ entries: entries(1, 3) });
+    const follower = await LogFollower.open(log.wal, 3 as RaftIndex, {});
+    log.wal.releaseMemory!();
+    await log.save({ entries: entries(4, 9) });
+    log.wal.releaseMemory!();
+    corruptFiles(log);
+
+    const got = new EntryCollector();
+    await follower.read(to(9), got.onRun);
+    assert.equal(got.text, formatEntries(entries(4, 9)));
+  });
+
   it("falls back to the files when the memory limit is exceeded", async () => {
     const { log, follower, got } = await createFollower(smallTail);
     for (let index = 4; index <= 30; index++) await log.save({ entries: entries(index, index, 1, 300) });

@@ -28,7 +28,12 @@ export class LogFollower {
   static async open(wal: Wal, after: RaftIndex, tail?: RecentOptions): Promise<LogFollower> {
     if (wal.openReader === undefined) throw new EntriesGoneError(after);
     const recent = tail && new RecentEntries(tail);
-    return new LogFollower(wal, recent, await wal.openReader(after, recent));
+    try {
+      return new LogFollower(wal, recent, await wal.openReader(after, recent));
+    } catch (error) {
+      recent?.clear();
+      throw error;
+    }
   }
 
   /** Index of the last entry returned. */
@@ -64,7 +69,7 @@ export class LogFollower {
     await this.#fileReader.read(to, forwardRun, bytesMax - bytes);
   }
 
-  /** Releases the in-memory entries. Called while the WAL is idle. */
+  /** Frees the in-memory entries, and buffers no more until the next `read`. */
   releaseMemory(): void {
     this.#recent?.clear();
   }

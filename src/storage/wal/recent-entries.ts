@@ -2,8 +2,9 @@
  * An in-memory copy of the latest WAL entries. It saves the backup writer, which tails the WAL, from reading,
  * checksumming and decoding the files.
  *
- * Buffering starts with the first `read`. It stops once `bytesMax` bytes are unread, because the reader is
- * then inactive or so far behind that it must use the files.
+ * It buffers from its creation, because a small disk may lose the files of a burst before the reader's next
+ * poll. It stops once `bytesMax` bytes are unread: the reader is then so far behind that it must use the
+ * files.
  */
 import type { EntryRun } from "../../codec/entry-record.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -13,10 +14,6 @@ const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
 /** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
 const backlogChunks = 4;
-/**
- * It is also called whenever this much was not buffered, because a small disk keeps the files only briefly.
- */
-const skippedBytesMax = 256 * 1024;
 
 export interface RecentOptions {
   /** Called when a backlog builds up, so that a polling reader can read early. */
@@ -41,8 +38,7 @@ export class RecentEntries {
   #chunks: Chunk[] = [];
   /** Buffers of consumed chunks, pooled for reuse. */
   #spare: Uint8Array[] = [];
-  #isActive = false;
-  #skippedBytes = 0;
+  #isActive = true;
   /** The index that the next `add` must start at to be contiguous. */
   #next = 0;
 
@@ -57,7 +53,6 @@ export class RecentEntries {
    * discarded.
    */
   add({ records, firstIndex, lastIndex }: EntryRun): void {
-    if (!this.#isActive) this.#skip(records.length);
     if (!this.#isActive || records.length === 0) return;
     if (firstIndex !== this.#next) this.#chunks = [];
     this.#next = lastIndex + 1;
@@ -83,11 +78,9 @@ export class RecentEntries {
     chunk.last = lastIndex;
   }
 
-  #skip(bytes: number): void {
-    this.#skippedBytes += bytes;
-    if (this.#skippedBytes < skippedBytesMax) return;
-    this.#skippedBytes = 0;
-    this.#onBacklog?.();
+  /** Frees the buffers that hold no unread entries. */
+  releaseMemory(): void {
+    this.#spare = [];
   }
 
   /** Frees all buffers and stops buffering until the next `read`. */
