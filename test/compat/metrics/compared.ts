@@ -27,6 +27,8 @@ const differences: readonly (readonly [call: RegExp, series: RegExp])[] = [
     /^Election\.(Campaign|Leader|Observe)/,
     /^etcd_mvcc_(range|txn)_total|^etcd_server_(range|request)_duration/,
   ],
+  // etcd sometimes leaves its internal stream open, if the call is cancelled before that has a watcher.
+  [/^Election\.Observe/, /^etcd_debugging_mvcc_watch_stream_total/],
   [/^Maintenance\.Snapshot/, /^etcd_network_client_grpc_sent_bytes_total/],
   // These are not proposed.
   [
