@@ -19,13 +19,6 @@ import type { Expectation } from "./verdicts.ts";
  */
 const timeoutMinutes = { common: 20, e2e: 5 };
 
-/** Arguments of `sh` that run a command. One test binds to the address of the default route. */
-const withDefaultRoute = [
-  "-c",
-  'ip address add 192.0.2.1/32 dev lo && ip route add default dev lo src 192.0.2.1 && exec "$@"',
-  "-",
-];
-
 interface Options {
   readonly name: keyof typeof timeoutMinutes;
   readonly binary: string;
@@ -45,15 +38,8 @@ export async function endToEndSuite(options: Options): Promise<EtcdSuite> {
     // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
     rmSync(join(cwd, "default.etcd"), { recursive: true, force: true });
     const { args, timeoutMs } = testArguments(name, timeoutMinutes[options.name]);
-    const result = await execIsolated(
-      "sh",
-      [...withDefaultRoute, binary, ...args, "-bin-dir", bin, "-cert-dir", fixtures],
-      {
-        cwd,
-        env,
-        timeoutMs,
-      },
-    );
+    const paths = ["-bin-dir", bin, "-cert-dir", fixtures];
+    const result = await execIsolated(binary, [...args, ...paths], { cwd, env, timeoutMs });
     return result.stdout + result.stderr;
   };
 
