@@ -1,5 +1,6 @@
 /** Suite output: one line per check, followed by `N passed, N failed`. */
 
+import { finishWith } from "./counts.ts";
 import { killChildren } from "./exec.ts";
 import { printNoMatch } from "./select.ts";
 
@@ -105,9 +106,7 @@ export class Report {
     if (count === 0 && this.#excluded.length > 0) printNoMatch(this.#excluded);
 
     for (const failure of this.failures) console.log(`failed: ${failure}`);
-    if (this.#skipped > 0) console.log(`${this.#skipped} skipped`);
-    console.log(`${this.#passed} passed, ${this.failures.length} failed`);
-    process.exitCode = this.failures.length > 0 || this.#passed === 0 ? 1 : 0;
+    finishWith({ passed: this.#passed, failed: this.failures.length, skipped: this.#skipped });
     killChildren();
   }
 }

@@ -1,11 +1,11 @@
 /** Runs test files with `bun test`, for the tiers that consist of files. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { bunCountsOf, type Counts, withExitStatus } from "../framework/counts.ts";
 import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import { cleanEnvironment } from "../framework/server-process.ts";
-import { bunCountsOf, type Counts, withExitStatus } from "./counts.ts";
 
 /** These limits only detect a hang, so they allow for a busy host. */
 const testMsMax = 600_000;

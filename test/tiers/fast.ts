@@ -2,8 +2,9 @@
  * `npm test`: runs the fast tier from source, on Bun. Arguments are paths that select files, or flags of
  * `bun test`.
  */
+
+import { finishWith } from "../framework/counts.ts";
 import { bunTest, engineSettings } from "./bun-test.ts";
-import { finishWith } from "./counts.ts";
 import { testFiles } from "./files.ts";
 
 /** Each worker loads the modules again, which takes longer than most tests. */

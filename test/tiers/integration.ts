@@ -7,11 +7,11 @@
  * uses the sources.
  */
 import { join } from "node:path";
+import { finishWith, sumOf } from "../framework/counts.ts";
 import { mustExec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import { bunTest, engineSettings } from "./bun-test.ts";
-import { finishWith, sumOf } from "./counts.ts";
 import { testFiles } from "./files.ts";
 import { buildJitBinary } from "./jit-binary.ts";
 

@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { type Counts, suiteCountsOf } from "../framework/counts.ts";
 import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
-import { type Counts, suiteCountsOf } from "./counts.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
 
 /** Only detects a hang. A suite may first build its tools. */

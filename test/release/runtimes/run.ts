@@ -8,6 +8,14 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
+import {
+  bunCountsOf,
+  type Counts,
+  countsOf,
+  finishWith,
+  sumOf,
+  withExitStatus,
+} from "../../framework/counts.ts";
 import { exec } from "../../framework/exec.ts";
 import { repository, toolsDir } from "../../framework/paths.ts";
 import {
@@ -22,7 +30,6 @@ import {
   oldestVersion,
 } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
-import { bunCountsOf, type Counts, countsOf, finishWith, sumOf, withExitStatus } from "../../tiers/counts.ts";
 import { testFiles, tierOfFile } from "../../tiers/files.ts";
 import { batchesOf, canParse, dependsOnRuntime } from "./selection.ts";
 

@@ -5,8 +5,8 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import type { Counts } from "../../framework/counts.ts";
 import { tableOf } from "../../framework/markdown-table.ts";
-import type { Counts } from "../counts.ts";
 import type { Variant } from "../variants.ts";
 import type { Candidate } from "./candidate.ts";
 

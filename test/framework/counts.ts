@@ -48,6 +48,6 @@ export function finishWith({ passed, failed, skipped }: Counts): void {
   process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 }
 
-/** Parses the lines of `finishWith` and `Report.finish`. */
+/** Parses the lines of `finishWith`. */
 export const suiteCountsOf = (output: string): Counts | undefined =>
   countsOf(output, /^(\d+) passed, /m, /^(\d+) skipped$/m, /^\d+ passed, (\d+) failed$/m);
