@@ -36,7 +36,7 @@ export class RecentEntries {
   readonly #bytesMax: number;
   readonly #chunkBytes: number;
   #chunks: Chunk[] = [];
-  /** Buffers of consumed chunks, pooled for reuse. */
+  /** Buffers of consumed chunks, pooled for reuse. A reader that keeps up needs at most `backlogChunks`. */
   #spare: Uint8Array[] = [];
   #isActive = true;
   /** The index that the next `add` must start at to be contiguous. */
@@ -113,7 +113,8 @@ export class RecentEntries {
       }
       if (chunk.last > last) return;
       this.#chunks.shift();
-      if (chunk.payload.length === this.#chunkBytes) this.#spare.push(chunk.payload);
+      const isReusable = chunk.payload.length === this.#chunkBytes;
+      if (isReusable && this.#spare.length < backlogChunks) this.#spare.push(chunk.payload);
     }
   }
 }
