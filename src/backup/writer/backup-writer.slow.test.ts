@@ -369,6 +369,27 @@ describe("BackupWriter", () => {
     assert.ok(member.pointsText.length > before.length);
   });
 
+  it("reads the entries that were written while its timeline started, before the next poll", async () => {
+    const target = new FaultyTarget();
+    const member = await TestMember.start(target);
+    const create = target.create.bind(target);
+    target.create = async (name, ...rest) => {
+      if (name.includes("/entries-")) {
+        target.create = create;
+        await member.write(40, 500);
+      }
+      await create(name, ...rest);
+    };
+    await member.write(3);
+    await member.startWriter();
+    await member.advance(1000);
+
+    for (let written = 0; written < 20; written++) await member.write(1, 500);
+    member.log.trim(63, 0);
+    await member.advance(12_000);
+    assert.deepEqual(await member.chains(), [[3, 63]]);
+  });
+
   it("backs up on time after the wall clock jumps backwards", async () => {
     const clock = new FakeClock();
     const member = await TestMember.start(new FaultyTarget(), { clock });

@@ -327,7 +327,12 @@ export class BackupWriter {
 
   async #backUp(): Promise<void> {
     const { settings, log } = this.#deps;
-    this.#timeline ??= await this.#startTimeline();
+    if (this.#timeline === undefined) {
+      this.#timeline = await this.#startTimeline();
+      // The entries of that time are not buffered, and a small disk may trim them before the next poll.
+      this.#recordApplied();
+    }
+
     const timeline = this.#timeline;
     try {
       await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs);
