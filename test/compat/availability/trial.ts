@@ -86,7 +86,7 @@ export async function runTrial(fault: Fault, options: TrialOptions): Promise<Lib
     await clients.untilAllReport("lock");
   }
   await Promise.all(processes.map(startEarlyClients));
-  for (const clients of processes) assertUndisturbed(clients);
+  for (const clients of processes) assertUndisturbed(clients, options.binary);
 
   if (hasWaiters) await sleep(firstRenewalMs);
   const compacted = fault.followsCompaction ? await compactHistory(site.victim) : [];
@@ -149,17 +149,17 @@ async function startEarlyClients(clients: ClientProcess): Promise<void> {
 }
 
 /** Failures that the fault has not caused would make the comparison meaningless. */
-function assertUndisturbed(clients: ClientProcess): void {
+function assertUndisturbed(clients: ClientProcess, binary: string): void {
   const calls = [...clients.observations.values()].flatMap((observations) => callsOf({ observations }));
   const failed = calls.find(hasFailed);
   assert.ok(
     !failed,
-    `a call failed before the fault; if the host is overloaded, lower --parallel: ${JSON.stringify(failed)}`,
+    `a call to ${binary} failed before the fault; if the host is overloaded, lower --parallel: ${JSON.stringify(failed)}`,
   );
 }
 
-export function assertSick({ client }: ClusterMember): Promise<void> {
-  return assert.rejects(client.put("probe", "", { timeoutMs }), "the fault had no effect on its victim");
+export function assertSick({ client, binary }: ClusterMember): Promise<void> {
+  return assert.rejects(client.put("probe", "", { timeoutMs }), `the fault had no effect on ${binary}`);
 }
 
 /** Compacts at the current revision, and returns the changes up to it. */

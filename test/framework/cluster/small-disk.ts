@@ -42,23 +42,26 @@ export class SmallDisk {
     return new SmallDisk(dir, image);
   }
 
-  /** Fills the disk until about `leftBytes` are free. The file system allocates whole pages. */
+  /**
+   * Fills the disk until about `leftBytes` are free, and keeps what an earlier call has taken. The file
+   * system allocates whole pages.
+   */
   async fill(leftBytes: number): Promise<void> {
     const ballast = join(this.#dir, ballastName);
-    const file = await open(ballast, "w");
-    let writtenBytes = 0;
+    const file = await open(ballast, "a");
     try {
       for (let size = chunk.length; size >= 1; size = Math.floor(size / 2)) {
         for (;;) {
           const written = await file.write(chunk, 0, size).catch(isFull);
           if (written === undefined) break;
-          writtenBytes += written.bytesWritten;
         }
       }
     } finally {
       await file.close();
     }
-    await truncate(ballast, Math.max(0, Math.floor(writtenBytes - leftBytes)));
+
+    const { size } = await stat(ballast);
+    await truncate(ballast, Math.max(0, Math.floor(size - leftBytes)));
   }
 
   /** Frees `bytes` of what `fill` has taken, or all of it. */
