@@ -13,7 +13,7 @@ export interface FileSystem {
   readonly unmount: string;
   /** Whether all scenarios run on it. Otherwise only the WAL's does. */
   readonly isMain: boolean;
-  /** Set if Linux 6.1 loses data on it even after `fdatasync`. */
+  /** Set if Debian 12 loses data on it even after `fdatasync`. */
   readonly isUnsafe?: boolean;
 }
 
@@ -49,8 +49,8 @@ function likeExt4(name: string, formatOptions: string, mountOptions?: string): F
   return { ...plain("ext4", mke2fs(formatOptions), mountOptions), name, isMain: false };
 }
 
-/** Without a journal, e2fsck recovers the file system. Its status 1 means that it has repaired something. */
-function withoutJournal(fileSystem: FileSystem): FileSystem {
+/** As during a boot, e2fsck runs before the mount. Its status 1 means that it has repaired something. */
+function recoveredByE2fsck(fileSystem: FileSystem): FileSystem {
   const mount = `e2fsck -fy $device >/dev/null || [ $? = 1 ]; ${fileSystem.mount}`;
   return { ...fileSystem, mount, isUnsafe: true };
 }
@@ -79,10 +79,10 @@ export const fileSystems: readonly FileSystem[] = [
   overlayOn(f2fs),
   likeExt4("ext4-data-journal", "-t ext4", "data=journal"),
   likeExt4("ext4-data-writeback", "-t ext4", "data=writeback"),
-  likeExt4("ext4-fast-commit", "-t ext4 -O fast_commit"),
-  withoutJournal(likeExt4("ext4-no-journal", "-t ext4 -O ^has_journal")),
+  recoveredByE2fsck(likeExt4("ext4-fast-commit", "-t ext4 -O fast_commit")),
+  recoveredByE2fsck(likeExt4("ext4-no-journal", "-t ext4 -O ^has_journal")),
   likeExt4("ext3", "-t ext3"),
-  withoutJournal(likeExt4("ext2", "-t ext2")),
+  recoveredByE2fsck(likeExt4("ext2", "-t ext2")),
   loopOnF2fs,
 ];
 

@@ -34,7 +34,7 @@ const { options, binary, dir } = setUpSuite(
   --samples N     cuts of each kind that is chosen at random (default 4)
   --kernel NAME   the guest's kernel package, such as linux-image-6.12-amd64 (default linux-image-amd64)
   --guests N      guests that run in parallel (default: one more than there are cores, up to 4)
-  --unsafe        include ext4 without a journal and ext2, on which Linux 6.1 loses synced data
+  --unsafe        include ext2, and ext4 without a journal or with fast_commit, on which Debian 12 loses synced data
   --bugs          remove one necessary sync at a time, and require a trial to lose data
   --without LIST  run the trials once without each of these syncs, which removed-syncs.ts names;
                   like --bugs, it also removes the paced write-back`,
