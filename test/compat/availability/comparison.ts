@@ -8,7 +8,7 @@ import type { LibraryResult } from "./trial.ts";
 const servers = ["etcd", "etclite"] as const;
 type Server = (typeof servers)[number];
 
-/** Two trials that ran at the same time, and so under the same load of the host. */
+/** Two trials under the same load of the host: at the same time, unless the fault `needsWholeHost`. */
 export type Round = Record<Server, readonly LibraryResult[]>;
 
 /** In a sick state that a library can escape, these must be zero even if they are not with etcd. */

@@ -43,6 +43,10 @@ export interface Fault {
   readonly isMixed?: boolean;
   /** The history is compacted just before the fault, so a watch that is reopened at its last event fails. */
   readonly followsCompaction?: boolean;
+  /**
+   * The repair fills the CPU, so the two servers take turns. The one with more threads would recover first.
+   */
+  readonly needsWholeHost?: boolean;
   /** Gives every member a disk of this size. */
   readonly diskBytes?: number;
   readonly needsPausableDisk?: boolean;
@@ -116,6 +120,7 @@ export const faults: readonly Fault[] = [
     title: "Two members are frozen for 8 s, after a compaction",
     redirectsLate: true,
     followsCompaction: true,
+    needsWholeHost: true,
     apply: loseQuorum,
   },
   {

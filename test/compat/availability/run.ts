@@ -72,10 +72,9 @@ async function trial(fault: Fault, label: string, overrides: Partial<TrialOption
 async function compare(fault: Fault): Promise<void> {
   const rounds = results.get(fault)!;
   for (let number = 1; ; number++) {
-    const trials = [
-      trial(fault, `${number}-etcd`, { binary: etcdBinary }),
-      trial(fault, `${number}-etclite`),
-    ] as const;
+    const etcdTrial = trial(fault, `${number}-etcd`, { binary: etcdBinary });
+    if (fault.needsWholeHost) await etcdTrial;
+    const trials = [etcdTrial, trial(fault, `${number}-etclite`)] as const;
     // If one trial fails, the other must still release its disks.
     await Promise.allSettled(trials);
     const [etcd, etclite] = await Promise.all(trials);
