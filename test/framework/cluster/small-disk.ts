@@ -47,8 +47,7 @@ export class SmallDisk {
    * system allocates whole pages.
    */
   async fill(leftBytes: number): Promise<void> {
-    const ballast = join(this.#dir, ballastName);
-    const file = await open(ballast, "a");
+    const file = await open(join(this.#dir, ballastName), "a");
     try {
       for (let size = chunk.length; size >= 1; size = Math.floor(size / 2)) {
         for (;;) {
@@ -59,16 +58,14 @@ export class SmallDisk {
     } finally {
       await file.close();
     }
-
-    const { size } = await stat(ballast);
-    await truncate(ballast, Math.max(0, Math.floor(size - leftBytes)));
+    await this.free(leftBytes);
   }
 
   /** Frees `bytes` of what `fill` has taken, or all of it. */
   async free(bytes?: number): Promise<void> {
     const ballast = join(this.#dir, ballastName);
     if (bytes === undefined) await rm(ballast, { force: true });
-    else await truncate(ballast, Math.ceil((await stat(ballast)).size - bytes));
+    else await truncate(ballast, Math.max(0, Math.ceil((await stat(ballast)).size - bytes)));
   }
 
   /** Unmounts the disk, which must no longer be in use, and drops its contents. */
