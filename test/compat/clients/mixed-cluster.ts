@@ -103,8 +103,13 @@ async function exchange({ binary, dir, name, catchUpFlag }: Exchange): Promise<v
   await assertSame();
 
   await cluster.restart(0, binary);
-  await cluster.restart(1, old, () => writeMany(members[2]!));
-  assert.match(members[0]!.log() + members[2]!.log(), /sent merged snapshot/);
+  const etcd = await cluster.restart(1, old, async () => {
+    await writeMany(members[2]!);
+    // A leader retains the entries for a follower that has only just stopped, but not across a restart.
+    await cluster.restart(0, binary);
+    await cluster.restart(2, binary);
+  });
+  await etcd.server!.logged(/"applied snapshot"/);
   await assertSame();
   await cluster.restart(1, old);
 
