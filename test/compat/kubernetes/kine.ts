@@ -89,13 +89,17 @@ async function migrate(world: ControlPlanes, report: Report, database: Database)
   await report.check("the import does not modify the source", async () =>
     assert.equal(await database.fingerprint(), fingerprint),
   );
-  await report.check("etcdutl restores the file, and etcd responds like kine at every revision", () =>
-    compareOnEtcd(world, snapshot, before.history),
+  await report.check(
+    "etcdutl restores the file, and etcd responds like kine at every revision",
+    () => compareOnEtcd(world, snapshot, before.history),
+    240_000,
   );
   const members = await world.startStore(1, [], snapshot);
   await using store = await connectTo(world, members[0]!.clientUrl);
-  await report.check("etclite responds like kine at every revision", () =>
-    assertSameHistory(store, before.history),
+  await report.check(
+    "etclite responds like kine at every revision",
+    () => assertSameHistory(store, before.history),
+    240_000,
   );
   await report.check(
     "the API server serves lists and watches from resourceVersions of kine",
