@@ -34,7 +34,7 @@ export async function proxyChecks(suite: ProxySuite): Promise<void> {
 async function checksAgainst(name: string, serverBinary: string, suite: ProxySuite): Promise<void> {
   const { binary, newReport } = suite;
   const dir = join(suite.dir, name);
-  const flags = ["--watch-progress-notify-interval=500ms"];
+  const flags = ["--watch-progress-notify-interval=500ms", "--bcrypt-cost=4"];
   const server = await ServerProcess.ready({ binary: serverBinary, dir, flags });
   // Raise the proxy's limit, so that the server is the one that rejects oversized requests.
   const proxy = await ProxyProcess.start(binary, dir, server, ["--max-send-bytes=4194304"]);
