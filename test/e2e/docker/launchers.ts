@@ -28,7 +28,9 @@ async function runSwarmStack(site: ScenarioContainers): Promise<void> {
   });
   const file = join(site.dir, "stack.yaml");
   writeFileSync(file, JSON.stringify({ version: "3.8", services: Object.fromEntries(services) }));
-  await engine.run(`stack deploy --resolve-image=never --compose-file=${file} store`);
+  // On a busy host, Docker may not find the network that the same command has just created.
+  const deployStack = () => engine.run(`stack deploy --resolve-image=never --compose-file=${file} store`);
+  await eventually("Docker accepts the stack", () => deployStack().then(() => true), despiteErrors);
 
   // The host has no route to an overlay network.
   for (const member of members) {
