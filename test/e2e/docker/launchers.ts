@@ -30,7 +30,7 @@ async function runSwarmStack(site: ScenarioContainers): Promise<void> {
   writeFileSync(file, JSON.stringify({ version: "3.8", services: Object.fromEntries(services) }));
   // On a busy host, Docker may not find the network that the same command has just created.
   const deployStack = () => engine.run(`stack deploy --resolve-image=never --compose-file=${file} store`);
-  await eventually("Docker accepts the stack", () => deployStack().then(() => true), despiteErrors);
+  await eventually("Docker accepts the stack", deployStack, despiteErrors);
 
   // The host has no route to an overlay network.
   for (const member of members) {
