@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { toBinary } from "../codec/messages.ts";
 import { encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType, emptyConfState } from "../codec/raftpb/entry.ts";
@@ -14,6 +15,7 @@ import type { Member } from "./membership/member.ts";
 import { createServerMetrics } from "./metrics/server-metrics.ts";
 import { compaction } from "./requests/kv/compaction.ts";
 import { put } from "./requests/kv/put.ts";
+import { txn } from "./requests/kv/txn.ts";
 import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
@@ -93,6 +95,61 @@ it("a member that has joined defragments only a database that is mostly free", a
   };
   assert.equal(await sizeAfter(8e6, 5e6), 8e6);
   assert.equal(await sizeAfter(8e6, 1e6), 1e6);
+});
+
+describe("a backlog of transactions that each span several iterations", () => {
+  const limits = { memtableBytes: 50_000, memtableDelayMs: 50, overlayBytesMax: 200_000 };
+  const transactionCount = 100;
+
+  /** Starts to apply about ten times the overlay's limit. The backend's writes wait for `releaseWrites`. */
+  function startBacklog() {
+    const { machine, clock, stores } = setUp(limits);
+    const backend = stores.current;
+    const write = backend.write.bind(backend);
+    const released = Promise.withResolvers<void>();
+    const memtableEnds: number[] = [];
+    backend.write = (memtable) => {
+      memtableEnds.push(memtable.appliedIndex);
+      return released.promise.then(() => write(memtable));
+    };
+
+    const entries = Array.from({ length: transactionCount }, (_, at) => {
+      const success = Array.from({ length: 100 }, (_, op) => ({
+        request: { case: "requestPut" as const, value: { key: Uint8Array.of(at, op) } },
+      }));
+      const body = toBinary("TxnRequest", { success });
+      const data = encodeRaftRequest({ id: 1n, username: "", authRevision: 0 }, txn.field, body);
+      return { type: EntryType.normal, term: 1 as Term, index: (at + 1) as RaftIndex, data };
+    });
+    clock.readCostMs = 3;
+    machine.apply(entries);
+
+    const runIterations = async () => {
+      for (let i = 0; i < 10 * transactionCount; i++) {
+        clock.runIteration();
+        // The backend yields to the real event loop.
+        await setImmediate();
+      }
+    };
+    return { machine, memtableEnds, runIterations, releaseWrites: released.resolve };
+  }
+
+  it("starts to reach the backend as soon as a memtable is due", async () => {
+    const { memtableEnds, runIterations } = startBacklog();
+    await runIterations();
+    assert.ok(memtableEnds[0]! < 10, `the first memtable ends at entry ${memtableEnds[0]}`);
+  });
+
+  it("waits for a slow backend instead of growing the overlay", async () => {
+    const { machine, runIterations, releaseWrites } = startBacklog();
+    await runIterations();
+    const { overlayBytes } = machine.storage.store;
+    assert.ok(overlayBytes < 3 * limits.overlayBytesMax, `the overlay has ${overlayBytes} bytes`);
+
+    releaseWrites();
+    await runIterations();
+    assert.equal(machine.appliedIndex, transactionCount);
+  });
 });
 
 describe("an occasional put", () => {

@@ -163,6 +163,7 @@ export class StateMachine {
       applier: new Applier(this.#context),
       timer,
       entriesPerClockCheck: timer.entriesPerClockCheck,
+      beforeApply: () => this.#storage.writer.beforeApply(),
       onApplied: (index) => this.#applied(index),
       onFatal,
     });

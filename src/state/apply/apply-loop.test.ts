@@ -20,6 +20,7 @@ function setUp(apply: (entry: Entry) => Generator<undefined, void, undefined> | 
   const loop = new ApplyLoop(0 as RaftIndex, {
     clock,
     applier: { apply },
+    beforeApply: () => undefined,
     onApplied: (index) => reported.push(index),
     onFatal: (error) => fatal.push(error.message),
   });
@@ -83,6 +84,20 @@ describe("apply loop", () => {
     assert.equal(seen[0], "entry 1");
     assert.deepEqual(seen.slice(-2), ["entry 3", "entry 4"]);
     assert.equal(seen.length, 13);
+  });
+
+  it("runs once per iteration, even if each run causes more entries to be pushed", () => {
+    const { loop, clock } = setUp(() => undefined);
+    clock.readCostMs = 3;
+    loop.push(entries(1, 10_000));
+
+    // Raft hands over more committed entries whenever some have been applied.
+    for (let round = 1; round <= 10; round++) {
+      const index = 10_000 + round;
+      loop.whenApplied((loop.applied + 1) as RaftIndex, () => loop.push(entries(index, index)));
+      clock.runIteration();
+      assert.equal(clock.pendingCallbacks, 1, `round ${round}`);
+    }
   });
 
   it("wakes waiters in index order when their index is applied", () => {

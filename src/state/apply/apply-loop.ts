@@ -19,6 +19,8 @@ const defaultEntriesPerClockCheck = 32;
 export interface ApplyLoopOptions {
   readonly clock: Clock;
   readonly applier: Pick<Applier, "apply">;
+  /** Called before each entry. Returns undefined to proceed, or a promise after which it is called again. */
+  readonly beforeApply: () => Promise<void> | undefined;
   /** Called after each event-loop iteration that advanced the applied index. */
   readonly onApplied: (index: RaftIndex) => void;
   /** Called if an entry cannot be applied because of a bug or corruption. No further entries are applied. */
@@ -119,20 +121,18 @@ export class ApplyLoop {
       this.#running = false;
     }
 
-    // The callbacks below may push entries, which must not resume a blocked entry.
+    // The callbacks below may push entries, which must not start a second run beside the one that is due.
+    const mustContinue = this.#hasWork;
     const blockedBy = this.#blockedBy;
     this.#blockedBy = undefined;
-    this.#scheduled = blockedBy !== undefined;
+    this.#scheduled = mustContinue;
     if (this.#applied !== before) {
       this.#options.onApplied(this.#applied);
       this.#wake();
     }
 
-    if (this.#hasWork) {
-      this.#scheduled = true;
-      if (blockedBy) void blockedBy.then(() => this.#run());
-      else this.#options.clock.nextIteration(() => this.#run());
-    }
+    if (blockedBy) void blockedBy.then(() => this.#run());
+    else if (mustContinue) this.#options.clock.nextIteration(() => this.#run());
   }
 
   get #hasWork(): boolean {
@@ -146,11 +146,8 @@ export class ApplyLoop {
     let sinceClockCheck = 0;
 
     while (this.#hasWork) {
-      if (!this.#steps) this.#startNextEntry();
-      if (this.#steps) {
-        const isApplied = this.#runSteps(this.#steps);
-        if (!isApplied) return;
-      }
+      const isApplied = this.#applyEntry();
+      if (!isApplied) return;
 
       sinceClockCheck++;
       const hadSlowCall = clock.iterationBudget.slowCalls !== slowCalls;
@@ -165,6 +162,16 @@ export class ApplyLoop {
     timer?.record(clock.monotonicMs());
     this.#batch = [];
     this.#next = 0;
+  }
+
+  /** Starts or continues an entry. Returns false if it has to wait or is unfinished. */
+  #applyEntry(): boolean {
+    if (!this.#steps) {
+      this.#blockedBy = this.#options.beforeApply();
+      if (this.#blockedBy) return false;
+      this.#startNextEntry();
+    }
+    return this.#steps === undefined || this.#runSteps(this.#steps);
   }
 
   /** Applies the next entry if it is short. Otherwise, leaves its work in `#steps`. */

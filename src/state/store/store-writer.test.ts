@@ -4,7 +4,7 @@ import { emptyPutRequest } from "../../codec/put.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
-import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import type { SealedMemtable } from "../../storage/backend/backend.ts";
 import { BackendIoError } from "../../storage/backend/errors.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
@@ -259,6 +259,7 @@ describe("StoreWriter", () => {
     large();
     assert.ok(store.overlayBytes > 2 * defaultLimits.overlayBytesMax);
     assert.equal(writer.admit(waiting), 1000);
+    assert.equal(writer.beforeApply(), undefined);
     for (let i = 0; i < 100 && writer.hasCapacity; i++) put();
     assert.equal(writer.hasCapacity, false);
     assert.equal(writer.admit(waiting), 0);
@@ -300,5 +301,46 @@ describe("StoreWriter", () => {
     await backend.complete();
     await halted;
     for (const release of [await before, await after]) release();
+  });
+});
+
+describe("committed entries that wait for the backend", () => {
+  /** Applies puts until the next one must wait. `hasResumed` tells whether that wait has ended. */
+  function fill({ writer, store, put }: ReturnType<typeof setUp>) {
+    for (let i = 0; i < 1000 && writer.beforeApply() === undefined; i++) put();
+    assert.ok(store.overlayBytes > 2 * defaultLimits.overlayBytesMax, "entries in flight do not wait");
+
+    const wait = { hasResumed: false };
+    void writer.beforeApply()!.then(() => {
+      wait.hasResumed = true;
+    });
+    return wait;
+  }
+
+  it("continue if the write fails", async () => {
+    const subject = setUp();
+    const wait = fill(subject);
+    await subject.backend.complete(new Error("I/O error"));
+    assert.ok(wait.hasResumed);
+    assert.equal(subject.writer.beforeApply(), undefined);
+  });
+
+  it("continue while the disk is full", async () => {
+    let whenSpaceIsFree: Promise<void> | undefined;
+    const subject = setUp(defaultLimits, () => whenSpaceIsFree);
+    const wait = fill(subject);
+    whenSpaceIsFree = new Promise(() => {});
+    await subject.backend.complete(new BackendIoError("store.db", "no space left", true));
+    assert.ok(wait.hasResumed);
+    assert.equal(subject.writer.beforeApply(), undefined);
+  });
+
+  it("continue if a snapshot replaces the store", async () => {
+    const subject = setUp();
+    const wait = fill(subject);
+    void subject.writer.halt();
+    await settle();
+    assert.ok(wait.hasResumed);
+    assert.equal(subject.writer.beforeApply(), undefined);
   });
 });

@@ -1,7 +1,7 @@
 /**
  * Writes applied changes from the store's overlay to the backend, one memtable at a time. Each write allows
- * old WAL segments and compacted versions to be released. Responses never wait for this; only new proposals
- * do, when the overlay fills up (`admit`).
+ * old WAL segments and compacted versions to be released. New proposals wait for this when the overlay fills
+ * up (`admit`), and committed entries when it is far above its limit (`beforeApply`).
  */
 
 import type { Entry } from "../../codec/raftpb/entry.ts";
@@ -73,6 +73,11 @@ export interface StoreWriterOptions {
 }
 
 const busyMs = 500;
+/**
+ * Committed entries wait above this multiple of the overlay's limit. The entries that are in flight when it
+ * fills may be as large as the limit itself, and reads should not have to wait for those.
+ */
+const applyLimitFactor = 2;
 /** Any transaction writes about this much, so a smaller memtable is always worth a longer wait. */
 const smallMemtableBytes = 32 * 1024;
 /** A larger one waits while the last delay has added this part of its size. */
@@ -103,6 +108,8 @@ export class StoreWriter {
   readonly #pace = new WritePace();
   #timer: Timer | undefined;
   #writing = false;
+  /** Set while a write waits for the end of the entry that is being applied. */
+  #isDeferred = false;
   #isWaiting = false;
   #writeStartMs = Number.NEGATIVE_INFINITY;
   #full = false;
@@ -115,6 +122,8 @@ export class StoreWriter {
   #largeBytes = 0;
   /** The overlay size at the last check. */
   #seenBytes = 0;
+  /** Set while committed entries wait for the backend. */
+  #applyWait: PromiseWithResolvers<void> | undefined;
   #stopped = false;
   /** Called once a halted writer has finished its last write. */
   #onHalted: (() => void) | undefined;
@@ -147,6 +156,29 @@ export class StoreWriter {
     const count = this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
     if (count < entries.length) this.#suspendPacing();
     return count;
+  }
+
+  /**
+   * Call before each entry. Returns undefined if it may be applied, or a promise after which to ask again.
+   * Limiting the entries in flight does not limit the overlay, where a tiny put takes twenty times its size.
+   */
+  beforeApply(): Promise<void> | undefined {
+    // With a backlog of long entries, `applied` is always called in the middle of one.
+    if (this.#isDeferred) this.#write();
+
+    const bytesMax = applyLimitFactor * this.#options.limits.overlayBytesMax + this.#largeBytes;
+    if (this.#seenBytes <= bytesMax) return undefined;
+
+    // The next write may never complete, and reads and alarms depend on the entries that remain.
+    if (this.#failure || this.#isWaiting || this.#stopped) return undefined;
+
+    this.#applyWait ??= Promise.withResolvers();
+    return this.#applyWait.promise;
+  }
+
+  #endApplyWait(): void {
+    this.#applyWait?.resolve();
+    this.#applyWait = undefined;
   }
 
   /** The backend paces its writes for the sake of new entries, but these are now waiting for those writes. */
@@ -258,6 +290,7 @@ export class StoreWriter {
   halt(): Promise<void> {
     this.#stopped = true;
     this.#halted = true;
+    this.#endApplyWait();
     this.#timer?.cancel();
     for (const { resolve } of this.#holdWaiters.splice(0)) resolve(nothingToRelease);
     if (!this.#writing || this.#isWaiting || this.#failure) return Promise.resolve();
@@ -285,11 +318,13 @@ export class StoreWriter {
   #write(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
+    this.#isDeferred = false;
     if (this.#halted || this.#failure) return;
     this.#grantHolds();
     if (this.#holds > 0) return;
     const { store } = this.#options;
-    if (store.writeInProgress) return; // `applied` is called when that write completes
+    this.#isDeferred = store.writeInProgress;
+    if (this.#isDeferred) return;
     this.#options.recordTimes();
     const memtable = store.seal();
     if (!memtable) return;
@@ -329,6 +364,7 @@ export class StoreWriter {
    */
   async #waitForSpace(wait: Promise<void>): Promise<void> {
     this.#isWaiting = true;
+    this.#endApplyWait();
     this.#onHalted?.();
     await wait;
     if (this.#halted) throw new Error("the store was replaced");
@@ -338,6 +374,7 @@ export class StoreWriter {
   #failed(error: Error, retry: Retry): void {
     if (this.#halted && this.#isWaiting) return;
     this.#failure = error;
+    this.#endApplyWait();
     for (const { reject } of this.#holdWaiters.splice(0)) reject(error);
     this.#onHalted?.();
     this.#options.onFatal(error, retry);
@@ -352,6 +389,7 @@ export class StoreWriter {
     this.#seenBytes = store.overlayBytes;
     // Otherwise new data could take the allowance of a large entry that has left the overlay.
     this.#largeBytes = Math.min(this.#largeBytes, store.overlayBytes);
+    this.#endApplyWait();
     if (this.#halted) {
       this.#onHalted?.();
       return;
