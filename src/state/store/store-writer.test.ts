@@ -305,7 +305,7 @@ describe("StoreWriter", () => {
 });
 
 describe("committed entries that wait for the backend", () => {
-  /** Applies puts until the next one must wait. `hasResumed` tells whether that wait has ended. */
+  /** Applies puts until the next one must wait. `hasResumed` is set when that wait ends. */
   function fill({ writer, store, put }: ReturnType<typeof setUp>) {
     for (let i = 0; i < 1000 && writer.beforeApply() === undefined; i++) put();
     assert.ok(store.overlayBytes > 2 * defaultLimits.overlayBytesMax, "entries in flight do not wait");

@@ -159,7 +159,7 @@ export class StoreWriter {
   }
 
   /**
-   * Call before each entry. Returns undefined if it may be applied, or a promise after which to ask again.
+   * Call before each entry. Returns undefined if it may be applied, or a promise after which to call again.
    * Limiting the entries in flight does not limit the overlay, where a tiny put takes twenty times its size.
    */
   beforeApply(): Promise<void> | undefined {
