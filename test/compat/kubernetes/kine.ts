@@ -17,6 +17,9 @@ import { assertSameHistory, type History, readHistory } from "./kine-history.ts"
 import type { KubeClient, KubeObject } from "./kube-client.ts";
 import { assertRejected, configMap } from "./objects.ts";
 
+/** A comparison of every revision takes over a minute on a busy host. */
+const comparisonTimeoutMs = 240_000;
+
 interface Database {
   /** For kine's `--endpoint` and for `--from`. */
   readonly endpoint: string;
@@ -92,14 +95,14 @@ async function migrate(world: ControlPlanes, report: Report, database: Database)
   await report.check(
     "etcdutl restores the file, and etcd responds like kine at every revision",
     () => compareOnEtcd(world, snapshot, before.history),
-    240_000,
+    comparisonTimeoutMs,
   );
   const members = await world.startStore(1, [], snapshot);
   await using store = await connectTo(world, members[0]!.clientUrl);
   await report.check(
     "etclite responds like kine at every revision",
     () => assertSameHistory(store, before.history),
-    240_000,
+    comparisonTimeoutMs,
   );
   await report.check(
     "the API server serves lists and watches from resourceVersions of kine",
