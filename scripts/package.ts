@@ -55,7 +55,7 @@ function inlineWorkers(dir: string): void {
   const code: Record<string, string> = {};
   for (const path of workerPaths) {
     const outfile = join(out, "worker.js");
-    const flags = ["--target=node", "--minify", "--external=bun:*", `--outfile=${outfile}`];
+    const flags = ["--target=node", "--minify-whitespace", "--minify-syntax", `--outfile=${outfile}`];
     run(process.execPath, "build", ...flags, ...withoutBuildPath, `src/${path}`);
     code[path] = readFileSync(outfile, "utf8");
     rmSync(outfile);
@@ -136,12 +136,9 @@ run(
   "--root=src",
   `--outdir=${out}`,
   `--metafile=${metafile}`,
-  // Workers are located by their path in src/, relative to a sibling directory; see
-  // lib/runtime/start-worker.ts.
   "--chunk-naming=chunks/[name]-[hash].js",
   // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
-  "--external=bun:*",
   ...withoutBuildPath,
   ...withoutAddOns,
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
@@ -149,7 +146,6 @@ run(
   "src/embed/npm/index.ts",
   "src/embed/npm/client.ts",
   "src/embed/npm/methods.ts",
-  ...workerPaths.map((path) => `src/${path}`),
 );
 removeCreateRequire(join(out, "chunks"));
 inlineWorkers(join(out, "chunks"));

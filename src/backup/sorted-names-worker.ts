@@ -1,20 +1,18 @@
 /**
  * The worker of sorted-names.ts. Each pass over the directory selects the next `passNames` names; each page
- * is sent on request.
+ * is sent in response to a message with the query.
  */
 import { closeSync, opendirSync, openSync } from "node:fs";
-import { parentPort, workerData } from "node:worker_threads";
 import { openLibc } from "../lib/runtime/libc.ts";
+import { connectToParent } from "../lib/runtime/start-worker.ts";
 import { type NameMessage, type NameQuery, pageNames } from "./sorted-names.ts";
 
-const { dir, prefix, after: startAfter, passNames } = workerData as NameQuery;
-const port = parentPort!;
-
 /** Bun's `opendir` holds every name in memory, so on Linux the system call is used directly. */
-const libc =
+const loadingLibc =
   "bun" in process.versions && process.platform === "linux"
-    ? await openLibc({ getdents64: { parameters: ["i32", "buffer", "u64"], result: "i64" } })
+    ? openLibc({ getdents64: { parameters: ["i32", "buffer", "u64"], result: "i64" } })
     : undefined;
+type Libc = Awaited<typeof loadingLibc>;
 
 /**
  * `struct linux_dirent64`: inode and offset (8 bytes each), record length (2), type (1), null-terminated
@@ -23,7 +21,7 @@ const libc =
 const recordLengthOffset = 16;
 const nameOffset = 19;
 
-function forEachName(visit: (name: string) => void): void {
+function forEachName(dir: string, libc: Libc, visit: (name: string) => void): void {
   if (libc === undefined) {
     const handle = opendirSync(dir, { bufferSize: 1024 });
     for (let entry = handle.readSync(); entry !== null; entry = handle.readSync()) visit(entry.name);
@@ -47,11 +45,12 @@ function forEachName(visit: (name: string) => void): void {
   }
 }
 
-function* pages(): Generator<readonly string[], void, undefined> {
-  for (let after = startAfter; ; ) {
+function* pages(query: NameQuery, libc: Libc): Generator<readonly string[], void, undefined> {
+  const { dir, prefix, passNames } = query;
+  for (let after = query.after; ; ) {
     const names: string[] = [];
     let limit: string | undefined;
-    forEachName((name) => {
+    forEachName(dir, libc, (name) => {
       if (name <= after || !name.startsWith(prefix)) return;
       if (limit !== undefined && name > limit) return;
 
@@ -70,17 +69,13 @@ function* pages(): Generator<readonly string[], void, undefined> {
   }
 }
 
-const remaining = pages();
+let remaining: ReturnType<typeof pages> | undefined;
 
-function sendNext(): void {
-  let message: NameMessage;
+const send = connectToParent<NameQuery, NameMessage>(async (query) => {
   try {
-    message = remaining.next().value ?? [];
+    remaining ??= pages(query, await loadingLibc);
+    send(remaining.next().value ?? []);
   } catch (error) {
-    message = { message: (error as Error).message, code: (error as { code?: unknown }).code };
+    send({ message: (error as Error).message, code: (error as { code?: unknown }).code });
   }
-  port.postMessage(message);
-}
-
-port.on("message", sendNext);
-sendNext();
+});

@@ -44,14 +44,15 @@ export async function* sortedNames(
 export async function* sortedNamesInWorker(
   query: NameQuery,
 ): AsyncGenerator<readonly string[], void, undefined> {
-  const worker = startWorker("backup/sorted-names-worker.ts", query);
+  const worker = startWorker("backup/sorted-names-worker.ts");
+  worker.postMessage(query);
   try {
     for await (const [received] of on(worker, "message", { close: ["exit"] })) {
       const message = received as NameMessage;
       if ("message" in message) throw Object.assign(new Error(message.message), { code: message.code });
       if (message.length === 0) return;
       await nextIteration();
-      worker.postMessage("next");
+      worker.postMessage(query);
       yield message;
     }
     throw new Error("the listing thread exited before the end of the directory");

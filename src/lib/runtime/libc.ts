@@ -22,7 +22,7 @@ export async function openLibc<Name extends string>(
   functions: Readonly<Record<Name, CFunction>>,
 ): Promise<CFunctions<Name> | undefined> {
   if (process.platform === "win32") return undefined;
-  const open = await opener(functions);
+  const open = opener(functions);
   for (const name of libraryNames()) {
     try {
       return open?.(name) as CFunctions<Name> | undefined;
@@ -36,9 +36,9 @@ export async function openLibc<Name extends string>(
 type Raw = (...args: (number | bigint | Uint8Array)[]) => number | bigint;
 type Opener = (library: string) => Record<string, (...args: (number | Uint8Array)[]) => number>;
 
-async function opener(functions: Readonly<Record<string, CFunction>>): Promise<Opener | undefined> {
+function opener(functions: Readonly<Record<string, CFunction>>): Opener | undefined {
   if ("bun" in process.versions) {
-    const { dlopen } = await import("bun:ffi");
+    const { dlopen } = process.getBuiltinModule("bun:ffi") as typeof import("bun:ffi");
     const declared = Object.entries(functions).map(([name, { parameters, result }]) => [
       name,
       { args: parameters.map((type) => (type === "buffer" ? "ptr" : type)), returns: result },

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startLeanWorker } from "./start-worker.ts";
+import { startWorker } from "./start-worker.ts";
 
-describe("startLeanWorker", () => {
+describe("startWorker", () => {
   it("reports an uncaught error and the exit of the thread", async () => {
-    const worker = startLeanWorker("storage/backend/sqlite/worker.ts");
+    const worker = startWorker("storage/backend/sqlite/worker.ts");
     const failed = new Promise((resolve) => worker.on("error", resolve));
     const exited = new Promise((resolve) => worker.on("exit", resolve));
     // The worker expects an object, and throws.

@@ -88,7 +88,7 @@ export class PasswordQueue implements PasswordHasher {
 
   async matches(password: string, hash: string, context: PasswordJobContext = {}): Promise<boolean> {
     const work = { kind: "match", password: significantPrefix(password), hash } as const;
-    return (await this.#submit(work, context, `${hash}\n${work.password}`)) as boolean;
+    return (await this.#submit(work, context, `${hash}\n${work.password}`)) === true;
   }
 
   close(): void {

@@ -200,7 +200,7 @@ async function runBatch(runtime: Runtime, binary: string, batch: readonly string
       // The caches keep each process from recompiling the same modules.
       DENO_DIR: join(toolsDir, "deno-cache"),
       NODE_COMPILE_CACHE: join(toolsDir, "node-compile-cache"),
-      BETTER_SQLITE3_PROJECT: addonDir,
+      NODE_PATH: addonDir && join(addonDir, "node_modules"),
       NO_COLOR: "1",
     },
   });

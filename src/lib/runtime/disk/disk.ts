@@ -12,26 +12,13 @@
  * where the runtime does not.
  */
 
-import {
-  close,
-  constants,
-  fdatasync,
-  fstat,
-  ftruncate,
-  mkdir,
-  open,
-  read,
-  readdir,
-  rename,
-  rm,
-  write,
-} from "node:fs";
+import { close, constants, fstat, ftruncate, mkdir, open, read, readdir, rename, rm, write } from "node:fs";
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../../disk.ts";
 import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
-import { flushDriveCache } from "./drive-cache.ts";
+import { syncData } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
@@ -163,11 +150,8 @@ class NodeFile implements DiskFile {
     return false;
   }
 
-  async sync(): Promise<void> {
-    await promisified<void>((done) =>
-      fdatasync(this.#fd, done as (error: NodeJS.ErrnoException | null) => void),
-    );
-    await flushDriveCache(this.#fd);
+  sync(): Promise<void> {
+    return syncData(this.#fd);
   }
 
   async truncate(sizeBytes: number): Promise<void> {

@@ -6,9 +6,8 @@
  * The flush follows a plain sync of the same descriptor. It does nothing on other platforms, or if the C
  * library cannot be loaded.
  */
-import { fdatasyncSync } from "node:fs";
+import { fdatasync, fdatasyncSync, fsync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
-import type { Worker } from "node:worker_threads";
 import { startWorker } from "../start-worker.ts";
 import { type FullSync, fullSyncError, loadFullSync } from "./full-sync.ts";
 
@@ -59,9 +58,15 @@ export function syncDataBlocking(fd: number): void {
 }
 
 /** Makes a file or a directory durable on every platform. */
-export async function syncHandle(handle: FileHandle): Promise<void> {
-  await handle.sync();
-  await flushDriveCache(handle.fd);
+export const syncHandle = (handle: FileHandle): Promise<void> => syncWith(fsync, handle.fd);
+
+/** Makes the data of a file durable on every platform. `fd` must stay open until then. */
+export const syncData = (fd: number): Promise<void> => syncWith(fdatasync, fd);
+
+/** Takes a descriptor, because Yarn's Plug'n'Play replaces `FileHandle` with a class that cannot sync. */
+async function syncWith(sync: typeof fsync, fd: number): Promise<void> {
+  await new Promise<void>((resolve, reject) => sync(fd, (error) => (error ? reject(error) : resolve())));
+  await flushDriveCache(fd);
 }
 
 const threads = new Set<SyncThread>();
@@ -78,7 +83,7 @@ function leastBusyThread(): SyncThread {
 
 /** Keeps the process alive only while a call is pending. */
 class SyncThread {
-  readonly #worker: Worker = startWorker("lib/runtime/disk/full-sync-worker.ts", undefined);
+  readonly #worker = startWorker("lib/runtime/disk/full-sync-worker.ts");
   /** In the order of the calls, which the worker keeps. */
   readonly #pending: PromiseWithResolvers<number>[] = [];
 

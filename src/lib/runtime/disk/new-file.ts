@@ -15,7 +15,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { DiskPacer } from "../../disk-pacer.ts";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
 import { writeAll } from "./disk.ts";
-import { flushDriveCache } from "./drive-cache.ts";
+import { syncData } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 
 /** The largest block size of any drive. */
@@ -126,8 +126,7 @@ export class NewFile {
   /** Resolves when the file's contents are durable. Nothing may be appended afterwards. */
   async finish(): Promise<void> {
     if (this.#direct !== undefined) await this.#flushBuffer(this.#direct);
-    await this.handle.datasync();
-    await flushDriveCache(this.handle.fd);
+    await syncData(this.handle.fd);
   }
 
   async #flushBuffer({ fd, memory }: Direct): Promise<void> {

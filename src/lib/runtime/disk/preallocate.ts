@@ -11,6 +11,7 @@ import type { FileHandle } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLibc } from "../libc.ts";
 import { open } from "./claimed-files.ts";
+import { syncData, syncHandle } from "./drive-cache.ts";
 
 const chunkBytes = 1024 * 1024;
 /** The pause after each chunk, as a multiple of the time it took to write. */
@@ -28,7 +29,7 @@ export async function preallocate(
   const file = await open(path, "w", 0o600);
   try {
     if (!(await allocate(file.fd, bytes))) await fill(file, bytes, signal);
-    await file.sync();
+    await syncHandle(file);
   } finally {
     await file.close();
   }
@@ -52,7 +53,7 @@ async function fill(file: FileHandle, bytes: number, signal: { readonly aborted:
     const startMs = performance.now();
     randomFillSync(chunk);
     await file.write(chunk, 0, Math.min(chunk.length, bytes - at), at);
-    await file.datasync();
+    await syncData(file.fd);
     await sleep((performance.now() - startMs) * pauseFactor);
   }
 }

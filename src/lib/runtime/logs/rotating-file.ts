@@ -20,9 +20,10 @@ import {
   renameSync,
   statSync,
 } from "node:fs";
-import { open, rename, unlink } from "node:fs/promises";
+import { open, rename, unlink, utimes } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { syncHandle } from "../disk/drive-cache.ts";
 import { syncDir } from "../disk/sync-dir.ts";
 import { zlib } from "../lazy-builtins.ts";
 
@@ -295,8 +296,8 @@ async function gzip(path: string): Promise<void> {
     await pipeline(createReadStream(path), zlib().createGzip(), async (chunks: AsyncIterable<Uint8Array>) => {
       for await (const chunk of chunks) await file.writeFile(chunk);
     });
-    await file.utimes(atime, mtime);
-    await file.sync();
+    await utimes(part, atime, mtime);
+    await syncHandle(file);
   } finally {
     await file.close();
   }

@@ -1,11 +1,21 @@
 /** A thread that hashes and compares passwords. */
-import type { Worker } from "node:worker_threads";
-import { startWorker } from "../start-worker.ts";
+import { startWorker, type WorkerThread } from "../start-worker.ts";
 
 /** A job for a password hashing thread, which runs one job at a time. */
 export type PasswordWork =
   | { readonly kind: "hash"; readonly password: string; readonly cost: number }
   | { readonly kind: "match"; readonly password: string; readonly hash: string };
+
+export interface PasswordRequest {
+  readonly id: number;
+  readonly work: PasswordWork;
+}
+
+export interface PasswordReply {
+  /** That of the request. */
+  readonly id: number;
+  readonly result: string | boolean;
+}
 
 export interface PasswordThread {
   /**
@@ -17,22 +27,17 @@ export interface PasswordThread {
   end(): void;
 }
 
-class WorkerPasswordThread implements PasswordThread {
-  readonly #worker: Worker;
+export class WorkerPasswordThread implements PasswordThread {
+  readonly #worker: WorkerThread;
+  #requestId = 0;
   #waiter: PromiseWithResolvers<string | boolean> | undefined;
   #exitError: Error | undefined;
 
-  constructor() {
-    const worker = startWorker("lib/runtime/passwords/password-worker.ts", undefined);
+  constructor(worker: WorkerThread) {
     this.#worker = worker;
     // The worker keeps the process alive only while a job is running.
     worker.unref();
-    worker.on("message", (response: string | boolean) => {
-      const waiter = this.#waiter;
-      this.#waiter = undefined;
-      worker.unref();
-      waiter?.resolve(response);
-    });
+    worker.on("message", (reply: PasswordReply) => this.#onReply(reply));
     worker.on("error", (error: Error) => this.#fail(error));
     worker.on("exit", () => this.#fail(new Error("the password thread exited")));
   }
@@ -42,13 +47,26 @@ class WorkerPasswordThread implements PasswordThread {
     if (this.#waiter) return Promise.reject(new Error("the password thread is busy"));
     this.#waiter = Promise.withResolvers();
     this.#worker.ref();
-    this.#worker.postMessage(work);
+    this.#requestId++;
+    this.#worker.postMessage({ id: this.#requestId, work } satisfies PasswordRequest);
     return this.#waiter.promise;
   }
 
   end(): void {
     this.#fail(new Error("the password thread was terminated"));
     void this.#worker.terminate();
+  }
+
+  #onReply({ id, result }: PasswordReply): void {
+    this.#worker.unref();
+    // The result of another comparison must never decide a login.
+    if (id !== this.#requestId) {
+      this.#fail(new Error("the password thread sent an unexpected reply"));
+      return;
+    }
+
+    this.#waiter?.resolve(result);
+    this.#waiter = undefined;
   }
 
   #fail(error: Error): void {
@@ -58,4 +76,5 @@ class WorkerPasswordThread implements PasswordThread {
   }
 }
 
-export const startPasswordThread = (): PasswordThread => new WorkerPasswordThread();
+export const startPasswordThread = (): PasswordThread =>
+  new WorkerPasswordThread(startWorker("lib/runtime/passwords/password-worker.ts"));

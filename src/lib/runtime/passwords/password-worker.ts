@@ -9,9 +9,9 @@
  * busy host.
  */
 import { timingSafeEqual } from "node:crypto";
-import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
-import type { PasswordWork } from "./password-thread.ts";
+import { connectToParent } from "../start-worker.ts";
+import type { PasswordReply, PasswordRequest } from "./password-thread.ts";
 
 /**
  * Matches a bcrypt hash: version, cost, salt and checksum. Go's bcrypt ignores the version's letter, which
@@ -33,8 +33,7 @@ function matches(password: string, hashed: string): boolean {
   return timingSafeEqual(Buffer.from(computed.slice(-sum.length)), Buffer.from(sum));
 }
 
-const port = parentPort!;
-
-port.on("message", (work: PasswordWork) => {
-  port.postMessage(work.kind === "hash" ? hash(work.password, work.cost) : matches(work.password, work.hash));
+const send = connectToParent<PasswordRequest, PasswordReply>(({ id, work }) => {
+  const result = work.kind === "hash" ? hash(work.password, work.cost) : matches(work.password, work.hash);
+  send({ id, result });
 });

@@ -11,13 +11,24 @@ interface BetterDatabase {
 }
 /** `reader` is false for statements that return no rows. */
 type BetterStatement = SqliteStatement & { readonly reader: boolean };
-type BetterModule = {
-  default: new (file: string, options: { readonly: boolean }) => BetterDatabase;
-};
+type BetterModule = new (file: string, options: { readonly: boolean }) => BetterDatabase;
+
+/** Workers inherit the addon's path under this key. Their inlined code has no location to resolve it from. */
+const pathKey = "etclite: path of better-sqlite3";
+
+function loadAddon(): BetterModule {
+  const { createRequire } = process.getBuiltinModule("node:module");
+  const { getEnvironmentData, setEnvironmentData } = process.getBuiltinModule("node:worker_threads");
+  const specifier = ["better", "sqlite3"].join("-");
+
+  const inherited = getEnvironmentData(pathKey) as string | undefined;
+  const path = inherited ?? createRequire(import.meta.url).resolve(specifier);
+  setEnvironmentData(pathKey, path);
+  return createRequire(path)(path);
+}
 
 export async function openDriver(): Promise<SqliteDriver> {
-  const specifier = ["better", "sqlite3"].join("-");
-  const { default: Database } = (await import(specifier)) as BetterModule;
+  const Database = loadAddon();
   return {
     name: "better-sqlite3",
     open: (file, { readOnly, ignoresWal }): SqliteDatabase => {

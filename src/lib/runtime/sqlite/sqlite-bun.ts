@@ -5,7 +5,7 @@ import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatem
 const readOnlyUriFlags = 0x01 | 0x40;
 
 export async function openDriver(): Promise<SqliteDriver> {
-  const { Database } = await import("bun:sqlite");
+  const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
   return {
     name: "bun:sqlite",
     open: (file, { readOnly, ignoresWal }): SqliteDatabase => {

@@ -137,12 +137,15 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       },
     );
   };
+  // The writer lacks the application's flags, so it could choose another driver. Two copies of SQLite in one
+  // process would not see each other's locks.
+  const driver = await sqliteDriver(options.driver);
   const client = await WorkerClient.start(
     {
       file,
       isSuspect,
       suspensions,
-      driver: options.driver,
+      driver: driver.name,
       options: {
         pageSize,
         cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
@@ -159,7 +162,6 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     onNotice,
   );
   try {
-    const driver = await sqliteDriver(options.driver);
     const checked = { ...journal, isRefuted: isSuspect && client.wasIntact };
     return await confirmRead(async () => {
       let db: SqliteDatabase | undefined;

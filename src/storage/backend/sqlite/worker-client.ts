@@ -3,7 +3,7 @@
  * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so
  * passing one back and forth caused a garbage collection for almost every memtable.
  */
-import { type LeanWorker, startLeanWorker } from "../../../lib/runtime/start-worker.ts";
+import { startWorker, type WorkerThread } from "../../../lib/runtime/start-worker.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
@@ -47,7 +47,7 @@ interface Waiter {
 }
 
 export class WorkerClient implements WriterClient {
-  readonly #worker: LeanWorker;
+  readonly #worker: WorkerThread;
   readonly #waiters: Waiter[] = [];
   /** One can be filled while the other is being written. */
   readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
@@ -57,7 +57,7 @@ export class WorkerClient implements WriterClient {
   readonly wasIntact: boolean;
   #exitError: Error | undefined;
 
-  private constructor(worker: LeanWorker, { status, isIntact = false }: SuccessReply) {
+  private constructor(worker: WorkerThread, { status, isIntact = false }: SuccessReply) {
     this.wasIntact = isIntact;
     this.#worker = worker;
     this.status = status;
@@ -68,7 +68,7 @@ export class WorkerClient implements WriterClient {
     start: WorkerStart,
     onNotice?: (notice: CheckpointNotice) => void,
   ): Promise<WorkerClient> {
-    const worker = startLeanWorker(workerPath);
+    const worker = startWorker(workerPath);
     worker.postMessage(start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
     const onExit = (code: number) =>

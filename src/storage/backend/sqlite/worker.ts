@@ -3,7 +3,7 @@ import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { leanParentPort } from "../../../lib/runtime/start-worker.ts";
+import { connectToParent } from "../../../lib/runtime/start-worker.ts";
 import { verifyBeforeOpen } from "./check.ts";
 import { confirmStoreRead, recoverWal } from "./confirm.ts";
 import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
@@ -44,7 +44,7 @@ let claim: DirClaim;
 let isCheckpointBlocked = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-const send = leanParentPort<WorkerStart | Request | SharedWrite | ReleaseMemory, Reply | CheckpointNotice>(
+const send = connectToParent<WorkerStart | Request | SharedWrite | ReleaseMemory, Reply | CheckpointNotice>(
   (message) => {
     if (!("kind" in message)) return void open(message);
     if (message.kind === "release memory") return releaseMemory();
