@@ -71,6 +71,16 @@ interface Derived {
    * bitnami.ts.
    */
   readonly bitnamiVariables: readonly string[];
+  /** Set if an application has started the server with `Etcd.start` or `EtcdCluster.start`. */
+  readonly library?: LibraryUse;
+}
+
+export interface LibraryUse {
+  /**
+   * Whether the library has chosen the client port. It then serves loopback origins and host names, and
+   * others only if `cors` and `hostWhitelist` list them.
+   */
+  readonly isLoopbackOnly: boolean;
 }
 
 export interface UnusedSetting {

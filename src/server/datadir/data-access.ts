@@ -8,14 +8,14 @@ import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
 const dirMode = 0o700;
 
 /**
- * Creates the directory if it does not exist.
+ * Creates the directory if it does not exist, and returns whether it did so.
  * @throws Error naming the operation that failed and the path.
  */
 export async function ensureAccessibleDir(
   what: "data" | "member",
   dir: string,
   logger: Logger,
-): Promise<void> {
+): Promise<boolean> {
   const accessError = (operation: string, path: string, cause: unknown) =>
     new Error(`cannot access ${what} directory: ${operation} ${path}: ${describeAccessError(cause, path)}`, {
       cause,
@@ -29,6 +29,7 @@ export async function ensureAccessibleDir(
     throw accessError("open", dir, cause);
   });
   if (found) warnOnPermissions(dir, found.mode, logger);
+  return found === undefined;
 }
 
 /** Warns if the mode is not 0700. Skipped on Windows, which has no POSIX permissions. */

@@ -13,6 +13,7 @@ import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { lockFileName } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
+import { holderFileName } from "../../lib/runtime/files/second-lock.ts";
 import { hasSegmentMagic, segmentHeaderBytes } from "../../storage/wal/format.ts";
 import { brokenSuffix, parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
 import { readHead, snapDirIn, walDirIn } from "./etcd-guard-file.ts";
@@ -55,6 +56,7 @@ export const layout = {
   forced: ["forced", "stores", "derived"],
   reserve: ["reserve", "any", "derived"],
   lock: [lockFileName, "any", "derived"],
+  lockHolder: [holderFileName, "any", "derived"],
 } as const satisfies Record<
   string,
   readonly [name: string, parent: keyof DataPaths | "any", kind: EntryKind]
@@ -66,6 +68,7 @@ export const names = {
     string
   >),
   fixtures: "fixtures",
+  gitIgnore: ".gitignore",
   rootPassword: "root-password",
 };
 

@@ -1,6 +1,7 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
 import { existsSync, rmSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
@@ -280,13 +281,16 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   const dirs = dirsOf(config);
   const member = memberDirOf(dirs.dataDir);
   await requireDisks(mountableDirsOf(dirs));
-  await ensureAccessibleDir("data", dirs.dataDir, logger);
+
+  const isEmbedded = config.library !== undefined;
+  const isCreated = await ensureAccessibleDir("data", dirs.dataDir, logger);
+  if (isEmbedded && isCreated) await hideFromGit(dirs.dataDir);
 
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
 
-  const lock = await lockDir(member);
+  const lock = await lockDir(member, { isEmbedded });
   const claim = claimDirs(dirs);
   let walLock: DirLock | undefined;
   const release = () => {
@@ -327,6 +331,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     throw error;
   }
 }
+
+/** Also stops the build tools that read every file of a project. The server does not need this file. */
+const hideFromGit = (dir: string): Promise<void> =>
+  writeFile(join(dir, names.gitIgnore), "*\n").catch(() => {});
 
 /**
  * With `auto`, a member writes its bootstrap record there before it has a database, also if it has lost one.

@@ -1,12 +1,25 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import {
+  chmodSync,
+  closeSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { DirInUseError, lockDir, lockFileName } from "./dir-lock.ts";
+import { holderFileName } from "./second-lock.ts";
 
 const holder = fileURLToPath(new URL("../testing/lock-holder.ts", import.meta.url));
 
@@ -23,6 +36,12 @@ async function lockInAnotherProcess(
   const child = spawn(process.execPath, [...args, dir, ...userId], { stdio: ["ignore", "pipe", "inherit"] });
   const [line] = await once(child.stdout!, "data");
   return { child, output: String(line).trim() };
+}
+
+async function tryInAnotherProcess(dir: string): Promise<string> {
+  const { child, output } = await lockInAnotherProcess(dir);
+  child.kill();
+  return output;
 }
 
 describe("lockDir", () => {
@@ -82,6 +101,39 @@ describe("lockDir", () => {
     const { child, output } = await lockInAnotherProcess(dir);
     child.kill();
     assert.match(output, /^error: DirInUseError: /);
+    lock.release();
+  });
+
+  it("keeps an embedded server's lock when its process reads the files, but not on a copy", async () => {
+    const dir = createDir("read");
+    const lock = await lockDir(dir, { isEmbedded: true });
+    const copy = join(root, "copy");
+    cpSync(dir, copy, { recursive: true });
+    for (const name of readdirSync(dir)) readFileSync(join(dir, name));
+
+    assert.match(await tryInAnotherProcess(dir), /^error: DirInUseError: /);
+    await assert.rejects(lockDir(dir), /in this process.*globalThis\.etcd \?\?= Etcd\.start/);
+    assert.equal(await tryInAnotherProcess(copy), "locked");
+
+    lock.release();
+    assert.equal(await tryInAnotherProcess(dir), "locked");
+  });
+
+  it("ignores the ID of a killed holder that another process has now", async () => {
+    const dir = createDir("reused-id");
+    (await lockDir(dir)).release();
+    writeFileSync(join(dir, holderFileName), `${process.pid}\n`);
+    (await lockDir(dir)).release();
+
+    const reader = openSync(join(dir, lockFileName), "r");
+    assert.equal(await tryInAnotherProcess(dir).finally(() => closeSync(reader)), "locked");
+  });
+
+  it("takes only the first lock if the holder cannot be recorded", async () => {
+    const dir = createDir("unrecorded");
+    mkdirSync(join(dir, holderFileName));
+    const lock = await lockDir(dir, { isEmbedded: true });
+    await assert.rejects(lockDir(dir), DirInUseError);
     lock.release();
   });
 

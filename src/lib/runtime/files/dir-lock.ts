@@ -6,6 +6,7 @@
  * includes it. The lock is therefore an exclusive transaction on an empty database that is never written.
  *
  * fcntl locks are per process: if other code in the process opens and closes the lock file, the lock is lost.
+ * second-lock.ts covers that.
  */
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "../sqlite/sqlite.
 import { sqliteDriver } from "../sqlite/sqlite-driver.ts";
 import { diagnoseDatabaseAccess } from "./access-error.ts";
 import { chownFileToDirOwner } from "./dir-owner.ts";
+import { secondLockHolder, takeSecondLock } from "./second-lock.ts";
 
 /** The lock file is never removed, because two processes could then lock two different files. */
 export const lockFileName = "lock";
@@ -31,18 +33,29 @@ export interface DirLock {
 /** The directory is locked by another process, or by another server in this process. */
 export class DirInUseError extends Error {
   readonly dir: string;
-  constructor(dir: string) {
-    super(`the directory ${dir} is in use by another server: stop that server first`);
+
+  /** `pid` is that of the holder, if it is known. */
+  constructor(dir: string, pid?: number) {
+    super(`the directory ${dir} is in use by another server${holderAndRemedy(pid)}`);
     this.name = "DirInUseError";
     this.dir = dir;
   }
 }
 
+function holderAndRemedy(pid: number | undefined): string {
+  if (pid === undefined) return ": stop that server first";
+  if (pid !== process.pid) return `: stop that server first (process ${pid})`;
+  return (
+    " in this process: close that server first. With hot reload, keep one server: " +
+    "`export const store = () => (globalThis.etcd ??= Etcd.start({ dataDir }))`"
+  );
+}
+
 /**
- * Locks an existing directory without waiting.
+ * Locks an existing directory without waiting. With `isEmbedded`, also takes its second lock.
  * @throws DirInUseError if it is already locked, or the system error if the lock file cannot be created.
  */
-export async function lockDir(dir: string): Promise<DirLock> {
+export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise<DirLock> {
   const driver = await sqliteDriver();
   const path = join(dir, lockFileName);
   // Create the file first, so that an unwritable directory fails with the system error instead of SQLite's.
@@ -55,16 +68,28 @@ export async function lockDir(dir: string): Promise<DirLock> {
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
   } catch (error) {
     database?.close();
-    if (isBusy(error)) throw new DirInUseError(dir);
+    if (isBusy(error)) throw new DirInUseError(dir, secondLockHolder(path));
     const failure = diagnoseDatabaseAccess(path);
     const reason = failure?.reason ?? messageOf(error);
     throw new Error(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
   }
   const lock = database;
+
+  // SQLite remembers the locks of this process, so its own ID is that of an earlier process.
+  const holder = secondLockHolder(path);
+  if (holder !== undefined && holder !== process.pid) {
+    lock.close();
+    throw new DirInUseError(dir, holder);
+  }
+
+  const releaseSecond = isEmbedded ? takeSecondLock(path) : undefined;
   held.add(lock);
   return {
     release: () => {
-      if (held.delete(lock)) lock.close();
+      if (!held.has(lock)) return;
+      held.delete(lock);
+      releaseSecond?.();
+      lock.close();
     },
   };
 }
