@@ -8,10 +8,11 @@ import { serve } from "@hono/node-server";
 import { Etcd } from "etclite";
 import { ClientError, type KeyValue, type Leadership, OutcomeUnknownError, op } from "etclite/client";
 import { Hono } from "hono";
+import { basicAuth } from "hono/basic-auth";
 import { bodyLimit } from "hono/body-limit";
 import { z } from "zod";
 
-const { NAME: name = "a", PORT: port = "3000", PEERS: peers } = process.env;
+const { NAME: name = "a", PORT: port = "3000", PEERS: peers, ADMIN_PASSWORD: password } = process.env;
 
 const Config = z.strictObject({
   pages: z.array(z.string().min(1)).default(["home"]),
@@ -32,6 +33,7 @@ function clusterSettings(peers: string) {
 const etcd = await Etcd.start({
   name,
   dataDir: `${name}.etcd`,
+  listenClientUrls: [],
   ...(peers ? clusterSettings(peers) : {}),
   onFatal(error) {
     // Without its database the instance is useless, so let the service manager restart it.
@@ -109,13 +111,19 @@ app.put("/config", async (context) => {
   return context.json(parsed.data);
 });
 
+// The console and etcd's HTTP API can read and change every key.
+if (password) {
+  app.use("/etcd/*", basicAuth({ username: "admin", password }));
+  app.mount("/etcd", etcd.fetch);
+}
+
 app.onError((error, context) => {
   if (!(error instanceof ClientError)) throw error;
   return context.json({ error: error.message, mayBeApplied: error instanceof OutcomeUnknownError }, 503);
 });
 
 const server = serve({ fetch: app.fetch, port: Number(port) }, (address) =>
-  console.log(`${name} serves http://localhost:${address.port}, and etcd clients at ${etcd.endpoint}`),
+  console.log(`${name} serves http://localhost:${address.port}`),
 );
 
 // Closing hands over the job and the Raft leadership, so the other instances do not wait for a timeout.

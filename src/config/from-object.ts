@@ -2,7 +2,15 @@
 import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
-import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
+import {
+  type Config,
+  ConfigError,
+  entries,
+  type FieldName,
+  type LibraryUse,
+  type Notice,
+  options,
+} from "./config.ts";
 import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
@@ -52,4 +60,12 @@ export function configFromObject(input: SettingsInput, notices: Notice[] = []): 
     explicit.add(options[field].flag);
   }
   return assembleConfig({ values, explicit, notices });
+}
+
+/** Like `configFromObject`, for a server that an application starts. */
+export function libraryConfig(input: SettingsInput, library: LibraryUse): Config {
+  // etcd's default for both is "*".
+  const { cors = [], hostWhitelist = [] } = input;
+  const settings = library.isLoopbackOnly ? { ...input, cors, hostWhitelist } : input;
+  return Object.freeze({ ...configFromObject(settings), library });
 }

@@ -43,7 +43,7 @@ import { clusterTokenOf, initialClusterOf } from "./discovery/discover.ts";
 import { startTracing } from "./monitoring/tracing.ts";
 import { createClientHandlers, reportedMetrics } from "./ports/client-handlers.ts";
 import { shutdownGraceMs } from "./ports/client-ports.ts";
-import { openPorts } from "./ports/listen.ts";
+import { openPorts, type Ports } from "./ports/listen.ts";
 import { localAddressOf } from "./ports/local-address.ts";
 import type { PeerPort } from "./ports/peer-port.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
@@ -118,8 +118,10 @@ export interface RunningMember extends RecoveringMember {
   readonly metrics: Metrics;
   /** The bound client ports, including those that the OS chose for port 0. */
   readonly clientPorts: readonly number[];
-  /** The first client URL, such as `http://127.0.0.1:PORT`. */
-  readonly endpoint: string;
+  /** The first client URL, such as `http://127.0.0.1:PORT`. Undefined without a client listener. */
+  readonly endpoint: string | undefined;
+  /** @see Etcd.fetch */
+  readonly fetch: Ports["fetch"];
   readonly problems: Problems;
   /** Returns the error of `failed`, if there has been one. */
   failure(): Error | undefined;
@@ -304,6 +306,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     metrics,
     clientPorts: ports.clientPorts.numbers,
     endpoint: endpointOf(config, ports.clientPorts.numbers),
+    fetch: ports.fetch,
     hadWal: data.hasWal,
     problems: logger.problems!,
     started,
@@ -374,8 +377,9 @@ function startMonitor(
   });
 }
 
-function endpointOf({ listenClientUrls: [url] }: Config, [port]: readonly number[]): string {
-  return port === undefined ? url!.href : `${url!.scheme}://${url!.hostname}:${port}`;
+function endpointOf({ listenClientUrls: [url] }: Config, [port]: readonly number[]): string | undefined {
+  if (url === undefined) return undefined;
+  return port === undefined ? url.href : `${url.scheme}://${url.hostname}:${port}`;
 }
 
 /** Replaces port 0 in the advertised URLs with the port that was bound. */

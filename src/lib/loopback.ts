@@ -19,3 +19,6 @@ export function isLoopback(host: string): boolean {
   loopback.addSubnet("::ffff:127.0.0.0", 104, "ipv6");
   return loopback.check(address, "ipv6");
 }
+
+/** Like `isLoopback`, for a browser, which also resolves the names below `localhost` by itself (RFC 6761). */
+export const isLoopbackInBrowser = (host: string): boolean => isLoopback(host) || host.endsWith(".localhost");

@@ -15,6 +15,7 @@ import { ResponseBlocks, trailersOnly } from "./grpc-server/response-blocks.ts";
 import { defaultFetchLimits, type FetchLimits } from "./http/fetch-limits.ts";
 import { type FetchPlan, Http2Exchange, planFetch } from "./http/http2-exchange.ts";
 import type { FetchService } from "./http/respond.ts";
+import { type ExchangeHost, StandardExchange, unavailable } from "./http/standard-exchange.ts";
 import type { FetchHandler } from "./http.ts";
 import { Http1Server } from "./http1/server/server.ts";
 import { Http2Connection } from "./http2/connection.ts";
@@ -119,6 +120,7 @@ export class RpcServer implements AdmittingServer {
   readonly #authenticator: Authenticator | undefined;
   readonly #listeners = new Set<Listener>();
   readonly #connections = new Set<Http2Connection>();
+  readonly #exchanges = new Set<StandardExchange>();
   #connectionsAccepted = 0;
   #isStopping = false;
   #onIdle: (() => void) | undefined = undefined;
@@ -225,6 +227,29 @@ export class RpcServer implements AdmittingServer {
   }
 
   /**
+   * Serves a request that another HTTP server has received.
+   * @throws TypeError if its body has been read.
+   */
+  async fetch(request: Request): Promise<Response> {
+    if (this.#isStopping) return unavailable(errors.stopped().message);
+
+    const isAdmitted = this.admission.admit();
+    if (!isAdmitted) return unavailable(errors.tooManyRequests().message);
+
+    const host: ExchangeHost = {
+      service: this.#fetchService,
+      openPeer: (peer, owner) => this.#openPeer(peer, owner, () => {}),
+      onClosed: (closed) => {
+        this.#exchanges.delete(closed);
+        this.#onIdle?.();
+      },
+    };
+    const exchange = new StandardExchange(host, request);
+    this.#exchanges.add(exchange);
+    return exchange.respond();
+  }
+
+  /**
    * Stops accepting connections, sends GOAWAY, waits up to `graceMs` for calls in progress, and then closes
    * the remaining connections. Resolves when all are closed.
    *
@@ -258,6 +283,7 @@ export class RpcServer implements AdmittingServer {
 
     for (const connection of this.#connections) connection.destroy();
     this.#http1.destroyAll();
+    for (const exchange of this.#exchanges) exchange.abort("the server has stopped");
   }
 
   /**
@@ -303,7 +329,8 @@ export class RpcServer implements AdmittingServer {
   }
 
   #untilIdle(timeoutMs: number): Promise<void> {
-    const isIdle = (): boolean => this.#connections.size === 0 && this.#http1.openConnections === 0;
+    const isIdle = (): boolean =>
+      this.#connections.size === 0 && this.#http1.openConnections === 0 && this.#exchanges.size === 0;
     if (isIdle()) return Promise.resolve();
     return new Promise((resolve) => {
       const timer = this.#environment.timers.arm(timeoutMs, { onTimer: resolve });

@@ -82,6 +82,12 @@ const terminalUsers: readonly string[] = [
 
 const bans: readonly Ban[] = [
   {
+    pattern: /(?:from |await import\()"bun:/,
+    reason: "use process.getBuiltinModule, because an application's bundler cannot resolve Bun's modules",
+    where: product,
+    in: "code and strings",
+  },
+  {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
     reason: "pass the time as an argument",
     where: pure,

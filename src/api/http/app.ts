@@ -6,6 +6,7 @@
 import type { Hono } from "hono";
 import { methodsOf, type Service } from "../../codec/services.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { isLoopbackInBrowser } from "../../lib/loopback.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { type MemberVersions, versionPage } from "../../lib/versions.ts";
 import type { GrpcRoutes, OriginCheck, Peer } from "../../transport/grpc.ts";
@@ -46,6 +47,8 @@ export interface HttpOptions {
   readonly hasClusterSecret?: boolean;
   /** `--host-whitelist`. */
   readonly hostWhitelist: readonly string[];
+  /** Allows loopback origins and host names, and an empty `hostWhitelist` allows no other. */
+  readonly isLoopbackOnly?: boolean | undefined;
   /** The variables served at /debug/vars. */
   readonly variables?: Variables;
   /** `--enable-pprof`: loads the profiler. */
@@ -66,7 +69,7 @@ export interface HttpOptions {
 /** Creates the handler that `transport` calls for each HTTP request on the client port. */
 export function createHttpHandler(options: HttpOptions): FetchHandler {
   const route = handlerOf(createClientApp(options), options.gateway);
-  const cors = new Cors(options.cors);
+  const cors = new Cors(options.cors, options.isLoopbackOnly);
   const accessControl = new AccessControl(options, cors);
 
   const handler: FetchHandler = (request, peer) => {
@@ -118,7 +121,9 @@ class AccessControl {
   constructor(options: HttpOptions, cors: Cors) {
     this.#options = options;
     this.#cors = cors;
-    this.#checkHost = createHostCheck(options.hostWhitelist, options.logger);
+    this.#checkHost = options.isLoopbackOnly
+      ? createHostCheck(["localhost", ...options.hostWhitelist], options.logger, isLoopbackInBrowser)
+      : createHostCheck(options.hostWhitelist, options.logger);
 
     const disabledMethods = options.gateway ? [] : options.services.flatMap(methodsOf);
     this.#disabledPaths = new Set(disabledMethods.map(({ path }) => path));
@@ -174,7 +179,8 @@ class AccessControl {
   #checkUntrustedOrigin(request: HttpRequest, peer: Peer, isUpgrade: boolean): Access {
     // CORS only hides a response from the page: it stops neither a form's POST nor a WebSocket.
     const canWrite = isUpgrade || request.method === "POST";
-    if (canWrite && !this.#cors.allowsAll) return httpError("403 origin not allowed by --cors\n", 403);
+    const isAllowed = this.#cors.allows(request.headers.get("origin"));
+    if (canWrite && !isAllowed) return httpError("403 origin not allowed by --cors\n", 403);
     if (!hasCertificate(peer, this.#options)) return peer;
 
     // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only

@@ -5,6 +5,7 @@
  * credentials count only for a trusted origin: the server's own, or one that is listed by name. `*` allows
  * every origin, and trusts none.
  */
+import { isLoopbackInBrowser } from "../../lib/loopback.ts";
 import type { Peer } from "../../transport/grpc.ts";
 import {
   CompleteResponse,
@@ -40,31 +41,50 @@ const rpcExposed =
 /** Matches the paths of Connect and gRPC-web. */
 export const rpcPath = /^\/[\w.]+\.\w+\/\w+$/;
 
-export class Cors {
-  /** The response headers for each allowed origin, on Connect and gRPC-web paths and on other paths. */
-  readonly #origins = new Map<string, { readonly rpc: HeaderFields; readonly other: HeaderFields }>();
+/** The response headers for an allowed origin, on Connect and gRPC-web paths and on other paths. */
+interface CorsHeaders {
+  readonly rpc: HeaderFields;
+  readonly other: HeaderFields;
+}
 
-  /** `allowed` lists origins; `*` allows all. */
-  constructor(allowed: readonly string[]) {
-    for (const origin of allowed) {
-      const other = {
-        "Access-Control-Allow-Methods": etcdMethods,
-        "Access-Control-Allow-Origin": origin,
-        "Access-Control-Allow-Headers": etcdHeaders,
-        ...(origin !== "*" && { "Access-Control-Allow-Credentials": "true", Vary: "Origin" }),
-      };
-      const rpc = {
-        ...other,
-        "Access-Control-Allow-Headers": rpcHeaders,
-        "Access-Control-Expose-Headers": rpcExposed,
-      };
-      this.#origins.set(origin, { rpc, other });
-    }
+function headersFor(origin: string, extra?: HeaderFields): CorsHeaders {
+  const other = {
+    "Access-Control-Allow-Methods": etcdMethods,
+    "Access-Control-Allow-Origin": origin,
+    "Access-Control-Allow-Headers": etcdHeaders,
+    ...(origin !== "*" && { "Access-Control-Allow-Credentials": "true", Vary: "Origin" }),
+    ...extra,
+  };
+  const rpc = {
+    ...other,
+    "Access-Control-Allow-Headers": rpcHeaders,
+    "Access-Control-Expose-Headers": rpcExposed,
+  };
+  return { rpc, other };
+}
+
+const loopbackHeaders = headersFor("*", { Vary: "Origin" });
+
+export class Cors {
+  readonly #origins: ReadonlyMap<string, CorsHeaders>;
+  readonly #allowsLoopback: boolean;
+
+  /** `allowed` lists origins; `*` allows all. `allowsLoopback` acts as `*` does, for loopback origins. */
+  constructor(allowed: readonly string[], allowsLoopback = false) {
+    this.#origins = new Map(allowed.map((origin) => [origin, headersFor(origin)]));
+    this.#allowsLoopback = allowsLoopback;
+  }
+
+  /** Undefined if `origin` is not allowed. */
+  #headersOf(origin = "*"): CorsHeaders | undefined {
+    const listed = this.#origins.get(origin) ?? this.#origins.get("*");
+    if (listed !== undefined || !this.#allowsLoopback) return listed;
+    return isLoopbackInBrowser(URL.parse(origin)?.hostname ?? "") ? loopbackHeaders : undefined;
   }
 
   /** Adds the CORS headers to `response` if the request's origin is allowed. */
   addHeaders(request: HttpRequest, response: HttpResponse): HttpResponse {
-    const allowed = this.#origins.get(request.headers.get("origin") ?? "*") ?? this.#origins.get("*");
+    const allowed = this.#headersOf(request.headers.get("origin"));
     if (allowed === undefined) return response;
     const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
     if (response instanceof CompleteResponse)
@@ -73,8 +93,8 @@ export class Cors {
     return response;
   }
 
-  get allowsAll(): boolean {
-    return this.#origins.has("*");
+  allows(origin: string | undefined): boolean {
+    return this.#headersOf(origin) !== undefined;
   }
 
   /** Whether a request to `host` has no `origin`, the server's own, or one that is listed by name. */

@@ -3,9 +3,10 @@ import type { Steps } from "../../lib/steps.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 
 /**
- * Setting this header to `no` makes nginx forward each response chunk immediately instead of buffering it.
+ * The headers that make intermediaries forward each chunk of a response at once. nginx obeys the first, and
+ * compression middleware, such as Hono's, the second.
  */
-export const bufferingHeader = "X-Accel-Buffering";
+export const unbufferedHeaders = { "X-Accel-Buffering": "no", "Cache-Control": "no-transform" };
 
 /** Waiting conversions get this much of an iteration whose budget other work has used up. */
 const sliceMsMin = 1;

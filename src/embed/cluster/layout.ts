@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
-import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
+import { configFromObject, libraryConfig, type SettingsInput } from "../../config/from-object.ts";
 import type { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
 
@@ -45,8 +45,9 @@ export async function layOut(
   const names = Array.from({ length: members }, (_, at) => `m${at + 1}`);
   const scheme = settings.certFile || settings.autoTls ? "https" : "http";
   const peerUrls = peerPorts.map((peerPort) => `http://127.0.0.1:${peerPort}`);
+  const configOf = options.command === undefined ? loopbackConfig : configFromObject;
   const configs = names.map((name, at) =>
-    configFromObject({
+    configOf({
       ...settings,
       name,
       ...(dataDir === undefined
@@ -60,6 +61,11 @@ export async function layOut(
     }),
   );
   return { configs, linkPorts };
+}
+
+/** The library has chosen the peer ports too, and those check the host only if there is a whitelist. */
+function loopbackConfig({ hostWhitelist = "localhost", ...settings }: SettingsInput): Config {
+  return libraryConfig({ ...settings, hostWhitelist }, { isLoopbackOnly: true });
 }
 
 /** @throws ConfigError if a requested port is in use. */

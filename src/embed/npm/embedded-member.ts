@@ -80,6 +80,25 @@ export class EmbeddedMember implements LocalServer {
     return () => this.#listeners.delete(listener);
   }
 
+  /** During a restart, waits for the next member. A member that has stopped responds with status 503. */
+  async fetch(request: Request): Promise<Response> {
+    const { signal } = request;
+    while (this.routes === undefined && !this.hasEnded && !signal.aborted) await this.#untilChange(signal);
+    return this.latest.fetch(request);
+  }
+
+  /** Also resolves when `signal` is aborted. */
+  async #untilChange(signal: AbortSignal): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = () => resolve();
+    const unsubscribe = this.onChange(wake);
+    signal.addEventListener("abort", wake);
+
+    await promise;
+    unsubscribe();
+    signal.removeEventListener("abort", wake);
+  }
+
   /** Completes in-flight requests and releases all resources. */
   stop(): Promise<void> {
     this.#stopping.abort();

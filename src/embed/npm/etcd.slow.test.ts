@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -231,6 +231,23 @@ describe("the library", () => {
       console.error = error;
     }
     assert.deepEqual(printed, ["etclite: onLog has thrown, so log lines are lost: no log file"]);
+  });
+
+  it("hides only a new data directory from Git, and names the recipe for hot reload", {
+    timeout,
+  }, async () => {
+    const existing = mkdtempSync(join(tmpdir(), "etclite-project-"));
+    try {
+      await (await Etcd.start({ dataDir: existing })).close();
+      assert.equal(existsSync(join(existing, ".gitignore")), false);
+
+      const dataDir = join(existing, "new");
+      await using _ = await Etcd.start({ dataDir });
+      assert.equal(readFileSync(join(dataDir, ".gitignore"), "utf8"), "*\n");
+      await assert.rejects(Etcd.start({ dataDir }), /in this process.*globalThis\.etcd/);
+    } finally {
+      rmSync(existing, { recursive: true });
+    }
   });
 
   it("persists data in a data directory", { timeout }, async () => {

@@ -9,7 +9,7 @@
 import type { EtcdClient } from "../../client/api/etcd-client.ts";
 import type { User } from "../../client/rpc-client.ts";
 import { type Config, ConfigError } from "../../config/config.ts";
-import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
+import { libraryConfig, type SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
@@ -19,7 +19,11 @@ import { inProcessClient } from "./local-channel.ts";
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
   readonly memory?: boolean;
-  /** URLs to listen on for clients. Default: a free port on the loopback interface. */
+  /**
+   * URLs to listen on for clients; `[]` opens no port. By default, only a server with `memory` or
+   * `listenPeerUrls` opens one: a free port on the loopback interface, which serves only loopback origins and
+   * host names, and those in `cors` and `hostWhitelist`. An explicit listener allows all by default, as in etcd.
+   */
   readonly listenClientUrls?: string | readonly string[];
   /**
    * Set this together with `initialCluster` for a multi-member cluster. Without it, the server is a single
@@ -45,8 +49,6 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
 const anyPort = "http://127.0.0.1:0";
 
 export class Etcd implements AsyncDisposable {
-  /** The URL for network clients, such as `http://127.0.0.1:PORT`. */
-  readonly endpoint: string;
   /** An in-process client that bypasses the network. */
   readonly client: EtcdClient;
   readonly #server: EmbeddedMember;
@@ -56,7 +58,6 @@ export class Etcd implements AsyncDisposable {
 
   private constructor(server: EmbeddedMember) {
     this.#server = server;
-    this.endpoint = server.latest.endpoint;
     this.client = inProcessClient(this.#server, undefined);
   }
 
@@ -73,6 +74,27 @@ export class Etcd implements AsyncDisposable {
     const peers = options.listenPeerUrls !== undefined;
     return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
   }
+
+  /**
+   * The URL for network clients, such as `http://127.0.0.1:PORT`.
+   * @throws Error if the server has no client port: see `listenClientUrls`.
+   */
+  get endpoint(): string {
+    const { endpoint } = this.#server.latest;
+    if (endpoint !== undefined) return endpoint;
+    throw new Error(
+      `this server has no client port: use etcd.client or etcd.fetch, or set listenClientUrls, such as "${anyPort}"`,
+    );
+  }
+
+  /**
+   * A standard fetch handler for the JSON gateway, gRPC-web, Connect, health checks, metrics and the console,
+   * as in `app.mount("/etcd", etcd.fetch)`. It grants whatever the store grants, so put authentication in
+   * front of it. It accepts any host name, and pages only from its own origin and those in `cors`.
+   * A request waits during a recovery, and gets status 503 once the server has stopped.
+   * @throws TypeError if the request's body has been read.
+   */
+  readonly fetch = (request: Request): Promise<Response> => this.#server.fetch(request);
 
   /**
    * Returns an in-process client that authenticates as `user`. It is closed with the server unless the caller
@@ -118,15 +140,22 @@ function configOf({
       "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",
     );
   }
-  const urls = settings.listenClientUrls ?? anyPort;
+
+  const needsPort = memory === true || settings.listenPeerUrls !== undefined;
+  const urls = settings.listenClientUrls ?? (needsPort ? anyPort : []);
+  const isLoopbackOnly = settings.listenClientUrls === undefined && !settings.listenClientHttpUrls?.length;
+  // Bootstrap and recovery take a member without a client URL for one that has never served.
+  const advertised = urls.length > 0 ? urls : anyPort;
+
   const hasRetention = (settings.autoCompactionRetention ?? settings.autoCompactionMode) !== undefined;
-  return configFromObject({
+  const withDefaults = {
     ...(memory === true ? { storageBackend: "memory" as const } : {}),
     ...settings,
     // No operator compacts the store of an application.
     ...(hasRetention ? {} : { autoCompactionRetention: "1h" }),
     autoCompactionNearQuota: settings.autoCompactionNearQuota ?? true,
     listenClientUrls: urls,
-    advertiseClientUrls: settings.advertiseClientUrls ?? urls,
-  });
+    advertiseClientUrls: settings.advertiseClientUrls ?? advertised,
+  };
+  return libraryConfig(withDefaults, { isLoopbackOnly });
 }

@@ -8,7 +8,12 @@ import { withRedirects } from "../../api/grpc/redirect/policy.ts";
 import { createRoutes, extensionServices, services } from "../../api/grpc/services.ts";
 import { type CallTracer, traceRoutes } from "../../api/grpc/trace-routes.ts";
 import { registerWatchMetrics } from "../../api/grpc/watch/watch.ts";
-import { createGrpcOriginCheck, createHttpHandler, createMetricsHandler } from "../../api/http/app.ts";
+import {
+  createGrpcOriginCheck,
+  createHttpHandler,
+  createMetricsHandler,
+  type HttpOptions,
+} from "../../api/http/app.ts";
 import type { HealthSource } from "../../api/http/health.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { AlarmType, HealthCheckResponse_ServingStatus as Status } from "../../codec/gen/services.ts";
@@ -25,6 +30,7 @@ import { quotaBytes } from "../../server/server-options.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { registerGauges } from "../../state/metrics/server-metrics.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
+import type { FetchHandler } from "../../transport/http.ts";
 import { requiresClientCertificates } from "../../transport/tls/tls-settings.ts";
 import { loadProfiles, variablesOf } from "../monitoring/debug.ts";
 import { registerDiskMetrics } from "../monitoring/disk-metrics.ts";
@@ -96,22 +102,31 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     hostWhitelist: config.hostWhitelist,
     variables: variablesOf(server),
     profiles: config.enablePprof ? loadProfiles : undefined,
+    gateway: config.enableGrpcGateway,
+    console: config.enableConsole,
+    controlUrl: faults?.controlUrl,
   };
   const served: ClientHandlers = {
     routes,
     checkOrigin: createGrpcOriginCheck(http),
-    fetch: createHttpHandler({
-      ...http,
-      gateway: config.enableGrpcGateway,
-      console: config.enableConsole,
-      controlUrl: faults?.controlUrl,
-    }),
+    fetch: createHttpHandler({ ...http, isLoopbackOnly: config.library?.isLoopbackOnly }),
+    fetchMounted: mountedHandlerOf(config, http),
     fetchMetrics: createMetricsHandler(http),
     authenticator: withRedirects(server, createAuthenticator(server)),
     records,
     currentHold: holdsOf(server),
   };
   return { served, health };
+}
+
+/** The handler of `Etcd.fetch`, which is created at its first request. Host names and TLS are the application's. */
+function mountedHandlerOf(config: Config, http: HttpOptions): FetchHandler {
+  const cors = config.explicit.includes("cors") ? config.cors : [];
+  let handler: FetchHandler | undefined;
+  return (request, peer) => {
+    handler ??= createHttpHandler({ ...http, cors, hostWhitelist: [], requiresClientCertificate: false });
+    return handler(request, peer);
+  };
 }
 
 /** Connections wait until the member has replayed its log, and then whenever `Availability` holds them. */

@@ -30,6 +30,8 @@ export interface ClientHandlers {
   readonly fetch: FetchHandler;
   /** Handles `--listen-metrics-urls`, which serves only metrics and health checks. */
   readonly fetchMetrics: FetchHandler;
+  /** Handles the requests of `Etcd.fetch`. */
+  readonly fetchMounted?: FetchHandler;
   /** If omitted, every connection has an identity. */
   readonly authenticator?: Authenticator;
   /** Per-method call statistics, for gRPC and all other protocols. */
@@ -42,6 +44,8 @@ export interface Ports {
   /** The server behind the client ports, exposed for its counters. */
   readonly clients: RpcServer;
   readonly clientPorts: Pick<ClientPorts, "numbers" | "isOpen" | "setAbsence">;
+  /** Serves a request without a port, under the same admission policy. */
+  fetch(request: Request): Promise<Response>;
   /** Stops accepting connections and gives in-flight requests `graceMs` to complete. */
   stop(graceMs: number): Promise<void>;
 }
@@ -101,6 +105,7 @@ export async function openPorts(
   };
   const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);
   const metrics = serverOf(noRoutes, handlers.fetchMetrics);
+  const mounted = serverOf(noRoutes, handlers.fetchMounted ?? notFound);
   const settings = { tls, reusePort: config.socketReusePort };
   const hrefsOf = (urls: readonly EtcdUrl[]) => urls.map(({ href }) => href);
   const clientPorts = new ClientPorts({
@@ -121,7 +126,7 @@ export async function openPorts(
   const metricsSettings = { ...settings, tls: metricsTls };
 
   const stop = async (graceMs: number) => {
-    await Promise.all([clientPorts.stop(graceMs), metrics.shutdown(graceMs)]);
+    await Promise.all([clientPorts.stop(graceMs), metrics.shutdown(graceMs), mounted.shutdown(graceMs)]);
   };
 
   try {
@@ -133,7 +138,7 @@ export async function openPorts(
   }
 
   clientPorts.setAbsence(absence);
-  return { clients, clientPorts, stop };
+  return { clients, clientPorts, fetch: (request) => mounted.fetch(request), stop };
 }
 
 /** Creates the policy that the client and metrics listeners share. */

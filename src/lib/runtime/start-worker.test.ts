@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { describe, it } from "node:test";
 import { startWorker } from "./start-worker.ts";
 
@@ -12,5 +13,22 @@ describe("startWorker", () => {
     assert.ok((await failed) instanceof Error);
     await exited;
     await worker.terminate();
+  });
+
+  const isNode = !("bun" in process.versions || "deno" in process.versions);
+  it("ignores the messages of others", { skip: !isNode && "needs Node's worker event" }, async () => {
+    const created = once(process, "worker");
+    const worker = startWorker("lib/runtime/passwords/password-worker.ts");
+    try {
+      const reply = once(worker, "message");
+      const [thread] = await created;
+      thread.emit("message", { fromTool: true });
+      thread.postMessage({ fromTool: true });
+
+      worker.postMessage({ id: 1, work: { kind: "match", password: "", hash: "" } });
+      assert.deepEqual(await reply, [{ id: 1, result: false }]);
+    } finally {
+      await worker.terminate();
+    }
   });
 });

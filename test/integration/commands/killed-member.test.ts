@@ -29,7 +29,7 @@ describe("utl hashkv on the data of a killed member", () => {
     await (await Etcd.start({ dataDir: stopped })).close();
     cpSync(stopped, killed, { recursive: true });
 
-    const etcd = await Etcd.start({ dataDir: stopped });
+    const etcd = await Etcd.start({ dataDir: stopped, listenClientUrls: "http://127.0.0.1:0" });
     const client = new TestClient(etcd.endpoint);
     const lease = await client.grant(600);
     for (const value of ["1", "2", "3"]) await client.put("key", value, { lease });

@@ -38,6 +38,7 @@ export class MemberWithBackup {
     return Etcd.start({
       dataDir,
       backupTo,
+      listenClientUrls: "http://127.0.0.1:0",
       recovery: "automatic",
       backupDelayMs: 10,
       unsafeNoFsync: true,

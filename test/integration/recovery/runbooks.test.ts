@@ -27,7 +27,7 @@ const limits = { timeout: 120_000 };
 const parts = ["snap", "wal"];
 
 const start = (dataDir: string, options: EtcdOptions = {}) =>
-  Etcd.start({ dataDir, unsafeNoFsync: true, ...options });
+  Etcd.start({ dataDir, unsafeNoFsync: true, listenClientUrls: "http://127.0.0.1:0", ...options });
 const partOf = (dataDir: string, part: string) => join(dataDir, "member", part);
 
 function empty(dir: string): void {

@@ -163,6 +163,22 @@ describe("a member whose backup has later writes", () => {
     },
   );
 
+  it("serves the requests of `etcd.fetch` that arrive during a restart", slow, async () => {
+    const { site } = await oldImage();
+    const mount = site.unmountBackup();
+    await using etcd = await site.start({ listenClientUrls: [] });
+    const revision = await etcd.client.kv.put("offline", "");
+    const post = (path: string, body: string) =>
+      etcd.fetch(new Request(`http://app.example/v3/${path}`, { method: "POST", body }));
+    const watch = await post("watch", '{"create_request":{"key":"YQ=="}}');
+
+    mount();
+    assert.match(await watch.text(), /server stopped/);
+    const response = await post("kv/put", '{"key":"YQ=="}');
+    const { header } = (await response.json()) as { header: { revision: string } };
+    assert.ok(Number(header.revision) > revision + 1);
+  });
+
   it("is compared at its next start after it has run without --backup-to", slow, async () => {
     const { site } = await oldImage();
     {

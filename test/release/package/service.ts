@@ -7,8 +7,6 @@ import { once } from "node:events";
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
-import { connect } from "../../../src/embed/npm/client.ts";
-import { auth } from "../../../src/embed/npm/methods.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
@@ -29,13 +27,13 @@ class Instance extends Service {
   readonly name: string;
   url = "";
 
-  constructor(name: string, [command = "", ...args]: readonly string[], cwd: string, peers = "") {
-    super(command, args, cwd, { NAME: name, PORT: "0", PEERS: peers });
+  constructor(name: string, [command = "", ...args]: readonly string[], cwd: string, env: object = {}) {
+    super(command, args, cwd, { NAME: name, PORT: "0", ...env });
     this.name = name;
   }
 
   async ready(): Promise<void> {
-    this.url = await this.prints(/serves (\S+),/);
+    this.url = await this.prints(/serves (\S+)\s/);
   }
 
   async report(): Promise<{ visits?: number; by?: string }> {
@@ -115,20 +113,26 @@ async function checkSingle(command: readonly string[], cwd: string, name: string
   await first.hasConfig();
   const visits = await Promise.all(Array.from({ length: 20 }, () => first.visit()));
   assert.deepEqual(new Set(visits.map(({ status }) => status)), new Set([204]));
+  assert.equal((await fetch(`${first.url}/etcd/health`)).status, 404);
   first.stop();
   await eventually("the instance exits", () => first.status === 0);
 
-  using second = new Instance(name, command, cwd);
+  using second = new Instance(name, command, cwd, { ADMIN_PASSWORD: "secret" });
   await second.ready();
   await eventually("a report of all visits", async () => (await second.report()).visits === 20);
 
-  await using client = await connect(await second.prints(/clients at (\S+)\s/));
-  await client.kv.put("config", '{"pages": 1}');
+  const call = async (path: string, body: object, password = "secret") => {
+    const headers = { Authorization: `Basic ${btoa(`admin:${password}`)}` };
+    const request = { method: "POST", headers, body: JSON.stringify(body) };
+    return (await fetch(`${second.url}/etcd/v3/${path}?keys=utf8`, request)).status;
+  };
+  assert.equal(await call("kv/range", { key: "config" }, "wrong"), 401);
+  assert.equal(await call("kv/put", { key: "config", value: '{"pages": 1}' }), 200);
   await second.prints(/ignoring the stored configuration/);
   assert.equal((await second.visit()).status, 204);
 
   // Passwords are hashed in another worker thread.
-  await client.raw.unary(auth.userAdd, { name: "app", password: "secret" });
+  assert.equal(await call("auth/user/add", { name: "app", password: "secret" }), 200);
 }
 
 async function checkShutdown(command: readonly string[], cwd: string): Promise<void> {
@@ -163,7 +167,7 @@ async function checkFailover(commands: readonly (readonly string[])[], cwd: stri
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = ports.map((port, at) => `m${at}=http://127.0.0.1:${port}`).join();
   using processes = new DisposableStack();
-  const start = (at: number) => processes.use(new Instance(`m${at}`, commands[at]!, cwd, peers));
+  const start = (at: number) => processes.use(new Instance(`m${at}`, commands[at]!, cwd, { PEERS: peers }));
   const instances = [0, 1, 2].map(start);
   for (const instance of instances) await instance.ready();
   await instances[0]!.configure(config);

@@ -108,6 +108,7 @@ for (const [name, transport] of Object.entries(transports)) {
         })(),
       );
       assert.equal(stream.header.get("x-accel-buffering"), "no");
+      assert.equal(stream.header.get("cache-control"), "no-transform");
       const responses = stream.message[Symbol.asyncIterator]();
       assert.equal((await responses.next()).value?.created, true);
       for (const value of ["1", "2"]) {

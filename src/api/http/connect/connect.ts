@@ -28,12 +28,12 @@ import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import {
-  bufferingHeader,
   isWithinBudget,
   type Measured,
   measure,
   runStep,
   streamOf,
+  unbufferedHeaders,
   yieldIfOverBudget,
 } from "../text-stream.ts";
 import { encodeBase64, encodeBase64Chunks } from "./base64-body.ts";
@@ -238,7 +238,7 @@ function responseOf(exchange: Exchange, first: ResponseMessage | undefined): Htt
     async () => (await chunks.next()).value,
     () => call.cancel(),
   );
-  return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
+  return new Response(body, { headers: { "Content-Type": protocol.contentType, ...unbufferedHeaders } });
 }
 
 /**

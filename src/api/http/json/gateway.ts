@@ -28,12 +28,12 @@ import { LocalCall, type ResponseMessage, sizeOf } from "../../../transport/loca
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import {
-  bufferingHeader,
   isWithinBudget,
   type Measured,
   measure,
   runStep,
   streamOf,
+  unbufferedHeaders,
   yieldIfOverBudget,
 } from "../text-stream.ts";
 import { RequestConverter } from "./convert-request.ts";
@@ -296,7 +296,7 @@ class GatewayExchange {
     };
     return new Response(
       streamOf(next, () => call.cancel()),
-      { headers: { ...okHeaders, [bufferingHeader]: "no" } },
+      { headers: { ...okHeaders, ...unbufferedHeaders } },
     );
   }
 
