@@ -123,6 +123,7 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
     needsNewNode: true,
     expected: {
       "a test replaces the leader": /^m\d replaced m\d\nblue$/m,
+      "a Hono application serves the store": /"value":"hello"\}\],"count":"1"\}/,
       "a member runs in a worker thread": /^revision 2$/m,
       "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,
     },
