@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import {
   copyFileSync,
   cpSync,
+  existsSync,
   globSync,
   mkdirSync,
   readdirSync,
@@ -18,6 +19,7 @@ import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
 import { protoFiles } from "../src/codec/gen/descriptors.ts";
 import { workerPaths } from "../src/lib/runtime/start-worker.ts";
+import { readDocument, unlinkOmitted } from "./docs/links.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
@@ -115,6 +117,13 @@ function pack(): void {
   rmSync(stage, { recursive: true, force: true });
   for (const path of globSync([...manifest.files, "README.md", "LICENSE"], { cwd: root }))
     cpSync(join(root, path), join(stage, path), { recursive: true });
+
+  const isStaged = (file: string) => existsSync(join(stage, file));
+  for (const path of globSync("**/*.md", { cwd: stage })) {
+    const page = path.replaceAll("\\", "/");
+    writeFileSync(join(stage, page), unlinkOmitted(page, readDocument(page), isStaged));
+  }
+
   const omitted = ["private", "scripts", "dependencies", "devDependencies", "allowScripts"];
   const published = Object.fromEntries(Object.entries(manifest).filter(([key]) => !omitted.includes(key)));
   writeFileSync(join(stage, "package.json"), `${JSON.stringify(published, undefined, 2)}\n`);

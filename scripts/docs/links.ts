@@ -28,6 +28,26 @@ export function replaceLinks(page: string, text: string, replace: (file: string)
   );
 }
 
+/** A complete `[label](path#anchor)` that is not an image. */
+const relativeLink = new RegExp(String.raw`(?<!!)\[([^[\]]*)\]\(${relativePath.source}[^)]*\)`);
+const codeOrLink = new RegExp(`${codeBlock.source}|${codeSpan.source}|${relativeLink.source}`, "gm");
+
+/**
+ * Prepares `text`, the content of `page`, for a distribution that has only some of the repository's files. A
+ * link to any other file becomes its label and the file's path, which a final note explains.
+ */
+export function unlinkOmitted(page: string, text: string, isIncluded: (file: string) => boolean): string {
+  const unlinked = text.replace(codeOrLink, (match, label: string, path: string | undefined) => {
+    if (path === undefined) return match;
+
+    const file = posix.join(page, "..", path);
+    return isIncluded(file) ? match : `${label} (\`${file}\`)`;
+  });
+  if (unlinked === text) return text;
+
+  return `${unlinked}\n---\n\nThe documents whose paths appear in parentheses are in etclite's repository and release archives.\n`;
+}
+
 /** Returns the files that `text`, the content of `page`, links to, in order. */
 export function linkedFiles(page: string, text: string): string[] {
   const paths = [...text.matchAll(codeOrPath)].flatMap(({ groups }) => groups?.path ?? []);

@@ -26,7 +26,7 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- package [options]
-  --lint          run only publint, attw and a link check, on the existing build of \`npm run pack\`
+  --lint          run only publint, attw and the checks of contents and links, on the existing build of \`npm run pack\`
   --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"
                   "installs|32-bit" runs the package on emulated 32-bit ARM`);
   process.exit(0);
