@@ -62,7 +62,7 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
 
 function banner(
   cluster: EtcdCluster,
-  { dataDir, seed, witness }: EtcdClusterOptions,
+  { dataDir, port, seed, witness }: EtcdClusterOptions,
   controlUrl: string,
 ): string {
   const { endpoints } = cluster;
@@ -79,10 +79,14 @@ function banner(
     contexts && existsSync(contexts)
       ? `\n          Without this, "etclite ctl" uses the current context in ${contexts}.`
       : "";
+  const isDefaultPortTaken = port === undefined && !endpoints[0]!.endsWith(":2379");
+  const portWarning = isDefaultPortTaken
+    ? "Port 2379 is in use. Without the variables below, connect() and etcdctl reach that other server.\n\n"
+    : "";
   return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.${skipped}
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
-Console:  ${endpoints[0]}/console
+${portWarning}Console:  ${endpoints[0]}/console
 Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}${warning}
 Faults:   ${controlUrl}/console
           Type "kill m1", "restore" or "help" here, or run "etclite dev kill m1" in another terminal.

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { request } from "node:http";
+import { createServer } from "node:net";
 import { it } from "node:test";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import { sourceCommand, sourceMain } from "../../framework/source-server.ts";
@@ -34,6 +35,7 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   await printed("Ctrl+C");
   const endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(output)?.[1]?.split(",") ?? [];
   assert.equal(endpoints.length, 3, output);
+  assert.doesNotMatch(output, /is in use/);
   const ids = new Set<string>();
   for (const endpoint of endpoints) {
     const response = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
@@ -67,4 +69,25 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   assert.match(status.stdout, /^m1 .* killed\nm2 .* running.*, delayed by 5ms\nm3 .* running/);
   process.kill(child.pid!, "SIGINT");
   assert.equal(await ended, 0);
+});
+
+it("etclite dev warns that default clients reach another server on 2379", { timeout: 120_000 }, async () => {
+  const other = createServer((socket) => socket.destroy()).listen(2379, "127.0.0.1");
+  // A server that already runs on this host serves the same purpose.
+  await once(other, "listening").catch((error) => assert.equal(error.code, "EADDRINUSE"));
+
+  const { binary, leadingArgs = [] } = sourceCommand();
+  const child = spawn(binary, [...leadingArgs, "dev"], { stdio: ["ignore", "pipe", "inherit"] });
+  killOnExit(child);
+  const exited = once(child, "exit");
+  let output = "";
+  for await (const chunk of child.stdout) {
+    output += chunk;
+    if (output.includes("Ctrl+C")) break;
+  }
+  child.kill("SIGINT");
+  await exited;
+  other.close();
+
+  assert.match(output, /^Port 2379 is in use\. .*connect\(\)/m);
 });
