@@ -25,7 +25,8 @@ export function displayKey(key: string): string {
   return plain.replaceAll(text === undefined ? /[\x80-\xff]|\p{Cc}/gu : /\p{Cc}/gu, escaped);
 }
 
-const escaped = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+const hexOf = (character: string): string => character.charCodeAt(0).toString(16).padStart(2, "0");
+const escaped = (character: string): string => `\\x${hexOf(character)}`;
 
 /** Parses a key typed by the user: `\xff` is a byte and `\\` is a backslash. */
 export function parseKey(typed: string): string {
@@ -44,18 +45,12 @@ export const rangeStart = (key: string): Uint8Array => fromBinaryKey(key === "" 
 /** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
 export const prefixEnd = (prefix: string): string => toBinaryKey(bytePrefixEnd(fromBinaryKey(prefix)));
 
-/** Encodes a binary string as unpadded base64url. */
-export const toUrl = (binary: string): string =>
-  toBase64(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+/** Percent-encodes a key for a link. `encodeURIComponent` cannot encode bytes that are not UTF-8. */
+export const toUrl = (key: string): string =>
+  key.replaceAll(/[^\w/.~:@-]/g, (byte) => `%${hexOf(byte).toUpperCase()}`);
 
-/**
- * Decodes the key in a link. Text that is not base64url, such as `/config/app`, is the percent-encoded key
- * itself.
- */
+/** Decodes the key in a link. Inverse of `toUrl`; characters that are not encoded stand for themselves. */
 export function fromUrl(text: string): string {
-  const isBase64Url = /^[\w-]*$/.test(text) && text.length % 4 !== 1;
-  if (isBase64Url) return atob(text.replaceAll("-", "+").replaceAll("_", "/"));
-
   return fromText(text).replaceAll(/%([0-9a-f]{2})/gi, (_, hex) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   );

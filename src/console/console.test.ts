@@ -32,7 +32,15 @@ describe("keys as binary strings", () => {
     assert.equal(textOf("\xff"), undefined);
   });
 
-  it("may be written literally in a link", () => {
+  it("round-trip through a URL's fragment with any byte", () => {
+    const key = `%41${String.fromCharCode(...Array(256).keys())} `;
+    const { hash } = new URL(`http://host/#${toUrl(key)}`);
+    assert.equal(fromUrl(hash.slice(1)), key);
+  });
+
+  it("are written literally in a link", () => {
+    assert.equal(fromUrl("greeting"), "greeting");
+    assert.equal(toUrl("/config/app.json"), "/config/app.json");
     assert.equal(fromUrl("/a%20b/%C3%A9%"), fromText("/a b/é%"));
   });
 

@@ -7,7 +7,7 @@ import type { ServerProcess } from "../../framework/server-process.ts";
 import type { BrowserSuite } from "./protocols.ts";
 
 export const base64 = (text: string): string => Buffer.from(text).toString("base64");
-export const toUrl = (key: string): string => Buffer.from(key).toString("base64url");
+export const toUrl = (key: string): string => encodeURIComponent(key);
 
 /** Reads and writes keys as another client. */
 export const keysOf = ({ clientPort }: ServerProcess) => ({
