@@ -8,7 +8,7 @@ import { stateBar } from "./state-bar.ts";
 import { ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
 import type { View, ViewFactory } from "./view.ts";
-import { clusterView } from "./views/cluster-view.ts";
+import { keysView } from "./views/keys-view.ts";
 
 interface Tab {
   readonly title: string;
@@ -17,16 +17,17 @@ interface Tab {
   readonly load: () => Promise<ViewFactory>;
 }
 
+/** The console opens on the first tab. */
 const memberTabs: Readonly<Record<string, Tab>> = {
-  cluster: {
-    title: "Cluster",
-    icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1",
-    load: async () => clusterView,
-  },
   keys: {
     title: "Keys",
     icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5",
-    load: async () => (await import("./views/keys-view.ts")).keysView,
+    load: async () => keysView,
+  },
+  cluster: {
+    title: "Cluster",
+    icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1",
+    load: async () => (await import("./views/cluster-view.ts")).clusterView,
   },
   watch: {
     title: "Watch",
@@ -89,7 +90,7 @@ function frame(): void {
     h(
       "header",
       { class: "bar" },
-      h("a", { class: "brand", href: "#/cluster" }, "etclite"),
+      h("a", { class: "brand", href: "#/" }, "etclite"),
       h(
         "nav",
         { "aria-label": "Views" },
@@ -212,8 +213,11 @@ async function open(): Promise<void> {
   // Loaded now, because this member may be down by the time the user opens the tab.
   if (controlUrl !== undefined) ({ faultsView } = await import("./views/faults-view.ts"));
   window.addEventListener("hashchange", () => void route());
-  if (isControlPage) await route();
-  else await start();
+  if (isControlPage) return route();
+
+  await start();
+  // The state bar links to this view when the member no longer responds. `route` reports a failed load.
+  await memberTabs["cluster"]!.load().catch(() => {});
 }
 
 loginRequired.handle = () => void logIn();

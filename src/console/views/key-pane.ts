@@ -10,7 +10,6 @@ import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
 import { whileVisible } from "../live.ts";
 import { deleteIfUnchanged, followKey, getKey, mayWrite, type Permission, type Version } from "../store.ts";
-import { fillHistory } from "./history.ts";
 import { saveValue } from "./save-value.ts";
 import { ValuePane } from "./value-pane.ts";
 
@@ -119,7 +118,10 @@ export class KeyPane {
   #buttons(): HTMLElement {
     const version = this.#version;
     const onOpen = (old: Version, time: string) => this.#open(old, time);
-    const showHistory = () => fillHistory(this.#history, { key: this.#key, onOpen });
+    const showHistory = async () => {
+      const { fillHistory } = await import("./history.ts");
+      await fillHistory(this.#history, { key: this.#key, onOpen });
+    };
     return h(
       "div",
       { class: "row wrap" },

@@ -7,9 +7,7 @@ import { followKeys, whileVisible } from "../live.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
-import { deleteSelected, exportSelected, importKeys } from "./bulk.ts";
 import { KeyPane } from "./key-pane.ts";
-import { newKey } from "./new-key.ts";
 
 /** The tree is refreshed at most this often, and spends at most a fifth of the time on it. */
 const refreshMs = 500;
@@ -36,7 +34,7 @@ class KeysView implements View {
   readonly #found = h("p", { class: "dim found", role: "status" });
   readonly #tools = h("div", { class: "row wrap" });
   readonly #count = h("span", { class: "grow", role: "status" });
-  readonly #export = h("button", { onclick: action(() => exportSelected(this.#tree.selected)) }, "Export");
+  readonly #export = h("button", { onclick: action(() => this.#exportSelected()) }, "Export");
   readonly #delete = h(
     "button",
     { class: "danger", onclick: action(() => this.#deleteSelected()) },
@@ -139,11 +137,13 @@ class KeysView implements View {
   #showTools(): void {
     this.#tree.isSelecting = false;
     const reload = () => this.#load();
+    const newKey = async () => (await import("./new-key.ts")).newKey(this.#dir, reload);
+    const importKeys = async () => (await import("./bulk.ts")).importKeys(reload);
     replace(
       this.#tools,
-      h("button", { class: "primary", onclick: action(() => newKey(this.#dir, reload)) }, "New key"),
+      h("button", { class: "primary", onclick: action(newKey) }, "New key"),
       h("button", { onclick: () => this.#select() }, "Select"),
-      h("button", { onclick: action(() => importKeys(reload)) }, "Import"),
+      h("button", { onclick: action(importKeys) }, "Import"),
       h("button", { onclick: reload }, "Reload"),
     );
   }
@@ -164,7 +164,13 @@ class KeysView implements View {
     this.#delete.disabled = length === 0;
   }
 
-  #deleteSelected(): Promise<void> {
+  async #exportSelected(): Promise<void> {
+    const { exportSelected } = await import("./bulk.ts");
+    return exportSelected(this.#tree.selected);
+  }
+
+  async #deleteSelected(): Promise<void> {
+    const { deleteSelected } = await import("./bulk.ts");
     return deleteSelected(this.#tree.selected, () => {
       this.#showTools();
       this.#load();

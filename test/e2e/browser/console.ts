@@ -57,6 +57,7 @@ export async function checkConsole(suite: ConsoleSuite): Promise<void> {
       );
     }
   }
+  await report.check("opens on Keys, and links to a key by its name", () => firstVisit(suite, server));
   await report.check("creates and deletes a key", () => editing(suite, server));
   await checkEditing(suite, server);
   await checkValues(suite, server);
@@ -104,8 +105,11 @@ async function visitAllViews(
   await page.goto(`${server.url}/console#/leases`);
   await page.getByText("/locks/backup").waitFor();
   await take("leases");
-  await page.goto(`${server.url}/console`);
+  await page.goto(`${server.url}/console#/cluster`);
   await page.getByRole("heading", { name: "1 member, healthy" }).waitFor();
+  const cards = (await page.locator(".cards").boundingBox())!;
+  const button = (await page.locator(".cards + * button").first().boundingBox())!;
+  assert.ok(button.y - (cards.y + cards.height) >= 8, "the cluster's buttons touch the cards");
   await take("cluster");
   await page.goto(`${server.url}/console#/users`);
   await page.locator("main .card, main .problem").first().waitFor();
@@ -113,6 +117,21 @@ async function visitAllViews(
   await page.goto(`${server.url}/console#/metrics`);
   await page.locator('path.line[d*="L"]').first().waitFor({ state: "attached" });
   await take("metrics");
+}
+
+async function firstVisit(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
+  const { put, remove } = keysOf(server);
+  await put("greeting", "hello");
+  const { page, problems, close } = await openConsole(suite, server.url);
+  await page.goto(server.url);
+  await node(page, "greeting").click();
+  await page.waitForURL(`${server.url}/console#/keys/greeting`);
+
+  await page.reload();
+  await page.locator("pre", { hasText: "hello" }).waitFor();
+  assert.deepEqual(problems, []);
+  await close();
+  await remove("greeting");
 }
 
 async function editing(suite: ConsoleSuite, server: ServerProcess): Promise<void> {

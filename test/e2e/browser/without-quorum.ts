@@ -41,14 +41,14 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
 
   await report.check("shows through a tunnel that all members are healthy", async () => {
     for (const { name, viewport } of screens) {
-      const { page, problems, close } = await openConsole(suite, url, { at: "", viewport });
+      const { page, problems, close } = await openConsole(suite, url, { at: "cluster", viewport });
       await page.getByRole("heading", { name: "3 of 3 members healthy" }).waitFor();
       // Only the leader reports the backup, and another member may be serving the page.
       await page
         .getByRole("region", { name: "Summary" })
         .getByText(/Latest backup.* ago/)
         .waitFor();
-      await screenshot(suite, page, `first-page-${name}`);
+      await screenshot(suite, page, `healthy-cluster-${name}`);
       assert.deepEqual(problems, []);
       await close();
     }
@@ -56,7 +56,7 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
 
   await report.check("shows no role for an unresponsive member", async () => {
     await third.kill();
-    const { page, close } = await openConsole(suite, url, { at: "" });
+    const { page, close } = await openConsole(suite, url, { at: "cluster" });
     await page.getByRole("heading", { name: "2 of 3 members healthy" }).waitFor();
     const card = page.getByRole("article").filter({ has: page.getByRole("heading", { name: third.name }) });
     await card.getByText("no response", { exact: true }).waitFor();

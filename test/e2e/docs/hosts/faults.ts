@@ -19,7 +19,7 @@ async function observe(site: GuideHosts, text: RegExp, inject: Step, remedy: Ste
   const status = "etclite ctl status --cacert viewer/ca.crt --user viewer:word";
   await using browser = await launchChromium();
   const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 390, height: 800 } });
-  await page.goto(`https://${first.address}:2379/console`);
+  await page.goto(`https://${first.address}:2379/console#/cluster`);
   await logIn(page, "viewer", "word");
   await page.locator(".headline.good").waitFor();
   await inject();
