@@ -10,6 +10,7 @@ import { ClientError, type KeyValue, type Leadership, OutcomeUnknownError, op } 
 import { Hono } from "hono";
 import { basicAuth } from "hono/basic-auth";
 import { bodyLimit } from "hono/body-limit";
+import { HTTPException } from "hono/http-exception";
 import { z } from "zod";
 
 const { NAME: name = "a", PORT: port = "3000", PEERS: peers, ADMIN_PASSWORD: password } = process.env;
@@ -118,6 +119,7 @@ if (password) {
 }
 
 app.onError((error, context) => {
+  if (error instanceof HTTPException) return error.getResponse();
   if (!(error instanceof ClientError)) throw error;
   return context.json({ error: error.message, mayBeApplied: error instanceof OutcomeUnknownError }, 503);
 });
