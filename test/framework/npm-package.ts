@@ -1,12 +1,23 @@
 /** The npm package of this repository, as it is published. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
 import { mustExec } from "./exec.ts";
 import { repository } from "./paths.ts";
+import { scratchDir } from "./scratch.ts";
 
 export const tarball = join(repository, "dist", `etclite-${manifest.version}.tgz`);
 
 /** Builds `tarball`. */
 export async function pack(): Promise<void> {
   await mustExec("npm", ["run", "pack"], { cwd: repository, timeoutMs: 300_000 });
+}
+
+/** Returns the directory of a new project that has `tarball` and `packages` installed. */
+export async function projectWith(...packages: readonly string[]): Promise<string> {
+  const cwd = scratchDir("project");
+  writeFileSync(join(cwd, "package.json"), '{ "type": "module", "private": true }\n');
+  const args = ["install", "--no-audit", "--no-fund", "--loglevel=error", tarball, ...packages];
+  await mustExec("npm", args, { cwd, timeoutMs: 600_000 });
+  return cwd;
 }

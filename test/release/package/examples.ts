@@ -23,7 +23,7 @@ const page = new CodeBlocks("examples/README.md");
 const longOutageMs = 22_000;
 
 /** A process that runs until it is disposed of. */
-export class Service implements Disposable {
+export class Service implements Disposable, AsyncDisposable {
   /** Its standard output and standard error. */
   output = "";
   readonly #child: ChildProcess;
@@ -55,6 +55,12 @@ export class Service implements Disposable {
 
   [Symbol.dispose](): void {
     this.#child.kill("SIGKILL");
+  }
+
+  /** For a process that must stop its own children. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.stop();
+    await eventually("the process exits", () => this.status !== null || this.#child.signalCode !== null);
   }
 }
 

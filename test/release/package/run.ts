@@ -19,14 +19,16 @@ import { checkGuides } from "./guides.ts";
 import { librarySample, typedSample } from "./library.ts";
 import { lintPackage } from "./lint.ts";
 import { checkLoaders } from "./loaders.ts";
+import { checkMounted } from "./mounted.ts";
+import { checkDevelopmentTools, checkRuntimeFlags } from "./reload.ts";
 import { checkService } from "./service.ts";
 
 const { values: options } = parseArgs({
-  options: { lint: { type: "boolean" }, only: { type: "string" }, help: { type: "boolean", short: "h" } },
+  options: { quick: { type: "boolean" }, only: { type: "string" }, help: { type: "boolean", short: "h" } },
 });
 if (options.help) {
   console.log(`usage: npm run suite -- package [options]
-  --lint          run only publint, attw and the checks of contents and links, on the existing build of \`npm run pack\`
+  --quick         check only the manifest, the contents, the links and the runtimes' flags, on the existing build of \`npm run pack\`
   --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"
                   "installs|32-bit" runs the package on emulated 32-bit ARM`);
   process.exit(0);
@@ -36,7 +38,7 @@ const dir = scratchDir("package");
 const modules = join(dir, "node_modules");
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 
-if (!options.lint) await pack();
+if (!options.quick) await pack();
 writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
 writeFileSync(join(dir, "use.js"), librarySample);
 writeFileSync(join(dir, "typed.ts"), typedSample);
@@ -59,7 +61,8 @@ await report.check("plain `npm pack` in the clone fails, and names the right com
 });
 
 await lintPackage(tarball, join(modules, "etclite"), report);
-if (options.lint) {
+await checkRuntimeFlags(report);
+if (options.quick) {
   report.finish();
   process.exit();
 }
@@ -217,6 +220,8 @@ await checkExamples(dir, report);
 await checkGuides(dir, report);
 await checkLoaders(dir, report);
 await checkService(report);
+await checkMounted(report);
+await checkDevelopmentTools(report);
 
 await report.check("the type declarations compile", async () => {
   // A TypeScript project provides @types/node itself.
