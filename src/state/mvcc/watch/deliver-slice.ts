@@ -43,6 +43,15 @@ interface StreamLoad {
   responses: number;
 }
 
+/** Events that a watcher has yet to be sent. */
+interface PendingBatch {
+  readonly watcher: StoreWatcher;
+  readonly matched: GroupMatch;
+  readonly batch: EventBatch;
+  /** The watcher then has all its events up to this revision. */
+  readonly upTo: Revision;
+}
+
 export interface SliceDelivery extends SliceReader {
   /**
    * Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it
@@ -101,10 +110,12 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   yield* sender.sendAll(matches);
 }
 
+const isEncoded = ({ watcher, batch }: PendingBatch): boolean => batch.encoded(watcher.prevKv) !== undefined;
+
 /** What prevents a watcher from receiving its events of a slice. */
 type Obstacle = "fullStream" | "unreadPrevKvs";
 
-function obstacleFor(watcher: StoreWatcher, matched: GroupMatch, batch: EventBatch): Obstacle | undefined {
+function obstacleFor({ watcher, matched, batch }: PendingBatch): Obstacle | undefined {
   const { stream } = watcher;
   if (isFull(stream) && stream.sink.keeps?.(batch) !== true) return "fullStream";
   if (watcher.prevKv && !matched.hasPrevKvsOf(watcher)) return "unreadPrevKvs";
@@ -122,6 +133,8 @@ class SliceSender {
   /** The store's revision when the slice was read. */
   readonly #lastRevision: Revision;
   readonly #loads = new Map<WatcherStream, StreamLoad>();
+  /** The batches of the streams whose watchers need a common order. */
+  readonly #unordered = new Map<WatcherStream, PendingBatch[]>();
   /** The streams that are full only because they have taken this slice as a large revision. */
   readonly #readingStreams = new Set<WatcherStream>();
   /** The memory of all groups' batches. */
@@ -144,26 +157,86 @@ class SliceSender {
       if (matched.keepsEvents) yield* this.#sendBatches(group, matched);
       else yield* this.#serveWithoutEvents(group, matched);
     }
+
+    for (const stream of this.#unordered.keys()) yield* this.#sendInOrder(stream);
     this.#pauseCrowded();
   }
 
   *#sendBatches(group: WatcherGroup, matched: GroupMatch): Steps<void> {
+    const { cursor, isSynced } = this.#delivery;
+    const needsOrder = isSynced && this.#revisions > 1;
+
     for (const watcher of group.watchers) {
       const batch = matched.batchFor(watcher);
       if (batch === undefined) continue;
 
-      // A new event may exceed the server's send budget, but many large batches must take turns.
-      const isEncoded = batch.encoded(watcher.prevKv) !== undefined;
-      if (!isEncoded && this.#keptBytes > matched.batchBytesMax) watcher.stream.sink.expectReplay?.();
-
-      const obstacle = obstacleFor(watcher, matched, batch);
-      if (obstacle === undefined && !isEncoded) yield* encodeFor(this.#delivery, watcher, batch);
-      this.#serve(watcher, batch, obstacle);
+      const pending = { watcher, matched, batch, upTo: cursor.position };
+      if (needsOrder && watcher.stream.size > 1) this.#postpone(pending);
+      else if (isEncoded(pending)) this.#serve(pending, obstacleFor(pending));
+      else yield* this.#encodeAndServe(pending);
 
       if (this.#weight < stepWeight) continue;
       this.#weight = 0;
       yield;
     }
+  }
+
+  #postpone(pending: PendingBatch): void {
+    const { stream } = pending.watcher;
+    const batches = this.#unordered.get(stream);
+    if (batches === undefined) this.#unordered.set(stream, [pending]);
+    else batches.push(pending);
+    this.#weight++;
+  }
+
+  *#sendInOrder(stream: WatcherStream): Steps<void> {
+    // Each batch is dropped once it is sent, with its encoded events.
+    const remaining = this.#takeOrdered(stream).reverse();
+    while (remaining.length > 0) {
+      const pending = remaining.pop()!;
+      const { watcher, upTo } = pending;
+
+      // The watcher may have ended or fallen behind since, and may even have caught up again.
+      const isDue = watcher.state === "synced" && watcher.minRevision <= upTo;
+      if (!isDue) continue;
+
+      if (isEncoded(pending)) this.#serve(pending, obstacleFor(pending));
+      else yield* this.#encodeAndServe(pending);
+
+      if (this.#weight < stepWeight) continue;
+      this.#weight = 0;
+      yield;
+    }
+  }
+
+  /**
+   * Returns the stream's batches, divided and sorted by revision as on etcd. A crowded stream has no common
+   * order, because its revisions are combined.
+   */
+  #takeOrdered(stream: WatcherStream): PendingBatch[] {
+    const batches = this.#unordered.get(stream)!;
+    this.#unordered.delete(stream);
+
+    const responses = batches.reduce((sum, { batch }) => sum + batch.events.revisionCount, 0);
+    if (batches.length === 1 || this.#isCrowded({ responses })) return batches;
+
+    const divided: PendingBatch[] = [];
+    for (const { watcher, matched, batch: combined } of batches) {
+      for (const batch of combined.byRevision()) {
+        divided.push({ watcher, matched, batch, upTo: batch.events.lastRevision });
+      }
+    }
+    return divided.sort((a, b) => a.upTo - b.upTo);
+  }
+
+  *#encodeAndServe(pending: PendingBatch): Steps<void> {
+    const { watcher, matched, batch } = pending;
+    // A new event may exceed the server's send budget, but many large batches must take turns.
+    if (this.#keptBytes > matched.batchBytesMax) watcher.stream.sink.expectReplay?.();
+
+    const obstacle = obstacleFor(pending);
+    if (obstacle === undefined) yield* encodeFor(this.#delivery, watcher, batch);
+    this.#serve(pending, obstacle);
   }
 
   *#serveWithoutEvents(group: WatcherGroup, matched: GroupMatch): Steps<void> {
@@ -208,14 +281,15 @@ class SliceSender {
     stream.sink.large!.send(watcher, new PinnedRevision(source, watcher, revision, fail));
     stream.full = true;
     this.#readingStreams.add(stream);
-    markSent(delivery, watcher, count);
+    markSent(delivery, watcher, count, delivery.cursor.position);
   }
 
   /** Sends the batch to the watcher or, if there is an obstacle, removes the watcher from the cursor. */
-  #serve(watcher: StoreWatcher, batch: EventBatch, obstacle: Obstacle | undefined): void {
+  #serve(pending: PendingBatch, obstacle: Obstacle | undefined): void {
+    const { watcher, batch } = pending;
     this.#weight++;
     if (obstacle === undefined) {
-      this.#send(watcher, batch);
+      this.#send(pending);
       this.#weight += batch.events.length;
       return;
     }
@@ -225,14 +299,15 @@ class SliceSender {
     else this.#delivery.defer(watcher);
   }
 
-  #send(watcher: StoreWatcher, batch: EventBatch): void {
+  #send(pending: PendingBatch): void {
+    const { watcher, batch } = pending;
     const delivery = this.#delivery;
     const { revisionCount } = batch.events;
     const load = this.#addLoad(watcher.stream, revisionCount);
 
     const crowdsStream = revisionCount > 1 && this.#isCrowded(load);
     const isBehind = crowdsStream || (!delivery.isSynced && isFarBehind(watcher, batch, this.#lastRevision));
-    if (watcher.state !== "ended") send(delivery, watcher, batch, isBehind);
+    if (watcher.state !== "ended") send(delivery, pending, isBehind);
 
     // If the watcher stayed, the cursor would read its next slice only to discard it.
     const hasMore = watcher.state === "catchingUp" && delivery.cursor.position < this.#lastRevision;
@@ -251,7 +326,7 @@ class SliceSender {
     return load;
   }
 
-  #isCrowded({ responses }: StreamLoad): boolean {
+  #isCrowded({ responses }: Pick<StreamLoad, "responses">): boolean {
     return responses > this.#revisions + crowdedAbove;
   }
 
@@ -322,17 +397,16 @@ function* encodeFor(delivery: SliceDelivery, watcher: StoreWatcher, batch: Event
   }
 }
 
-function markSent({ cursor, sent }: SliceDelivery, watcher: StoreWatcher, events: number): void {
-  watcher.minRevision = (cursor.position + 1) as Revision;
+function markSent({ sent }: SliceDelivery, watcher: StoreWatcher, events: number, upTo: Revision): void {
+  watcher.minRevision = (upTo + 1) as Revision;
   watcher.sentSinceTick = true;
   sent(events);
 }
 
-function send(delivery: SliceDelivery, watcher: StoreWatcher, batch: EventBatch, isBehind: boolean): void {
-  const { cursor } = delivery;
+function send(delivery: SliceDelivery, { watcher, batch, upTo }: PendingBatch, isBehind: boolean): void {
   const { stream } = watcher;
-  markSent(delivery, watcher, batch.events.length);
+  markSent(delivery, watcher, batch.events.length, upTo);
 
-  const hasCapacity = stream.sink.events(watcher, batch, cursor.position, isBehind);
+  const hasCapacity = stream.sink.events(watcher, batch, upTo, isBehind);
   if (!hasCapacity) stream.full = true;
 }

@@ -12,9 +12,17 @@ export class EventBatch {
   readonly events: EventList;
   #plain: EncodedEvents | undefined;
   #withPrevKv: EncodedEvents | undefined;
+  #revisions: readonly EventBatch[] | undefined;
 
   constructor(events: EventList) {
     this.events = events;
+  }
+
+  /** Returns one batch for each revision, in order. Watchers share those too. */
+  byRevision(): readonly EventBatch[] {
+    if (this.events.revisionCount === 1) return [this];
+    this.#revisions ??= this.events.byRevision().map((events) => new EventBatch(events));
+    return this.#revisions;
   }
 
   /** Returns the encoded events, or undefined until `encode` has completed with the same argument. */

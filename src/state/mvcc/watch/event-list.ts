@@ -71,16 +71,34 @@ export class EventList {
   /** Returns the events that `isWanted` accepts. It must depend only on their kind and revision. */
   filter(isWanted: (event: Pick<StoreEvent, "kind" | "modRevision">) => boolean): EventList {
     const wanted = new EventList(this.#source);
+    this.#distribute((event) => (isWanted(event) ? wanted : undefined));
+    return wanted;
+  }
+
+  /** Returns one list for each revision, in order. */
+  byRevision(): EventList[] {
+    const lists: EventList[] = [];
+    this.#distribute(({ modRevision }) => {
+      if (lists.at(-1)?.lastRevision !== modRevision) lists.push(new EventList(this.#source));
+      return lists.at(-1);
+    });
+    return lists;
+  }
+
+  /** Appends each event to the list that `listOf` returns for it, if any. Packed deletions stay packed. */
+  #distribute(listOf: (event: Pick<StoreEvent, "kind" | "modRevision">) => EventList | undefined): void {
     for (const page of [...this.#fullPages, this.#page]) {
       if (Array.isArray(page)) {
-        for (const event of page.filter(isWanted)) wanted.push(event);
-      } else if (isWanted({ kind: "delete", modRevision: page.revision })) {
-        wanted.#closePage();
-        wanted.#fullPages.push(page);
-        wanted.#count(page.revision, page.keyEnds.length);
+        for (const event of page) listOf(event)?.push(event);
+        continue;
       }
+
+      const list = listOf({ kind: "delete", modRevision: page.revision });
+      if (list === undefined) continue;
+      list.#closePage();
+      list.#fullPages.push(page);
+      list.#count(page.revision, page.keyEnds.length);
     }
-    return wanted;
   }
 
   #count(revision: Revision, events: number): void {

@@ -103,13 +103,13 @@ describe("combining revisions", () => {
   }
 
   it("spares a single watcher in any burst, and streams with few responses", () => {
-    for (const [watchers, revisions] of [
-      [1, 500],
-      [128, 1],
-      [10, 10],
+    for (const [watchers, revisions, sent] of [
+      [1, 500, 1],
+      [128, 1, 128],
+      [10, 10, 100],
     ] as const) {
       const { burst, pauses } = crowd(watchers);
-      assert.deepEqual(burst(revisions), { sent: watchers, behind: 0 });
+      assert.deepEqual(burst(revisions), { sent, behind: 0 });
       assert.deepEqual(pauses, []);
     }
   });
@@ -152,6 +152,52 @@ describe("combining revisions", () => {
     deliver();
     assert.equal(sink.take().at(-1), "-1: progress 22");
   });
+});
+
+describe("the synced watchers of one stream", () => {
+  /** Two watchers whose keys were written in turn. */
+  function interleaved(rounds: number) {
+    const test = setUp();
+    const keys = ["config", "marker"];
+    for (const key of keys) test.watch(key);
+    for (let at = 0; at < 2 * rounds; at++) test.put(keys[at % 2]!);
+
+    const written = Array.from({ length: 2 * rounds }, (_, at) => at + 2);
+    const received = () =>
+      test.sink.received
+        .flatMap((one) => (one.kind === "events" ? one.events : []))
+        .map((event) => event.modRevision);
+    return { ...test, written, received };
+  }
+
+  it("get their events in the order of the revisions", () => {
+    const { deliver, written, received } = interleaved(600);
+    deliver();
+    assert.deepEqual(received(), written);
+  });
+
+  for (const [interruption, capacity] of [
+    ["full stream", 127],
+    ["snapshot", 1000],
+  ] as const) {
+    it(`get each event once after a ${interruption} at any step`, () => {
+      for (let steps = 1; steps < 12; steps++) {
+        const { hub, store, sink, stream, deliver, written, received } = interleaved(200);
+        sink.capacity = capacity;
+        for (let step = 0; step < steps; step++) hub.stepSynced();
+
+        if (interruption === "snapshot") hub.restore(store);
+        sink.capacity = Number.POSITIVE_INFINITY;
+        stream.drained();
+        while (hub.hasCatchUpWork) hub.stepCatchUp();
+        deliver();
+        assert.deepEqual(
+          received().sort((a, b) => a - b),
+          written,
+        );
+      }
+    });
+  }
 });
 
 describe("events", () => {
@@ -202,7 +248,7 @@ describe("events", () => {
     put("a", "1");
     remove("a");
     deliver();
-    assert.deepEqual(sink.take(), ["0: 3 [delete a@3]", "1: 3 [put a=1@2]"]);
+    assert.deepEqual(sink.take(), ["1: 2 [put a=1@2]", "0: 3 [delete a@3]"]);
   });
 
   it("start at a future or past revision", () => {
@@ -240,7 +286,7 @@ describe("events", () => {
     watch("a");
     put("a", "2");
     deliver();
-    assert.deepEqual(sink.take(), ["0: 3 [put a=1@2, put a=2@3]", "1: 3 [put a=2@3]"]);
+    assert.deepEqual(sink.take(), ["0: 2 [put a=1@2]", "0: 3 [put a=2@3]", "1: 3 [put a=2@3]"]);
   });
 
   it("stop on cancel, even during a delivery", () => {

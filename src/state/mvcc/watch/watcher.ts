@@ -19,6 +19,8 @@ export type WatcherState = "synced" | "catchingUp" | "waiting" | "lagging" | "en
 /** The state shared by the watchers of one client stream. */
 export interface WatcherStream {
   readonly sink: WatchSink;
+  /** The number of its watchers. */
+  readonly size: number;
   /** The sink has signaled backpressure. Set by the sender. */
   full: boolean;
   /** The latest events were too many responses at once. Set by the sender. */
