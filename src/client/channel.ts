@@ -27,6 +27,8 @@ export interface ChannelOptions {
   readonly loadTls?: ((signal: AbortSignal) => Promise<ConnectionOptions | undefined>) | undefined;
   /** Selects the HTTP proxy for a TCP endpoint. Default: all connections are direct. */
   readonly proxyFor?: ((endpoint: Endpoint) => HttpProxy | undefined) | undefined;
+  /** Lets a query of the state reach a member that is still starting: see transport/listen/operator-mark.ts. */
+  readonly isOperator?: boolean | undefined;
   readonly keepAlive?: KeepAlive;
   /** Larger requests are rejected without being sent. Default: 2 MiB. */
   readonly maxSendBytes?: number;
@@ -175,15 +177,16 @@ class Subchannel {
    * Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining.
    */
   async #connect(): Promise<ClientConnection> {
-    const { loadTls, keepAlive = noKeepAlive } = this.#options;
+    const { loadTls, isOperator, keepAlive = noKeepAlive } = this.#options;
     const { signal } = this.#closed;
     const tls = (await loadTls?.(signal)) ?? this.#options.tls;
     const proxy = this.#options.proxyFor?.(this.endpoint);
-    const socket = await dial(this.endpoint, { tls, proxy, timeoutMs: connectTimeoutMs, signal });
+    const socket = await dial(this.endpoint, { tls, proxy, isOperator, timeoutMs: connectTimeoutMs, signal });
     const close = (): void => connection.close();
     const connection = new ClientConnection(socket, keepAlive, () =>
       signal.removeEventListener("abort", close),
     );
+    if (isOperator) connection.markAsOperator();
     signal.addEventListener("abort", close);
     if (signal.aborted) close();
     await waitUntilReady(connection);

@@ -298,7 +298,11 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     server.machine.shrinkAfterJoining().catch(() => {});
   };
   const text = startup.shared ? "waiting for the shared log" : "waiting for a quorum";
-  const started = withStartStatus({ availability: server.availability, status: logger.status, text }, start);
+  const { availability } = server;
+  const started = withStartStatus(
+    { availability, problems: logger.problems!, status: logger.status, text },
+    start,
+  );
   announceServing(config, formatId(server.cluster.localId), logger);
   return {
     server,

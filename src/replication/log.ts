@@ -43,7 +43,7 @@ export interface ReplicatedLog {
   /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
   /** The other members to which this one has a connection. Undefined if it needs none. */
-  readonly connectedPeers?: readonly Pick<Member, "isLearner">[];
+  readonly connectedPeers?: readonly Pick<Member, "id" | "isLearner">[];
   /** Whether another member may be serving clients while this one cannot. */
   readonly isDispensable: boolean;
   /**

@@ -38,15 +38,18 @@ export function redirectError({ metadata }: Pick<RequestOrigin, "metadata">, has
   return hasLeader ? errors.unhealthy() : errors.noLeader();
 }
 
+type Verdict = Pick<Availability, "absence" | "impairment" | "problem" | "holdsConnections" | "startWait">;
+
 type PeerEvidence = Pick<ServingPeers, "poll" | "verdict" | "areSilent" | "latest">;
 
 export interface AvailabilityOptions {
-  readonly log: Pick<
-    ReplicatedLog,
-    "leader" | "leaderAgeMs" | "isLeader" | "lagMs" | "isDispensable" | "transferLeadership"
-  >;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "lagMs" | "isDispensable" | "transferLeadership">;
   /** Returns the condition in which an etcd member would have exited, if this member is in one. */
   readonly fault: () => "disk-full" | "stuck" | undefined;
+  /** Whether this member, unlike one of etcd, accepts clients after a start without a leader. */
+  readonly opensWithoutLeader: () => boolean;
+  /** Returns the names of the other voters to which this member has no connection. */
+  readonly missingPeers: () => readonly string[];
   readonly queryPeers: (onServing: () => void) => PeerEvidence;
   readonly settings: Timing;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -62,10 +65,11 @@ export class Availability {
   problem: string | undefined;
   /**
    * Whether new client connections wait, as they do until an etcd member has started. Clients with other
-   * endpoints then use those, and a TCP probe succeeds. A starting member that finds no leader serves them
-   * instead.
+   * endpoints then use those, and a TCP probe succeeds.
    */
   holdsConnections = false;
+  /** What the member waits for, once it has held connections for an election timeout. */
+  startWait: string | undefined;
   readonly #options: AvailabilityOptions;
   readonly #listeners: (() => void)[] = [];
   /** Set while this member has a reason to be absent. */
@@ -90,8 +94,7 @@ export class Availability {
   }
 
   /**
-   * Calls `listener` whenever `absence`, `impairment`, `problem` or `holdsConnections` has changed. It must
-   * not call into the log.
+   * Calls `listener` whenever one of the public fields has changed. It must not call into the log.
    */
   watch(listener: () => void): void {
     this.#listeners.push(listener);
@@ -130,19 +133,39 @@ export class Availability {
     const isConfirmed = (absence ?? this.problem) !== undefined || this.ageMs >= electionTimeoutMs(settings);
     const problem = impairment !== undefined && isConfirmed ? impairments[impairment] : undefined;
 
-    const mayCatchUp = log.leader !== noMember || log.leaderAgeMs < electionTimeoutMs(settings);
-    const holdsConnections = impairment === "starting" && mayCatchUp;
+    const isCatchingUp = impairment === "starting" && log.leader !== noMember;
+    const holdsConnections = isCatchingUp || this.#waitsForQuorum;
+    const startWait = holdsConnections && isConfirmed ? this.#describeWait() : undefined;
 
-    const isSameVerdict =
+    this.#publish({ absence, impairment, problem, holdsConnections, startWait });
+  }
+
+  /** Adopts the verdict, and reports it if it has changed. */
+  #publish(verdict: Verdict): void {
+    const { absence, impairment, problem, holdsConnections, startWait } = verdict;
+    const isSameState =
       absence === this.absence && impairment === this.impairment && problem === this.problem;
-    if (isSameVerdict && holdsConnections === this.holdsConnections) return;
+    const isSameHold = holdsConnections === this.holdsConnections && startWait === this.startWait;
+    if (isSameState && isSameHold) return;
 
-    if (problem !== this.problem) this.#log(problem);
-    this.absence = absence;
-    this.impairment = impairment;
-    this.problem = problem;
-    this.holdsConnections = holdsConnections;
+    this.#logChange(verdict);
+    Object.assign(this, verdict);
     for (const listener of this.#listeners) listener();
+  }
+
+  /** A member with a fault stays open instead, because its clients may have to free space or read its data. */
+  get #waitsForQuorum(): boolean {
+    const { log, fault, opensWithoutLeader } = this.#options;
+    if (this.#startedMs !== undefined || log.leader !== noMember) return false;
+    return fault() === undefined && !opensWithoutLeader();
+  }
+
+  #describeWait(): string {
+    const { log, missingPeers } = this.#options;
+    if (log.leader !== noMember) return "catching up with its leader";
+
+    const names = missingPeers().toSorted().join(", ");
+    return names === "" ? "waiting for a quorum" : `waiting for a quorum, with no connection to ${names}`;
   }
 
   /**
@@ -183,6 +206,7 @@ export class Availability {
 
   #currentImpairment(): Impairment | undefined {
     const { log, fault } = this.#options;
+    if (this.#waitsForQuorum) return "starting";
     if (!log.isDispensable) return undefined;
 
     const hasLeader = log.leader !== noMember;
@@ -199,9 +223,12 @@ export class Availability {
     return this.#isBehind ? "behind" : undefined;
   }
 
-  #log(reason: string | undefined): void {
+  #logChange({ problem, startWait }: Verdict): void {
     const { logger } = this.#options;
-    if (reason === undefined) logger.info("stopped redirecting clients to other members");
-    else logger.warn("redirecting clients to other members", { reason });
+    if (problem === this.problem && startWait === this.startWait) return;
+
+    if (startWait !== undefined) logger.warn("not serving clients yet", { reason: startWait });
+    else if (problem !== undefined) logger.warn("redirecting clients to other members", { reason: problem });
+    else if (this.startWait === undefined) logger.info("stopped redirecting clients to other members");
   }
 }

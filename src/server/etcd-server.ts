@@ -201,6 +201,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const { settings, clock, peers, diskSpace } = this.#options;
     const { cluster, log } = this;
     const otherVoters = () => cluster.voters().filter(({ id }) => id !== cluster.localId);
+    const isMissing = ({ id }: Member) => !log.connectedPeers?.some((peer) => peer.id === id);
     const report = (peer: Member) => {
       const reason = availability.absence;
       return peers.report(peer, { absence: reason && { member: formatId(cluster.localId), reason } });
@@ -218,6 +219,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       ...this.#options,
       log,
       fault,
+      opensWithoutLeader: () => log.dependency !== undefined || log.witness?.hasSplitBrain === true,
+      missingPeers: () =>
+        otherVoters()
+          .filter(isMissing)
+          .map(({ id, name }) => name || formatId(id)),
       queryPeers: (onServing) => new ServingPeers({ settings, clock, peers: otherVoters, report, onServing }),
     });
     availability.watch(() => this.#updateServesAll());

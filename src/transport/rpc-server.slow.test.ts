@@ -13,27 +13,6 @@ import { grpcMessages, RawClient } from "./testing/raw-client.ts";
 import { TestServer, testRoutes } from "./testing/test-server.ts";
 import { unaryPath } from "./testing/with-client.ts";
 
-it("holds early connections until the hold ends", async () => {
-  const test = await TestServer.start();
-  const opening = Promise.withResolvers<void>();
-  const [listener] = await test.server.listenAll(["http://127.0.0.1:0"], {
-    currentHold: () => opening.promise,
-  });
-  const client = connect(listener!.port!, "127.0.0.1");
-  client.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-  let isOpen = false;
-  const responded = new Promise<boolean>((resolve) => client.once("data", () => resolve(isOpen)));
-  // Another port of the same server responds in the meantime.
-  const other = await RawClient.open(test.port);
-  await other.sync();
-  isOpen = true;
-  opening.resolve();
-  assert.equal(await responded, true);
-  client.destroy();
-  other.destroy();
-  await test.stop();
-});
-
 it("ends an HTTP/1.1 connection after the response during which it was drained", async () => {
   const server = await TestServer.start({
     fetch: (request, peer) => {

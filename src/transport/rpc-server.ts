@@ -25,6 +25,7 @@ import { BufferPool, FlushQueue } from "./http2/output.ts";
 import { defaultHeaderTableBytes, ErrorCode, Http2ConnectionError } from "./http2/protocol.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream } from "./http2/stream.ts";
+import type { Hold } from "./listen/held-sockets.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
@@ -101,8 +102,7 @@ export interface ListenSettings {
   /** TLS configuration for the secure URLs. */
   readonly tls?: TlsOptions | TlsGate | undefined;
   readonly reusePort?: boolean | undefined;
-  /** @see ListenerOptions.currentHold */
-  readonly currentHold?: (() => Promise<void> | undefined) | undefined;
+  readonly hold?: Hold | undefined;
 }
 
 /** Serves gRPC and other HTTP requests on any number of sockets. See DESIGN.md in this directory. */
@@ -213,14 +213,14 @@ export class RpcServer implements AdmittingServer {
   /** Listens on several URLs: see `Listener.openAll`. May be called again once `shutdown` has resolved. */
   async listenAll(
     urls: readonly string[],
-    { tls, reusePort, currentHold }: ListenSettings = {},
+    { tls, reusePort, hold }: ListenSettings = {},
   ): Promise<Listener[]> {
     const { timers } = this.#environment;
     this.#isStopping = false;
     this.#http1.resume();
 
     const sink = this.#createSink();
-    const options = { tls, reusePort, currentHold, sink, timers, admission: this.admission };
+    const options = { tls, reusePort, hold, sink, timers, admission: this.admission };
     const opened = await Listener.openAll(urls, options);
     for (const listener of opened) this.#listeners.add(listener);
     return opened;

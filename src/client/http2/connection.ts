@@ -36,6 +36,7 @@ import {
   settingInitialWindowSize,
   settingMaxConcurrentStreams,
 } from "../../transport/http2/protocol.ts";
+import { operatorFrame } from "../../transport/listen/operator-mark.ts";
 import type { StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
 import { ClientStream } from "./stream.ts";
@@ -160,6 +161,11 @@ export class ClientConnection {
       this.#timer = setInterval(() => this.#checkKeepAlive(), Math.max(100, probeAfterMs / 2));
       this.#timer.unref?.();
     }
+  }
+
+  /** Call before the first call starts. See operator-mark.ts. */
+  markAsOperator(): void {
+    this.#output.append(operatorFrame());
   }
 
   /** Whether new calls may start on this connection. */

@@ -4,6 +4,7 @@ import type { ConnectionOptions } from "node:tls";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
+import { operatorMark } from "../../transport/listen/operator-mark.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { type Endpoint, usesTls } from "../endpoint.ts";
 
@@ -12,6 +13,8 @@ export interface DialOptions {
   readonly tls: ConnectionOptions | undefined;
   /** The proxy that opens a tunnel to a TCP endpoint. Undefined for a direct connection. */
   readonly proxy?: HttpProxy | undefined;
+  /** Adds the mark of operator-mark.ts to the TLS handshake. */
+  readonly isOperator?: boolean | undefined;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
@@ -45,7 +48,7 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
     socket,
     host: name,
     ...(isIP(name) === 0 ? { servername: name } : {}),
-    ALPNProtocols: ["h2"],
+    ALPNProtocols: options.isOperator ? ["h2", operatorMark] : ["h2"],
     ...tls,
   });
   return withDialLimits(options, (signal) => whenReady(secure, signal, verified)).catch((cause: Error) => {

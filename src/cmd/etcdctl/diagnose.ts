@@ -80,7 +80,7 @@ function isAddress({ target, address }: Endpoint): boolean {
  */
 export const unresponsiveHint = (endpoint: Endpoint, proxy?: HttpProxy): string =>
   proxy === undefined
-    ? `${endpoint.target} is not responding: is this etcd's client port, or is a firewall dropping packets?`
+    ? `${endpoint.target} is not responding: is this etcd's client port, or is a firewall dropping packets? If the member has just started, \`etclite ctl status\` shows what it waits for`
     : proxyHint(endpoint, proxy);
 
 const proxyHint = ({ target }: Endpoint, { hostname, port }: HttpProxy): string =>

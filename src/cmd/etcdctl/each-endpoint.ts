@@ -43,10 +43,11 @@ export function connectTo(call: CtlCall, options: ClientOptions, endpoint: strin
 export async function eachEndpoint(
   call: CtlCall,
   work: (connecting: Promise<Client>, endpoint: string) => Promise<void>,
+  { isOperator = false } = {},
 ): Promise<void> {
   const options = await call.clientOptions();
   for (const endpoint of await endpointsOf(call, options)) {
-    const connecting = connectTo(call, options, endpoint);
+    const connecting = connectTo(call, { ...options, isOperator }, endpoint);
     if (call.isNamedEtcdctl) await connecting;
     try {
       await work(connecting, endpoint);

@@ -35,6 +35,7 @@ export async function stateAt(
     endpoints: [endpoint],
     ...tls,
     connectTimeoutMs,
+    isOperator: true,
     onConnect: (_, error) => error && failed.abort(),
   });
 
@@ -66,7 +67,7 @@ export async function probeMembers(secretText: string, endpoints: readonly strin
 async function canConnect(tls: RootTls, endpoint: string): Promise<boolean> {
   const result = Promise.withResolvers<boolean>();
   const onConnect = (_: unknown, error: Error | undefined) => result.resolve(error === undefined);
-  const client = new Client({ endpoints: [endpoint], ...tls, connectTimeoutMs, onConnect });
+  const client = new Client({ endpoints: [endpoint], ...tls, connectTimeoutMs, isOperator: true, onConnect });
 
   // The client connects only for a request, whose outcome does not matter.
   client

@@ -61,7 +61,7 @@ function faultsOf(
   catchUp: CatchUpCheck,
 ): Fault[] {
   const { cluster, log, machine, status } = server;
-  const when = (condition: unknown, text: string) => (condition ? text : undefined);
+  const when = (condition: unknown, text: string | undefined) => (condition ? text : undefined);
 
   // An alarm outlives the member that has raised it, and still rejects writes.
   const isOwnOrRemoved = (id: MemberId) => id === cluster.localId || cluster.member(id) === undefined;
@@ -79,12 +79,15 @@ function faultsOf(
   const isLagExplained = log.problem !== undefined || status.isWalStalled || disks.isFull;
   const usedReserve = when(disks.usesReserve, "has run out of disk space, and is using its reserve");
   const fullDisk = when(disks.isFull, "disk is full") ?? usedReserve;
-  const { absence } = server.availability;
+  const { absence, startWait } = server.availability;
+  const wait = when(startWait, `serves no clients yet: it is ${startWait}`);
+  const lag = catchUp.problem ?? when(server.hasLeader, wait);
+  const noLeader = when(wait, `has no leader, and ${wait}`) ?? "has no leader";
   return [
     ...(absence === undefined ? [] : [absenceFault(absence)]),
     {
       kind: "no-leader",
-      text: when(!server.hasLeader, "has no leader"),
+      text: when(!server.hasLeader, noLeader),
       remedy:
         splitRemedy ?? when(log.dependency, "check the shared log, and the network between the members"),
     },
@@ -103,7 +106,7 @@ function faultsOf(
     {
       kind: "replication",
       subject: "lag",
-      text: isLagExplained ? undefined : catchUp.problem,
+      text: isLagExplained ? undefined : lag,
       remedy: "wait if it is receiving a snapshot; otherwise check the link to the leader, including its MTU",
     },
     { kind: "shared-log", text: log.dependency?.problem },

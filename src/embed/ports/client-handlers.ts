@@ -31,6 +31,7 @@ import { formatId } from "../../state/membership/member.ts";
 import { registerGauges } from "../../state/metrics/server-metrics.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../../transport/http.ts";
+import type { Hold } from "../../transport/listen/held-sockets.ts";
 import { requiresClientCertificates } from "../../transport/tls/tls-settings.ts";
 import { loadProfiles, variablesOf } from "../monitoring/debug.ts";
 import { registerDiskMetrics } from "../monitoring/disk-metrics.ts";
@@ -114,7 +115,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     fetchMetrics: createMetricsHandler(http),
     authenticator: withRedirects(server, createAuthenticator(server)),
     records,
-    currentHold: holdsOf(server),
+    hold: holdOf(server),
   };
   return { served, health };
 }
@@ -129,25 +130,35 @@ function mountedHandlerOf(config: Config, http: HttpOptions): FetchHandler {
   };
 }
 
-/** Connections wait until the member has replayed its log, and then whenever `Availability` holds them. */
-function holdsOf({ availability, caughtUp }: EtcdServer): () => Promise<void> | undefined {
-  let hasReplayed = false;
-  let hold: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
-
-  const update = () => {
-    if (!hasReplayed || availability.holdsConnections) {
-      hold ??= Promise.withResolvers();
-      return;
-    }
-    hold?.resolve();
-    hold = undefined;
+/**
+ * Connections wait until the member has replayed its log, and then whenever `Availability` holds them. An
+ * operator's are served once there is a wait to report.
+ */
+function holdOf({ availability, caughtUp }: EtcdServer): Hold {
+  const listeners = new Set<() => void>();
+  const notify = () => {
+    for (const listener of listeners) listener();
   };
-  availability.watch(update);
+  // A released connection calls into the log, which a listener of `availability` must not do.
+  availability.watch(() => queueMicrotask(notify));
+
+  let hasReplayed = false;
   void caughtUp.then(() => {
     hasReplayed = true;
-    update();
+    notify();
   });
-  return () => hold?.promise;
+
+  return {
+    applies(isOperator) {
+      if (!hasReplayed) return true;
+      if (isOperator && availability.startWait !== undefined) return false;
+      return availability.holdsConnections;
+    },
+    watch(listener) {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+  };
 }
 
 function registerMemoryMetrics(metrics: Metrics, config: Config): void {

@@ -37,7 +37,7 @@ export interface ClientHandlers {
   /** Per-method call statistics, for gRPC and all other protocols. */
   readonly records: CallRecords;
   /** Holds new client connections, but not those to `--listen-metrics-urls`. */
-  readonly currentHold?: ListenSettings["currentHold"];
+  readonly hold?: ListenSettings["hold"];
 }
 
 export interface Ports {
@@ -110,7 +110,7 @@ export async function openPorts(
   const hrefsOf = (urls: readonly EtcdUrl[]) => urls.map(({ href }) => href);
   const clientPorts = new ClientPorts({
     logger,
-    settings: { ...settings, currentHold: handlers.currentHold },
+    settings: { ...settings, hold: handlers.hold },
     groups: [
       { server: clients, urls: hrefsOf(config.listenClientUrls), what: "client" },
       {

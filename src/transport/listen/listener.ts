@@ -6,6 +6,7 @@ import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { bind } from "./bind.ts";
 import { Handshakes } from "./handshakes.ts";
+import { HeldSockets, type Hold } from "./held-sockets.ts";
 import { IdleSockets } from "./idle-sockets.ts";
 import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
 import { addressOf, plainPeer, securePeer } from "./peer.ts";
@@ -39,11 +40,7 @@ export interface ListenerOptions {
   readonly timers: CoarseTimers;
   /** Timeout for the first bytes, both before and after the TLS handshake. Unlimited if omitted. */
   readonly prefaceTimeoutMs?: number;
-  /**
-   * Called for each accepted connection, which waits for the returned promise, if any. A hold returns one
-   * promise while it lasts.
-   */
-  readonly currentHold?: (() => Promise<void> | undefined) | undefined;
+  readonly hold?: Hold | undefined;
   /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
 }
@@ -69,8 +66,8 @@ export class Listener {
   readonly #unsubscribe: (() => void) | undefined;
   readonly #options: ListenerOptions;
   readonly #allowsPlain: boolean;
-  /** The connections that wait for a hold to end, by its promise. They are also `undecided`. */
-  readonly #held = new WeakMap<Promise<void>, Set<Socket>>();
+  /** Its connections are also `undecided`. */
+  readonly #held: HeldSockets | undefined;
   /** Connections whose protocol is still unknown. */
   readonly undecided: IdleSockets;
   /** Remote addresses of those connections, saved because a closed socket no longer reports its address. */
@@ -81,6 +78,7 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.undecided = new IdleSockets(options.timers);
+    this.#held = options.hold && new HeldSockets(options.hold);
 
     this.#allowsPlain = options.addresses.some(({ secure }) => !secure);
     if (options.addresses.some(({ secure }) => secure)) {
@@ -101,6 +99,7 @@ export class Listener {
       await bind(listener.#server, options.addresses[0]!.target, options.reusePort ?? false);
     } catch (cause) {
       listener.#unsubscribe?.();
+      listener.#held?.stop();
       throw cause;
     }
 
@@ -162,6 +161,7 @@ export class Listener {
   close(): void {
     this.#server.close();
     this.#unsubscribe?.();
+    this.#held?.stop();
     this.undecided.closeAll();
   }
 
@@ -201,33 +201,14 @@ export class Listener {
     // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});
 
-    const hold = this.#options.currentHold?.();
-    if (hold === undefined) this.#serveInTurn(socket);
-    else this.#serveAfter(hold, socket);
+    if (this.#held === undefined) this.#serveInTurn(socket);
+    else this.#held.pass(socket, (first) => this.#serveInTurn(socket, first));
   }
 
-  /**
-   * A hold can last for hours. A socket with unread bytes does not notice its client's close, so the
-   * connection limit evicts those.
-   */
-  #serveAfter(hold: Promise<void>, socket: Socket): void {
-    const waiting = this.#held.get(hold) ?? new Set();
-    if (!this.#held.has(hold)) {
-      this.#held.set(hold, waiting);
-      void hold.then(() => {
-        for (const held of waiting) this.#serveInTurn(held);
-        waiting.clear();
-      });
-    }
-
-    waiting.add(socket);
-    socket.once("close", () => waiting.delete(socket));
-  }
-
-  #serveInTurn(socket: Socket): void {
+  #serveInTurn(socket: Socket, read?: Buffer): void {
     const { admission } = this.#options;
     const done = (isServed: boolean) => {
-      if (isServed && !socket.destroyed) this.#serve(socket);
+      if (isServed && !socket.destroyed) this.#serve(socket, read);
       else socket.destroy();
     };
     if (admission === undefined) {
@@ -239,9 +220,9 @@ export class Listener {
     if (cancel !== undefined) socket.once("close", cancel);
   }
 
-  #serve(socket: Socket): void {
+  #serve(socket: Socket, read: Buffer | undefined): void {
     const { timers, prefaceTimeoutMs } = this.#options;
-    sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
+    sniff(socket, { timers, timeoutMs: prefaceTimeoutMs, read }, (protocol, first) => {
       if (protocol !== "tls") this.#onPlain(socket, protocol, first);
       else if (this.#handshakes === undefined)
         this.#onProtocolMismatch(socket, "tls: TLS is not enabled on this port");

@@ -30,11 +30,16 @@ function recognize(first: Buffer): Protocol | "unknown" | undefined {
  */
 export function sniff(
   socket: Socket,
-  options: { readonly timers: CoarseTimers; readonly timeoutMs: number | undefined },
+  options: {
+    readonly timers: CoarseTimers;
+    readonly timeoutMs: number | undefined;
+    /** What has been read from the socket, if it was paused afterwards. */
+    readonly read?: Buffer | undefined;
+  },
   onDetected: (protocol: Protocol | "unknown", first: Buffer) => void,
 ): void {
   let seen: Buffer | undefined;
-  const { timers, timeoutMs } = options;
+  const { timers, timeoutMs, read } = options;
   const timer =
     timeoutMs === undefined ? undefined : timers.arm(timeoutMs, { onTimer: () => socket.destroy() });
   const onData = (chunk: Buffer): void => {
@@ -54,6 +59,10 @@ export function sniff(
   socket.on("data", onData);
   socket.on("close", stop);
   socket.on("error", ignore);
+  if (read === undefined) return;
+
+  socket.resume();
+  onData(read);
 }
 
 /** Errors before protocol detection need no handling, because "close" follows. */

@@ -4,10 +4,9 @@ import { mkdirSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { httpGet, postJson } from "../../framework/http.ts";
+import { postJson } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import {
   type ConsoleSuite,
@@ -96,22 +95,6 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     await page.getByText("A leader has been elected").waitFor();
     await page.getByRole("button", { name: "Reload" }).click();
     await page.getByText("Authentication is off").waitFor();
-    assert.deepEqual(problems, []);
-    await close();
-  });
-
-  await report.check("shows the local data of a member that restarts without its peers", async () => {
-    await Promise.all([first.kill(), second.kill(), third.kill()]);
-    await cluster.startMember(first);
-    const responds = () =>
-      httpGet(first.clientPort, "/version", 1_000).then(
-        ({ status }) => status === 200,
-        () => false,
-      );
-    await eventually("the member responds", responds);
-    const { page, problems, close } = await openConsole(suite, url);
-    await page.getByText("The cluster has no leader").waitFor();
-    await node(page, "features/").waitFor();
     assert.deepEqual(problems, []);
     await close();
   });

@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-first-"));
@@ -15,6 +17,29 @@ describe("a member", () => {
     await using cluster = await Cluster.create({ dir: join(dir, "auth"), size: 1, flags });
     await cluster.startAll();
     await assert.rejects(cluster.members[0]!.postPut("a", "1"), /^Error: etcdserver: user name is empty$/);
+  });
+
+  it("that restarts without a quorum serves only an operator's queries", { timeout }, async () => {
+    await using cluster = await Cluster.start({ dir: join(dir, "alone"), size: 3, flags: [] });
+    const [first, second] = [cluster.members[0]!, cluster.members[1]!];
+    await first.postPut("a", "1");
+    await Promise.all(cluster.members.map((member) => member.kill()));
+
+    await cluster.startMember(first);
+    const wait = /waiting for a quorum, with no connection to n2, n3/;
+    await eventually("the log names the peers", () => wait.test(first.log()));
+    let isServed = false;
+    const read = first.post<{ count?: string }>("kv/range", { key: btoa("a"), serializable: true });
+    const served = read.finally(() => (isServed = true));
+
+    const flags = [`--endpoints=${first.url}`, "--command-timeout=60s"];
+    assert.match((await ctl([...flags, "status"])).out, wait);
+    const { out } = await ctl([...flags, "endpoint", "status", "--write-out=json"]);
+    assert.match(out, /"raftIndex":[1-9]\d*,"raftTerm":[1-9]/);
+    assert.equal(isServed, false);
+
+    await cluster.startMember(second);
+    assert.equal((await served).count, "1");
   });
 
   it("that is joining serves no reads until it has caught up", { timeout }, async () => {

@@ -82,13 +82,19 @@ const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
     await first.eventually("systemctl status etclite", /Status: "running; problem: has no leader"/);
 
     await first.install();
-    assert.equal(await first.property("StatusText"), "waiting for a quorum");
+    assert.equal(
+      await first.property("StatusText"),
+      "waiting for a quorum, with no connection to node2, node3",
+    );
   },
 
   async "without a quorum, a shutdown and a boot complete, and the member serves when a peer returns"(hosts) {
     const [first, ...others] = hosts;
     await first.reboot();
-    assert.equal(await first.property("StatusText"), "waiting for a quorum");
+    assert.equal(
+      await first.property("StatusText"),
+      "waiting for a quorum, with no connection to node2, node3",
+    );
 
     await Promise.all(others.map((host) => host.boot()));
     await first.must(healthy);

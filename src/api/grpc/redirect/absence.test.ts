@@ -46,19 +46,39 @@ describe("the client ports", () => {
     assert.equal(member.availability.holdsConnections, false);
   });
 
-  it("hold no connection while a starting member has found no leader for an election timeout", async () => {
-    const { member, clock } = observe(new FakeMember());
-    const holdsAfter = async (ms: number) => {
-      await clock.advance(ms);
-      return member.availability.holdsConnections;
-    };
-    assert.deepEqual([await holdsAfter(900), await holdsAfter(200)], [true, false]);
+  it("hold connections after a start without a quorum, also in a pair, and name the missing peers", async () => {
+    for (const isDispensable of [true, false]) {
+      const { member, clock } = observe(new FakeMember());
+      const holdAfter = async (ms: number) => {
+        await clock.advance(ms);
+        return [member.availability.holdsConnections, member.availability.startWait];
+      };
+      member.change({ isDispensable });
+      assert.deepEqual(await holdAfter(900), [true, undefined]);
+      assert.deepEqual(await holdAfter(60_000), [true, "waiting for a quorum, with no connection to m2, m3"]);
 
-    member.change({ leader: 1n as MemberId, leaderAgeMs: 0 });
-    assert.equal(await holdsAfter(10_000), true);
+      member.disconnected = [];
+      assert.deepEqual(await holdAfter(100), [true, "waiting for a quorum"]);
+      member.change({ leader: 1n as MemberId, isDispensable: true });
+      assert.deepEqual(await holdAfter(100), [true, "catching up with its leader"]);
 
-    member.loseLeader();
-    assert.deepEqual([await holdsAfter(900), await holdsAfter(200)], [true, false]);
+      member.recover();
+      member.loseLeader();
+      assert.deepEqual(await holdAfter(60_000), [false, undefined]);
+    }
+  });
+
+  it("hold no connection of a full or yielded member that starts alone, which redirects instead", async () => {
+    for (const hasYielded of [true, false]) {
+      const { member, clock } = observe(new FakeMember());
+      Object.assign(member, { hasYielded, isPeerServing: undefined });
+      member.setFault(hasYielded ? undefined : "disk-full");
+      await clock.advance(10_000);
+      assert.deepEqual(
+        [member.availability.holdsConnections, member.availability.impairment],
+        [false, "starting"],
+      );
+    }
   });
 
   it("close as soon as a peer has responded, without waiting for a tick", async () => {

@@ -27,7 +27,11 @@ export async function endpointStatusWithBackup(call: CtlCall): Promise<number> {
  * etcd, which lacks this RPC, causes no retry warning.
  */
 async function backupLine(endpoint: string, call: CtlCall): Promise<string> {
-  const client = await Client.connect({ ...(await call.clientOptions()), endpoints: [endpoint] });
+  const client = await Client.connect({
+    ...(await call.clientOptions()),
+    endpoints: [endpoint],
+    isOperator: true,
+  });
   const state = await client.unary(backupState, {}, call.timeout).catch(() => undefined);
   client.close();
   if (!state?.is_writing) return "";
@@ -41,7 +45,7 @@ async function backupLine(endpoint: string, call: CtlCall): Promise<string> {
 async function statusOf(call: CtlCall, onStatus: (endpoint: string) => Promise<void>): Promise<number> {
   const list: EndpointStatus[] = [];
   let hasFailed = false;
-  await eachEndpoint(call, async (connecting, endpoint) => {
+  const query = async (connecting: Promise<Client>, endpoint: string) => {
     try {
       const client = await connecting;
       list.push({ endpoint, status: await client.unary(status, {}, call.timeout) });
@@ -50,7 +54,9 @@ async function statusOf(call: CtlCall, onStatus: (endpoint: string) => Promise<v
       hasFailed = true;
       call.io.err(`Failed to get the status of endpoint ${endpoint} (${(error as Error).message})\n`);
     }
-  });
+  };
+  // A script may take a response to etcdctl as the sign that a member has started.
+  await eachEndpoint(call, query, { isOperator: !call.isNamedEtcdctl });
   await call.display("endpointStatus", list);
   return hasFailed ? 1 : 0;
 }

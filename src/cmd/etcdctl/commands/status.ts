@@ -115,7 +115,7 @@ async function query(
     failed.abort();
   };
 
-  const client = new Client({ ...options, endpoints: [endpoint], onConnect });
+  const client = new Client({ ...options, endpoints: [endpoint], isOperator: true, onConnect });
   try {
     const state = await client.unary(admin.checkCluster, { ...user }, { timeoutMs, signal: failed.signal });
     return { endpoint, state };

@@ -7,14 +7,14 @@ import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 /** The member waits up to 5 s for the witness, and a little longer for a peer that does too. */
 const witnessWaitMs = 10_000;
 
-async function connect(call: CtlCall) {
+async function connect(call: CtlCall, { isOperator = false } = {}) {
   if (call.args.length > 0) badArguments("the witness commands take no arguments");
-  const client = await call.client();
+  const client = await call.connect({ ...(await call.clientOptions()), isOperator });
   return { client, timeout: { deadlineMs: call.timeout.deadlineMs! + witnessWaitMs } };
 }
 
 export async function status(call: CtlCall): Promise<undefined> {
-  const { client, timeout } = await connect(call);
+  const { client, timeout } = await connect(call, { isOperator: true });
   const { members } = await orExit(client.unary(witnessStatus, {}, timeout));
 
   const hasWitness = members.some(({ witness_id, location }) => witness_id !== "" || location !== "");

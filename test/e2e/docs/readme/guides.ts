@@ -110,8 +110,7 @@ ${rollBack}
 ${page.take("--replace")}ready; show replaced
 ${rollBack}
 ${page.take("keep-data")}ready; show kept
-${page.take("alarm disarm", "--dry-run", "repair --data-dir")}show repaired
-${page.take("readyz")}`;
+${page.take("alarm disarm", "--dry-run", "repair --data-dir")}show repaired`;
   return script
     .replace(/\/etc\/etclite\b/g, "etc")
     .replaceAll("/var/lib/etclite", "lib")
@@ -341,7 +340,6 @@ export const guides: readonly Document[] = [
       "a stale member keeps its data": /^kept: 1$/m,
       "the old version of a key is compacted": /^compacted revision \d+$/m,
       "the database is rebuilt": /^no data was lost$[\s\S]*^no data was lost$[\s\S]*^repaired: 1$/m,
-      "the member is ready": /^\[\+\]\S+ ok$/m,
     },
   },
   {

@@ -18,6 +18,8 @@ export class FakeMember implements GuardedServer {
   fault: () => "disk-full" | "stuck" | undefined = () => undefined;
   /** Whether the one peer reports that it serves. Undefined if it does not respond. */
   isPeerServing: boolean | undefined = true;
+  hasYielded = false;
+  disconnected = ["m3", "m2"];
   queries = 0;
   /** The targets of its attempts to transfer the leadership. */
   readonly transfers: (MemberId | undefined)[] = [];
@@ -33,6 +35,8 @@ export class FakeMember implements GuardedServer {
   readonly availability = new Availability({
     ...this,
     fault: () => this.fault(),
+    opensWithoutLeader: () => this.hasYielded,
+    missingPeers: () => this.disconnected,
     queryPeers: (onServing) => this.#queryPeers(onServing),
   });
   isLearner = false;
