@@ -84,6 +84,7 @@ export const faults: readonly Fault[] = [
     name: "restart-without-peers",
     title: "A follower restarts without its peers",
     isSickState: true,
+    holdsConnections: true,
     apply: restartWithoutPeers,
   },
   {

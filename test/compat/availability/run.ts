@@ -18,9 +18,15 @@ import { assertExactlyOnce, churn } from "./exactly-once.ts";
 import { type Fault, faults } from "./faults.ts";
 import { libraryNames, prepareLibraries } from "./libraries.ts";
 import { patroniFailoverSeconds } from "./patroni.ts";
+import { staggeredStart, waiterCount } from "./staggered-start.ts";
 import { runTrial, type TrialOptions } from "./trial.ts";
 
-const names = ["churn", "patroni", ...faults.map(({ name }) => name)];
+const scenarios: Record<string, () => Promise<void>> = {
+  churn: checkChurn,
+  patroni: comparePatroni,
+  "staggered-start": checkStaggeredStart,
+};
+const names = [...Object.keys(scenarios), ...faults.map(({ name }) => name)];
 const { options, binary, dir } = setUpSuite(
   "availability",
   {
@@ -34,7 +40,8 @@ const { options, binary, dir } = setUpSuite(
   },
   `  --only REGEX    the checks that match, of ${names.join()}
                   churn looks for writes that are applied twice while members move in and out of sick states;
-                  patroni compares Patroni's failover times; the others are faults
+                  patroni compares Patroni's failover times; staggered-start restarts all members under jetcd;
+                  the others are faults
   --clients LIST  any of ${libraryNames.join()}
   --rounds N      the number of rounds after which a worse median fails (default: 6)
   --parallel N    the number of faults that run at the same time (default: one per two CPUs)
@@ -117,6 +124,14 @@ async function comparePatroni(): Promise<void> {
   }
 }
 
+async function checkStaggeredStart(): Promise<void> {
+  const expected = ["lock: acquired", "watch: changed"].flatMap((line) => Array(waiterCount).fill(line));
+  for (const [name, server] of Object.entries({ etcd: etcdBinary, etclite: binary })) {
+    const outcomes = await staggeredStart(server, join(dir, `staggered-start-${name}`));
+    assert.deepEqual(outcomes, expected, `${name}:\n${outcomes.join("\n")}`);
+  }
+}
+
 async function checkChurn(): Promise<void> {
   const seed = seedFrom(options.seed);
   console.log(`churn: seed ${seed}`);
@@ -138,8 +153,7 @@ const queue = selected.values();
 async function runQueued(): Promise<void> {
   for (const name of queue) {
     const fault = faults.find((candidate) => candidate.name === name);
-    const other = name === "churn" ? checkChurn : comparePatroni;
-    await report.check(name, fault ? () => compare(fault) : other, checkTimeoutMs);
+    await report.check(name, fault ? () => compare(fault) : scenarios[name]!, checkTimeoutMs);
   }
 }
 await Promise.all(Array.from({ length: Number(options.parallel) }, runQueued));
