@@ -9,6 +9,8 @@ import { statusError, type WebRequest } from "./grpc-web.ts";
  * later.
  */
 const unreadCharactersMax = 4 * 1024 * 1024;
+/** A server that has WebSockets of its own may never respond to a handshake for another path. */
+const handshakeTimeoutMs = 3_000;
 
 export class WatchSocket {
   readonly #socket: WebSocket;
@@ -28,7 +30,7 @@ export class WatchSocket {
     };
   }
 
-  /** Connects. Returns undefined if a proxy or the page's policy does not allow WebSockets. */
+  /** Connects. Returns undefined if the handshake fails or times out, or the page's policy forbids it. */
   static open({ url, headers, signal }: WebRequest): Promise<WatchSocket | undefined> {
     const token = headers.find(([name]) => name === "token")?.[1];
     return new Promise<WatchSocket | undefined>((resolve) => {
@@ -36,13 +38,18 @@ export class WatchSocket {
       const socket = new WebSocket(`${url.replace("http", "ws")}/v3/watch`, token ? ["Bearer", token] : []);
       const call = new WatchSocket(socket);
       const close = (): void => {
+        clearTimeout(timer);
         call.#close();
         resolve(undefined);
       };
+      const timer = setTimeout(close, handshakeTimeoutMs);
       socket.onclose = close;
       socket.onerror = close;
       signal.addEventListener("abort", close);
-      socket.onopen = () => resolve(call);
+      socket.onopen = () => {
+        clearTimeout(timer);
+        resolve(call);
+      };
     }).catch(() => undefined);
   }
 

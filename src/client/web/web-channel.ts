@@ -30,10 +30,21 @@ class WebEndpoint {
   #lastReadMs = 0;
   /** When the first request since the last response was sent. */
   #unansweredSinceMs: number | undefined;
+  /** Browsers delay a handshake by up to 5 s after repeated failures, so a failure is remembered. */
+  #hasWebSockets = true;
 
   constructor(url: string, onChange: ChannelListener) {
     this.url = url;
     this.#onChange = onChange;
+  }
+
+  /** Opens a Watch stream: a WebSocket if possible, and otherwise gRPC-web calls. */
+  async openWatches(request: WebRequest): Promise<WatchSocket | WatchCalls> {
+    const socket = this.#hasWebSockets ? await WatchSocket.open(request) : undefined;
+    if (socket !== undefined) return socket;
+
+    if (!request.signal.aborted) this.#hasWebSockets = false;
+    return new WatchCalls(request);
   }
 
   onRequest(): void {
@@ -43,6 +54,8 @@ class WebEndpoint {
   /** Records the outcome of a request: a message, a status, or a `NetworkError`. */
   onResponse(error?: EtcdError): void {
     if (error instanceof NetworkError) {
+      // A handshake may have failed only because of this outage.
+      this.#hasWebSockets = true;
       this.isReady = false;
       this.lastError = error.message;
       this.#onChange(error);
@@ -164,7 +177,7 @@ class WebCall implements OpenCall {
     let error: EtcdError | undefined;
     try {
       if (request.path === watch.path) {
-        this.#watches = (await WatchSocket.open(request)) ?? new WatchCalls(request);
+        this.#watches = await this.#endpoint.openWatches(request);
         for (const waiting of this.#requests.splice(0)) this.#watches.send(waiting);
       }
       for await (const response of this.#watches?.responses() ?? grpcWebResponses(request, message)) {
