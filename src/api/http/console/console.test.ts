@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { runInNewContext } from "node:vm";
 import { gunzipSync } from "node:zlib";
 import { consoleAssets } from "../../../codec/gen/console-assets.ts";
 import { callHandler } from "../../../transport/testing/standard-fetch.ts";
@@ -50,14 +51,25 @@ describe("the console", () => {
     assert.equal(unknown.status, 404);
   });
 
-  it("redirects / to the console for browsers only", async () => {
-    const request = (accept: string) =>
-      fetch(`${app.url}/`, { headers: { Accept: accept }, redirect: "manual" }).then(async (response) => {
-        await response.body?.cancel();
-        return [response.status, response.headers.get("location")];
-      });
-    assert.deepEqual(await request("text/html,application/xhtml+xml;q=0.9,*/*;q=0.8"), [302, "console"]);
-    assert.deepEqual(await request("*/*"), [404, null]);
+  it("redirects / to the console below any prefix, for browsers only", async () => {
+    const headers = { Accept: "text/html,application/xhtml+xml;q=0.9,*/*;q=0.8" };
+    const page = await fetch(`${app.url}/`, { headers });
+    const [, script = ""] = /<script>(.*)<\/script>/.exec(await page.text()) ?? [];
+    const targets = {
+      "/": "/console",
+      "/etcd": "/etcd/console",
+      "/etcd/#/leases": "/etcd/console#/leases",
+      "//other.example": "//other.example/console",
+    };
+    for (const [from, to] of Object.entries(targets)) {
+      const { origin, pathname, hash } = new URL(`http://proxy${from}`);
+      const location = { origin, pathname, hash, replace: (url: string) => url };
+      assert.equal(runInNewContext(script, { location }), `http://proxy${to}`);
+    }
+
+    const other = await fetch(`${app.url}/`, { headers: { Accept: "*/*" }, redirect: "manual" });
+    await other.body?.cancel();
+    assert.deepEqual([other.status, other.headers.get("location")], [404, null]);
   });
 
   it("has no external resources or inline scripts", async () => {

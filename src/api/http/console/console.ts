@@ -33,6 +33,23 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 `;
 
 /**
+ * Redirects from the root to the console. Below a prefix, both `/etcd` and `/etcd/` arrive as `/`, and no
+ * `Location` header is correct for both, so the browser computes the URL.
+ */
+function redirectFromRoot(context: Context): Response {
+  const script = String.raw`location.replace(location.origin + location.pathname.replace(/\/?$/, "/console") + location.hash)`;
+  const hash = createHash("sha256").update(script).digest("base64");
+  const page = `<!doctype html>
+<meta name="color-scheme" content="light dark"><title>etclite console</title>
+<script>${script}</script><noscript>The console needs JavaScript.</noscript>
+`;
+  return context.html(page, 200, {
+    "Cache-Control": "no-cache",
+    "Content-Security-Policy": securityPolicy.replace("script-src 'self'", `script-src 'sha256-${hash}'`),
+  });
+}
+
+/**
  * Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page
  * explains why.
  * @param controlUrl In `etclite dev`, the origin of the control server, which enables the fault panel. The
@@ -41,7 +58,7 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string): void {
   // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
   // relative because a reverse proxy may add a path prefix.
-  app.get("/", (context, next) => (acceptsHtml(context) ? context.redirect("console", 302) : next()));
+  app.get("/", (context, next) => (acceptsHtml(context) ? redirectFromRoot(context) : next()));
   app.get("/console/", (context) => context.redirect("../console", 308));
   if (!hasGateway) {
     const headers = { "Cache-Control": "no-cache", "Content-Security-Policy": securityPolicy };
