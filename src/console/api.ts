@@ -33,7 +33,10 @@ export const session = {
   },
 };
 
-/** The server may be mounted under any URL prefix. The API paths are siblings of `console`. */
+/**
+ * The server may be mounted under any URL prefix. The API paths are siblings of `console`. A relative URL
+ * would inherit a `user:password@` from the address bar, which `fetch` rejects.
+ */
 export const serverUrl = (): string => new URL(".", location.href).href.slice(0, -1);
 
 let current:

@@ -1,7 +1,7 @@
 /** The application shell: navigation, login, theme and the current view. */
 import { authenticate } from "../client/methods/auth.ts";
 import { messageOf } from "../lib/caught.ts";
-import { call, loginRequired, requiresLogin, session } from "./api.ts";
+import { call, loginRequired, requiresLogin, serverUrl, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import { h, hasDialog, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
@@ -176,7 +176,8 @@ async function logIn(isRequired = true): Promise<void> {
 
 /** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
-  const response = await fetch("health", { signal: AbortSignal.timeout(1_000) }).catch(() => undefined);
+  const signal = AbortSignal.timeout(1_000);
+  const response = await fetch(`${serverUrl()}/health`, { signal }).catch(() => undefined);
   return /NO LEADER|SHARED LOG/.test((await response?.text()) ?? "");
 }
 

@@ -1,5 +1,5 @@
 /** Parses the subset of the Prometheus text format that the plots and the cluster view need. */
-import { pending } from "./api.ts";
+import { pending, serverUrl } from "./api.ts";
 
 export interface Sample {
   readonly name: string;
@@ -31,7 +31,7 @@ export interface Samples {
 
 /** Scrapes /metrics from the member that serves the page. */
 export async function readMetrics(): Promise<Samples> {
-  const response = await fetch("metrics", { signal: pending() });
+  const response = await fetch(`${serverUrl()}/metrics`, { signal: pending() });
   if (!response.ok) throw new Error(`/metrics returned HTTP ${response.status}`);
   return parseMetrics(await response.text());
 }

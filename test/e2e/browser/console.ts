@@ -58,6 +58,12 @@ export async function checkConsole(suite: ConsoleSuite): Promise<void> {
     }
   }
   await report.check("opens on Keys, and links to a key by its name", () => firstVisit(suite, server));
+  await report.check("shows metrics when its URL has Basic credentials", async () => {
+    const url = server.url.replace("//", "//user:password@");
+    const { page, close } = await openConsole(suite, url, { at: "metrics" });
+    await page.locator('path.line[d*="L"]').first().waitFor({ state: "attached" });
+    await close();
+  });
   await report.check("creates and deletes a key", () => editing(suite, server));
   await checkEditing(suite, server);
   await checkValues(suite, server);
