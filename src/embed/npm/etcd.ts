@@ -48,6 +48,8 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
 
 const anyPort = "http://127.0.0.1:0";
 
+const hasUrl = (urls: string | readonly string[] | undefined): boolean => Boolean(urls?.length);
+
 export class Etcd implements AsyncDisposable {
   /** An in-process client that bypasses the network. */
   readonly client: EtcdClient;
@@ -71,7 +73,7 @@ export class Etcd implements AsyncDisposable {
     const { onLog, logLevel = "info", onFatal = printFatal, signal, ...settings } = options;
     const config = configOf(settings);
     const logger = callbackLogger(onLog, logLevel);
-    const peers = options.listenPeerUrls !== undefined;
+    const peers = hasUrl(options.listenPeerUrls);
     return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
   }
 
@@ -141,9 +143,9 @@ function configOf({
     );
   }
 
-  const needsPort = memory === true || settings.listenPeerUrls !== undefined;
+  const needsPort = memory === true || hasUrl(settings.listenPeerUrls);
   const urls = settings.listenClientUrls ?? (needsPort ? anyPort : []);
-  const isLoopbackOnly = settings.listenClientUrls === undefined && !settings.listenClientHttpUrls?.length;
+  const isLoopbackOnly = !hasUrl(settings.listenClientUrls) && !hasUrl(settings.listenClientHttpUrls);
   // Bootstrap and recovery take a member without a client URL for one that has never served.
   const advertised = urls.length > 0 ? urls : anyPort;
 
