@@ -52,7 +52,11 @@ async function readUntil(response: Response, excerpt: string): Promise<string> {
 describe("the client port of the library", () => {
   it("is not opened for a data directory, or for an empty list", slow, async () => {
     const dataDir = join(scratchDir("no-port"), "data");
-    for (const options of [{ dataDir }, { memory: true, listenClientUrls: [] }]) {
+    for (const options of [
+      { dataDir },
+      { dataDir, listenPeerUrls: [] },
+      { memory: true, listenClientUrls: [] },
+    ]) {
       const lines: string[] = [];
       await using etcd = await Etcd.start({ ...options, onLog: (line) => lines.push(line) });
       assert.throws(() => etcd.endpoint, /no client port.*listenClientUrls/);
@@ -67,7 +71,8 @@ describe("the client port of the library", () => {
   it("serves only loopback origins and host names if the library chose it", slow, async () => {
     await using etcd = await Etcd.start({ memory: true });
     await using local = await EtcdCluster.start({ members: 1 });
-    for (const endpoint of [etcd.endpoint, local.endpoints[0]!]) {
+    await using fromJson = await Etcd.start(JSON.parse('{ "memory": true, "listenClientUrls": null }'));
+    for (const endpoint of [etcd.endpoint, fromJson.endpoint, local.endpoints[0]!]) {
       for (const host of ["localhost:5173", "127.0.0.1", "[::1]:5173", "app.localhost"]) {
         assert.equal(await putOverPort(endpoint, { origin: `http://${host}` }), "200 *");
         assert.equal(await putOverPort(endpoint, { host }), "200 -");
@@ -177,7 +182,7 @@ describe("Etcd.fetch", () => {
     assert.equal(watchersOf(etcd), 1);
 
     caller.abort();
-    await events.text();
+    await assert.rejects(events.text(), { name: "AbortError" });
     await eventually("all is released", () => watchersOf(etcd) === 0 && keptBytesOf(etcd) === 0);
     assert.equal((await post(etcd, "/v3/kv/put", { body: put, signal: caller.signal })).status, 499);
   });

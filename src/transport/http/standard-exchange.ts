@@ -177,10 +177,14 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
 
   // ---- closing ----
 
-  /** Ends without an error, which the application's server would log. 499 is the status of a cancelled call. */
   readonly #onDisconnect = (): void => {
-    this.#head = { status: 499 };
-    this.end();
+    if (this.isClosed) return;
+    this.#close();
+
+    // The status of a cancelled call, unless the response has started.
+    this.#response.resolve(new Response(null, { status: 499 }));
+    // A truncated body must not look complete. An HTTP server would log the error, but cancels the body first.
+    setImmediate(() => this.#output?.error(this.#source.signal.reason));
   };
 
   /** The rest of the request body is not cancelled: a server may then disconnect without a response. */
