@@ -124,7 +124,8 @@ app.onError((error, context) => {
   return context.json({ error: error.message, mayBeApplied: error instanceof OutcomeUnknownError }, 503);
 });
 
-const server = serve({ fetch: app.fetch, port: Number(port) }, (address) =>
+// On Bun and Deno, `app.mount` fails with the server's replacement for the global `Request`.
+const server = serve({ fetch: app.fetch, port: Number(port), overrideGlobalObjects: false }, (address) =>
   console.log(`${name} serves http://localhost:${address.port}`),
 );
 
