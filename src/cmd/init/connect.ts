@@ -18,7 +18,8 @@ const tlsForRoot = (secretFile: string) =>
 
 /** The client connects at its first request. The caller closes it. */
 export async function connectAsRoot(secretFile: string, endpoints: readonly string[]): Promise<Client> {
-  return new Client({ endpoints, ...(await tlsForRoot(secretFile)) });
+  // An eviction must read the local member's state also without a quorum.
+  return new Client({ endpoints, isOperator: true, ...(await tlsForRoot(secretFile)) });
 }
 
 /**

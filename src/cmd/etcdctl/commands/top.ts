@@ -24,7 +24,7 @@ const controlC = "\x03";
 
 export async function top(call: CtlCall): Promise<undefined> {
   const { flags, io } = call;
-  const options = await call.clientOptions();
+  const options = { ...(await call.clientOptions()), isOperator: true };
   const client = await call.connect(options);
   const { signal, release } = untilEnded(io.screen);
   // As in `endpoint status`, authentication has --dial-timeout in addition to --command-timeout.
