@@ -13,6 +13,7 @@ import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { configFromObject, type SettingsInput } from "../../src/config/from-object.ts";
 import { startUnsupervised } from "../../src/embed/testing/start-unsupervised.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
+import { TestServer } from "../../src/transport/testing/test-server.ts";
 import { repository } from "../framework/paths.ts";
 import { type Login, TestClient } from "../framework/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
@@ -39,11 +40,15 @@ async function withServer(
   void running.failed.then((error) => failed.push(error));
   if (options.waits) await running.started;
   else running.started.catch(() => {}); // it waits for a leader that is never elected
-  const client = new TestClient(`http://127.0.0.1:${running.clientPorts[0]}`);
+  // Without a quorum, the member's own port serves no clients.
+  await running.server.caughtUp;
+  const server = await TestServer.start({ routes: running.routes });
+  const client = new TestClient(`http://127.0.0.1:${server.port}`);
   try {
     await use(client);
     assert.deepEqual(failed, []);
   } finally {
+    await server.stop();
     await running.stop();
   }
 }

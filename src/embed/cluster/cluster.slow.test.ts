@@ -77,7 +77,7 @@ async function write(endpoint: string, value: string): Promise<void> {
  */
 function openConnection(endpoint: string) {
   const socket = connect(Number(new URL(endpoint).port), "127.0.0.1");
-  socket.write("GET /version HTTP/1.1\r\nHost: test\r\n\r\n");
+  socket.write("GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n");
   return {
     socket,
     responded: new Promise((resolve) => socket.once("data", resolve)),

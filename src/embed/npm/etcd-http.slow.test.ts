@@ -39,12 +39,12 @@ const gaugeOf = (etcd: Etcd, name: string): number =>
 const watchersOf = (etcd: Etcd) => gaugeOf(etcd, "etcd_debugging_mvcc_watcher_total");
 const keptBytesOf = (etcd: Etcd) => gaugeOf(etcd, 'etclite_admission_bytes{kind="state"}');
 
-/** Reads until the body contains `excerpt`, and returns what it has read. */
+/** Reads until a chunk contains `excerpt`, and returns what it has read. */
 async function readUntil(response: Response, excerpt: string): Promise<string> {
   let text = "";
   for await (const chunk of response.body!.values({ preventCancel: true })) {
     text += Buffer.from(chunk);
-    if (text.includes(excerpt)) return text;
+    if (Buffer.from(chunk).includes(excerpt)) return text;
   }
   assert.fail(`the body ended without ${excerpt}: ${text}`);
 }
@@ -167,9 +167,12 @@ describe("Etcd.fetch", () => {
   it("holds back a watch that is not read, and loses no event", slow, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const events = await post(etcd, "/v3/watch", { body: watch });
-    for (let at = 0; at < 40; at++) await etcd.client.kv.put("k", "v".repeat(100_000));
+    const other = readUntil(await post(etcd, "/v3/watch", { body: watch }), "last");
+    for (let at = 0; at < 40; at++) await etcd.client.kv.put("k", "v".repeat(500_000));
     await etcd.client.kv.put("k", "last");
-    assert.ok(gaugeOf(etcd, "etcd_debugging_mvcc_events_total") < 20);
+    await other;
+    const unreadEvents = gaugeOf(etcd, "etcd_debugging_mvcc_events_total") - 41;
+    assert.ok(unreadEvents < 30, `${unreadEvents} events are queued`);
     assert.ok(keptBytesOf(etcd) > 0);
 
     assert.equal((await readUntil(events, "last")).match(/"mod_revision"/g)?.length, 41);

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster, flagsOf } from "../../framework/cluster/cluster.ts";
+import { freePort } from "../../framework/ports.ts";
 
 describe("a member whose peers never start", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
@@ -16,13 +17,16 @@ describe("a member whose peers never start", () => {
   }, async () => {
     const { members } = await Cluster.create({ dir, size: 2 });
     const member = members[0]!;
-    member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));
+    const metricsUrl = `http://127.0.0.1:${await freePort()}`;
+    member.start(
+      flagsOf(members, [`--listen-metrics-urls=${metricsUrl}`, "--snapshot-catchup-entries=1000"]),
+    );
     await eventually(
       "it is listening",
       () => member.log().includes('"now serving peer/client/metrics"'),
       despiteErrors,
     );
-    const responses = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);
+    const responses = ["/livez", "/health"].map(async (path) => (await fetch(metricsUrl + path)).status);
     assert.deepEqual(await Promise.all(responses), [200, 503]);
     await member.stop();
     const lines = member

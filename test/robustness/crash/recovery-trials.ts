@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
+import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import type { Report } from "../../framework/report.ts";
@@ -358,6 +359,8 @@ async function clusterCells(
   }
 }
 
+const statusOf = async ({ url }: ClusterMember) => (await ctl([`--endpoints=${url}`, "status"])).out;
+
 async function clusterLosses(check: Check): Promise<void> {
   await check("a member with a short WAL and a lagging one elect no leader", async (copies, member) => {
     const [, lagging, intact] = copies.cluster.members;
@@ -367,7 +370,7 @@ async function clusterLosses(check: Check): Promise<void> {
     await copies.startAll([member, lagging!]);
     // The two would have a leader after one or two campaigns.
     await lagging!.server!.logged(/(is starting a new election[\s\S]*){6}/);
-    assert.equal(await copies.cluster.leader(), undefined);
+    assert.equal((await statusOf(lagging!)).match(/: has no leader/g)?.length, 2);
     await copies.startAll([intact!]);
     await assertHealed(copies, all);
   });
@@ -379,7 +382,7 @@ async function clusterLosses(check: Check): Promise<void> {
       await copies.startAll([member, intact]);
       const namesWayOut = () => /waits for member \w+".*--force-new-cluster/.test(member.server!.log());
       await eventually("the way out is logged", namesWayOut, { timeoutMs: 30_000 });
-      assert.match(await (await fetch(`${member.url}/readyz`)).text(), /lost the end of its WAL/);
+      assert.match(await statusOf(member), /lost the end of its WAL/);
       await copies.cluster.close();
       assert.equal(await tryStart(copies, intact, { "force-new-cluster": true }), all);
       await put(intact, "later");
