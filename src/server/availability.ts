@@ -124,7 +124,8 @@ export class Availability {
   update(): void {
     const { log, settings, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (!this.#isBehind) this.#startedMs ??= nowMs;
+    // Winning an election is not enough: a new leader has yet to apply the last entries of its log.
+    if (log.lagMs <= requestTimeoutMs(settings)) this.#startedMs ??= nowMs;
 
     const absence = this.#checkAbsence(nowMs);
     const impairment = absence === undefined ? this.#currentImpairment() : "leaving";
@@ -153,7 +154,7 @@ export class Availability {
     for (const listener of this.#listeners) listener();
   }
 
-  /** A member with a fault stays open instead, because its clients may have to free space or read its data. */
+  /** A member with a fault stays open, because its clients may have to free space or read its data. */
   get #waitsForQuorum(): boolean {
     const { log, fault, opensWithoutLeader } = this.#options;
     if (this.#startedMs !== undefined || log.leader !== noMember) return false;
@@ -162,7 +163,7 @@ export class Availability {
 
   #describeWait(): string {
     const { log, missingPeers } = this.#options;
-    if (log.leader !== noMember) return "catching up with its leader";
+    if (log.leader !== noMember) return "catching up with the cluster";
 
     const names = missingPeers().toSorted().join(", ");
     return names === "" ? "waiting for a quorum" : `waiting for a quorum, with no connection to ${names}`;

@@ -60,7 +60,9 @@ describe("the client ports", () => {
       member.disconnected = [];
       assert.deepEqual(await holdAfter(100), [true, "waiting for a quorum"]);
       member.change({ leader: 1n as MemberId, isDispensable: true });
-      assert.deepEqual(await holdAfter(100), [true, "catching up with its leader"]);
+      assert.deepEqual(await holdAfter(100), [true, "catching up with the cluster"]);
+      member.change({ isLeader: true });
+      assert.deepEqual(await holdAfter(100), [true, "catching up with the cluster"]);
 
       member.recover();
       member.loseLeader();
