@@ -162,7 +162,7 @@ export const syncSites: readonly SyncSite[] = [
   {
     name: "backup-file",
     file: "lib/runtime/disk/new-file.ts",
-    code: "«this.handle.datasync()»",
+    code: "«syncData(this.handle.fd)»",
     neededIn: "ext4/backup",
   },
   {
