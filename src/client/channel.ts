@@ -27,7 +27,7 @@ export interface ChannelOptions {
   readonly loadTls?: ((signal: AbortSignal) => Promise<ConnectionOptions | undefined>) | undefined;
   /** Selects the HTTP proxy for a TCP endpoint. Default: all connections are direct. */
   readonly proxyFor?: ((endpoint: Endpoint) => HttpProxy | undefined) | undefined;
-  /** Lets a query of the state reach a member that is still starting: see transport/listen/operator-mark.ts. */
+  /** Lets the calls reach a member that is still starting: see transport/listen/operator-mark.ts. */
   readonly isOperator?: boolean | undefined;
   readonly keepAlive?: KeepAlive;
   /** Larger requests are rejected without being sent. Default: 2 MiB. */

@@ -22,7 +22,7 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   /**
    * URLs to listen on for clients; `[]` opens no port. By default, only a server with `memory` or
    * `listenPeerUrls` opens one: a free port on the loopback interface, which serves only loopback origins and
-   * host names, and those in `cors` and `hostWhitelist`. An explicit listener allows all by default, as in etcd.
+   * host names, and those in `cors` and `hostWhitelist`. An explicit listener has etcd's defaults.
    */
   readonly listenClientUrls?: string | readonly string[];
   /**

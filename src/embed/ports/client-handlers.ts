@@ -120,7 +120,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   return { served, health };
 }
 
-/** The handler of `Etcd.fetch`, which is created at its first request. Host names and TLS are the application's. */
+/** Creates the handler of `Etcd.fetch` at its first request. Host names and TLS are the application's. */
 function mountedHandlerOf(config: Config, http: HttpOptions): FetchHandler {
   const cors = config.explicit.includes("cors") ? config.cors : [];
   let handler: FetchHandler | undefined;

@@ -1,7 +1,6 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
 import { existsSync, rmSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
@@ -9,7 +8,7 @@ import { writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import { rm } from "../../lib/runtime/disk/claimed-files.ts";
+import { rm, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import type { DirClaim } from "../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";

@@ -183,7 +183,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
 
     // The status of a cancelled call, unless the response has started.
     this.#response.resolve(new Response(null, { status: 499 }));
-    // A truncated body must not look complete. An HTTP server would log the error, but cancels the body first.
+    // A truncated body must not look complete. A server would log the error, but cancels the body first.
     setImmediate(() => this.#output?.error(this.#source.signal.reason));
   };
 

@@ -1,5 +1,5 @@
 /**
- * Marks the connection of an operator's command that needs no quorum, such as `etclite ctl status`. A starting
+ * Marks the connection of a command that needs no quorum, such as `etclite ctl status`. A starting
  * member serves it while it holds those of applications, so the mark is in the first bytes that a client
  * sends: an ALPN protocol with TLS, and otherwise an HTTP/2 frame. Other servers ignore both.
  *
