@@ -87,6 +87,8 @@ export class Raft {
 
   /** Ticks for which a write has been in flight without any completing. */
   writeTicks = 0;
+  /** @see RawNode.leaderSinceTerm */
+  leaderSinceTerm: Term | undefined = undefined;
   /** Whether a pre-vote from the witness is awaited. */
   awaitsWitness = false;
   /** Whether the server is shutting down, so that a solo term would lock the peer out. */

@@ -74,6 +74,14 @@ export class RawNode {
   get isSolo(): boolean {
     return this.raft.tracker.isSolo;
   }
+  /**
+   * On a leader, the term since which it has only led or campaigned, and never followed. No other member has
+   * committed an entry in that term or a later one, up to `term`. It differs from `term` only after the
+   * elections that a leader with a witness calls itself (DESIGN.md, "Witness").
+   */
+  get leaderSinceTerm(): Term | undefined {
+    return this.raft.leaderSinceTerm;
+  }
   /** Whether the current leader supports fenced proposals (fence.ts). */
   get canFence(): boolean {
     return this.raft.role === "leader" || this.raft.followsEtclite;

@@ -11,6 +11,7 @@ export function becomeFollower(raft: Raft, term: Term, leader: MemberId): void {
   raft.reset(term);
   raft.role = "follower";
   raft.leader = leader;
+  raft.leaderSinceTerm = undefined;
   raft.config.logger.info(`${raft.name} became follower at term ${raft.term}`);
 }
 
@@ -42,6 +43,7 @@ export function becomeLeader(raft: Raft): void {
   raft.reset(raft.term);
   raft.role = "leader";
   raft.leader = raft.id;
+  raft.leaderSinceTerm ??= raft.term;
   raft.hasHadLeader = true;
   // Assume that the log contains an uncommitted configuration change, which could be at any index.
   raft.pendingConfIndex = log.last;

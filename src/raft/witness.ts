@@ -139,9 +139,16 @@ export function stepWitness(raft: Raft, { type, from, term, reject, context }: M
   return true;
 }
 
+/** Becomes a follower in `term` only to campaign at once, which does not count as stepping down. */
+function prepareCampaign(raft: Raft, term: Term): void {
+  const { leaderSinceTerm } = raft;
+  becomeFollower(raft, term, noMember);
+  raft.leaderSinceTerm = leaderSinceTerm;
+}
+
 /** Rule 1: the peer gets no vote request in this term. */
 function campaignSolo(raft: Raft): void {
-  becomeFollower(raft, (nextSoloTerm(raft) - 1) as Term, noMember);
+  prepareCampaign(raft, (nextSoloTerm(raft) - 1) as Term);
   becomeCandidate(raft);
   raft.randomizedElectionTicks = grantTimeouts * raft.config.electionTicks;
   sendToWitness(raft, MessageType.vote, raft.term);
@@ -188,7 +195,7 @@ function tickSoloLeader(raft: Raft, peer: Progress): void {
   if (peer.keptUpTicks < requiredTicks) return;
   if (!mayCampaign(raft) || raft.leadTransferee !== noMember) return;
 
-  becomeFollower(raft, raft.term, noMember);
+  prepareCampaign(raft, raft.term);
   hup(raft, "transfer");
 }
 
