@@ -190,8 +190,12 @@ export interface LogListener {
   needsEveryTick(): boolean;
   /** The leader, this member's role or the membership may have changed. */
   statusChanged(): void;
-  /** This member has become the leader and has applied all entries of earlier terms. */
-  leaderReady(): void;
+  /**
+   * This member has become the leader and has applied all entries of earlier terms.
+   * @param outageMs Set only if it has called the election itself as the leader, and no other member has been
+   * a ready leader since the previous call: the time since it last could confirm its leadership.
+   */
+  leaderReady(outageMs?: number): void;
   /** This member has reapplied the entries that it had before a restart. */
   replayed(): void;
   /** These proposed entries will never be appended. */

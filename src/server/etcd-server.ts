@@ -487,8 +487,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       tick: (nowMs, lateMs) => this.#tick(nowMs, lateMs),
       needsEveryTick: () => this.leases.needsEveryTick || this.#clusterVersions.mayChange,
       statusChanged: () => this.#statusChanged(),
-      leaderReady: () => {
-        this.leases.promote();
+      leaderReady: (outageMs) => {
+        this.leases.promote(outageMs);
         this.#clusterVersions.onLeaderReady();
       },
       replayed: () => this.#caughtUp.resolve(),

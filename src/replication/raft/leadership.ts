@@ -5,7 +5,7 @@
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
-import { noMember, type Term } from "../../lib/ids.ts";
+import { type MemberId, noMember, type Term } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -16,7 +16,10 @@ import type { RaftEnvironment } from "./options.ts";
 import { timeoutError } from "./timeout-error.ts";
 
 export interface LeadershipDependencies extends RaftEnvironment {
-  readonly node: Pick<RawNode, "role" | "term" | "leader" | "confState" | "tick">;
+  readonly node: Pick<
+    RawNode,
+    "role" | "term" | "leader" | "confState" | "tick" | "isSolo" | "leaderSinceTerm"
+  >;
   readonly cluster: Cluster;
   readonly peers: Connectivity;
 }
@@ -40,6 +43,9 @@ export class RaftLeadership {
   #fastForwardUntilMs = 0;
   /** When to fail the unapplied proposals that were sent to an earlier leader. */
   #failLostAtMs = Number.POSITIVE_INFINITY;
+  /** The last time at which this member could confirm its leadership, and its `leaderSinceTerm` then. */
+  #confirmedMs = 0;
+  #confirmedSinceTerm: Term | undefined;
 
   constructor(deps: LeadershipDependencies) {
     this.#deps = deps;
@@ -101,6 +107,35 @@ export class RaftLeadership {
   }
 
   /**
+   * Call when this leader has applied the first entry of its term. Returns the `outageMs` of
+   * `LogListener.leaderReady`.
+   */
+  endOutage(): number | undefined {
+    const { node, clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    const isReelected = node.leaderSinceTerm === this.#confirmedSinceTerm;
+    const outageMs = nowMs - this.#confirmedMs;
+
+    this.#confirmedMs = nowMs;
+    this.#confirmedSinceTerm = node.leaderSinceTerm;
+    return isReelected ? outageMs : undefined;
+  }
+
+  /** Records a heartbeat response. In a pair, that of the other voter confirms the leader. */
+  heartbeatAcknowledged(from: MemberId, term: Term): void {
+    const { node, cluster, clock } = this.#deps;
+    if (cluster.witnessId === undefined || !this.#isReadyLeader) return;
+
+    const isConfirmation = term === node.term && node.confState.voters.includes(from);
+    if (isConfirmation) this.#confirmedMs = clock.monotonicMs();
+  }
+
+  /** Whether this member is the leader, and has applied all entries of earlier terms. */
+  get #isReadyLeader(): boolean {
+    return this.isLeader && this.#appliedLeaderTerm === this.#deps.node.term;
+  }
+
+  /**
    * Returns the term before which pending proposals are considered lost, once per leader change; otherwise
    * undefined.
    *
@@ -127,8 +162,7 @@ export class RaftLeadership {
 
   /** Call after every change of role, leader or membership. */
   update(): void {
-    const { term } = this.#deps.node;
-    this.#isSoleVoterLeader = this.isSoleVoter && this.isLeader && this.#appliedLeaderTerm === term;
+    this.#isSoleVoterLeader = this.isSoleVoter && this.#isReadyLeader;
   }
 
   /** Returns the timeout error for a request that started at `startMs`. */
@@ -145,6 +179,9 @@ export class RaftLeadership {
 
   /** @see LogListener.tick */
   tick(nowMs: number, lateMs: number): void {
+    // A solo leader confirms itself.
+    if (this.#deps.node.isSolo && this.#isReadyLeader) this.#confirmedMs = nowMs;
+
     if (this.isLeader) this.#reportLateHeartbeats(this.#deps.settings.tickMs + lateMs);
     this.#fastForwardFirstElection(nowMs);
   }

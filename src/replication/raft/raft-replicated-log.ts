@@ -364,8 +364,12 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
 
   /** Handles a Raft message other than MsgSnap. */
   receive(message: Message): void {
-    if (message.to !== this.#cluster.localId || message.type === MessageType.snap) return;
-    if (!this.isRemoved(message.from) && this.witness.claims.admits(message)) this.#loop.receive(message);
+    const { type, from, to, term } = message;
+    if (to !== this.#cluster.localId || type === MessageType.snap) return;
+    if (this.isRemoved(from) || !this.witness.claims.admits(message)) return;
+
+    this.#loop.receive(message);
+    if (type === MessageType.heartbeatResp) this.#leadership.heartbeatAcknowledged(from, term);
   }
 
   /**
@@ -472,7 +476,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     if (!this.#leadership.entryApplied(term)) return;
     this.#statusChanged();
     if (!this.isLeader || term !== this.term) return;
-    this.#listener.leaderReady();
+    this.#listener.leaderReady(this.#leadership.endOutage());
     this.reconfiguration.newLearners.leaderReady();
     this.reconfiguration.repeatPromotions();
   }

@@ -102,11 +102,11 @@ export class LeaseManager {
     }
   }
 
-  /** Call when this member is the leader and has applied all entries of earlier terms. */
-  promote(): void {
+  /** @see LogListener.leaderReady */
+  promote(outageMs: number | undefined): void {
     const { lessor, settings, scheduler, onFatal } = this.#options;
     scheduler.run(
-      lessor.promote(this.nowMs(), electionTimeoutMs(settings), settings.leaseCheckpointMs),
+      lessor.promote(this.nowMs(), electionTimeoutMs(settings), settings.leaseCheckpointMs, outageMs),
       () => {},
       onFatal,
       () => false,

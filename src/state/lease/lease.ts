@@ -10,7 +10,7 @@ export interface Lease {
   remainingTtlSeconds: number;
 
   // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
-  // epoch.
+  // epoch. After a re-election, the next epoch starts from `deadlineMs`.
   epoch: number;
   deadlineMs: number;
   expiry: HeapEntry<Lease> | undefined;

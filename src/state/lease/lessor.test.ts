@@ -96,6 +96,73 @@ describe("grant", () => {
   });
 });
 
+describe("a re-election", () => {
+  const remaining = (lessor: Lessor, nowMs: number) => lessor.timeToLive(id(1), nowMs)?.remainingSeconds;
+  const reelect = (lessor: Lessor, nowMs: number, outageMs: number) =>
+    finish(lessor.promote(nowMs, 1_000, checkpointMs, outageMs));
+
+  it("postpones the latest deadline by each outage", () => {
+    const lessor = granted(leader(), 10);
+    lessor.renew(id(1), 2_000);
+    for (const nowMs of [6_000, 9_000]) {
+      lessor.demote();
+      reelect(lessor, nowMs, 1_500);
+    }
+    assert.deepEqual(lessor.expired(14_999, 10).leases, []);
+    assert.deepEqual(lessor.expired(15_000, 10).leases, [id(1)]);
+  });
+
+  it("saves a lease whose deadline passed during the outage, but not before it", () => {
+    const lessor = granted(leader(), 10, 8);
+    assert.equal(lessor.expired(10_500, 10).leases.length, 2);
+    lessor.demote();
+    reelect(lessor, 11_000, 2_000);
+    assert.deepEqual(lessor.expired(11_000, 10).leases, [id(2)]);
+    assert.equal(lessor.renew(id(1), 11_000).kind, "renewed");
+  });
+
+  it("gives no more than a new leader would", () => {
+    const lessor = granted(leader(), 10);
+    lessor.demote();
+    reelect(lessor, 5_000, 3_600_000);
+    assert.equal(remaining(lessor, 5_000), 11);
+  });
+
+  const withoutDeadline: Record<string, (lessor: Lessor) => void> = {
+    "was granted again in between": (lessor) => {
+      lessor.revoke(id(1));
+      granted(lessor, 10);
+    },
+    "was loaded from a snapshot": (lessor) => {
+      const [row] = lessor.checkpoint([{ id: id(1), remainingTtlSeconds: 0 }]);
+      finish(lessor.load([[row!.key, row!.value!]]));
+    },
+    "the previous promotion had not reached": (lessor) => {
+      lessor.promote(7_000, 1_000);
+      lessor.demote();
+    },
+  };
+  for (const [name, change] of Object.entries(withoutDeadline)) {
+    it(`gives the full TTL to a lease that ${name}`, () => {
+      const lessor = granted(leader(), 10);
+      lessor.demote();
+      change(lessor);
+      reelect(lessor, 8_000, 100);
+      assert.equal(remaining(lessor, 8_000), 11);
+    });
+  }
+
+  it("still resets a checkpoint that was applied in between", () => {
+    const lessor = granted(leader(), 60);
+    const { checkpoints } = lessor.dueCheckpoints(30_000, 1);
+    lessor.demote();
+    lessor.checkpoint(checkpoints);
+    reelect(lessor, 33_000, 1_000);
+    assert.equal(remaining(lessor, 33_000), 28);
+    assert.deepEqual(lessor.renew(id(1), 33_000), { kind: "renewed", ttlSeconds: 60, clearFirst: true });
+  });
+});
+
 describe("deadlines", () => {
   it("are tracked only on the leader", () => {
     const lessor = granted(new Lessor({ minTtlSeconds: 2 }), 10);

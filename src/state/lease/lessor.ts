@@ -202,11 +202,20 @@ export class Lessor {
    * checkpointed or full TTL plus `extendMs` (an election timeout), which gives its owner time to find the
    * new leader. `checkpointMs` is the interval between checkpoints of a lease; by default there are none.
    *
+   * With `outageMs`, a lease instead keeps its deadline from the previous promotion, postponed by that time,
+   * if that is earlier. Pass it only if no other member can have renewed a lease in between.
+   *
    * The promotion takes effect immediately. The returned steps add the leases to the heaps that `expired`
    * reads, and stop early after a demotion.
    */
-  promote(nowMs: number, extendMs: number, checkpointMs = Number.POSITIVE_INFINITY): Steps<void> {
-    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs, checkpointMs });
+  promote(
+    nowMs: number,
+    extendMs: number,
+    checkpointMs = Number.POSITIVE_INFINITY,
+    outageMs?: number,
+  ): Steps<void> {
+    const promotion = { nowMs, extendMs, checkpointMs, outageMs };
+    const primary = new Primary(this.#primaryOptions, ++this.#epoch, promotion);
     this.#primary = primary;
     return this.#adoptAll(primary);
   }

@@ -1,6 +1,6 @@
 /**
  * The leader-only part of the lessor, which tracks deadlines. Each promotion creates a `Primary`, and the
- * demotion discards it with all its deadlines.
+ * demotion discards it. The deadlines stay in the leases, where only a re-elected leader reads them.
  *
  * A heap key may be earlier than the time it represents, but never later. A renewal only moves the lease's
  * deadline; a stale key is corrected when it reaches the head of its heap. The cost of a renewal is therefore
@@ -39,15 +39,18 @@ export interface Promotion {
   readonly extendMs: number;
   /** The interval between checkpoints of a lease. Infinite if there are none. */
   readonly checkpointMs: number;
+  /** The time to add to the deadlines of the previous epoch. Undefined if they are no longer valid. */
+  readonly outageMs: number | undefined;
 }
 
 export class Primary {
   readonly #options: PrimaryOptions;
-  /** Non-zero, and different from the epoch of every earlier `Primary`. */
+  /** One more than the epoch of the previous `Primary`; the first is 1. */
   readonly #epoch: number;
   /** The time from which the remaining TTLs of inherited leases are counted. */
   readonly #baseMs: number;
   readonly #checkpointMs: number;
+  readonly #outageMs: number | undefined;
   readonly #expiry = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
   #windowStartMs: number;
@@ -58,6 +61,7 @@ export class Primary {
     this.#epoch = epoch;
     this.#baseMs = times.nowMs + times.extendMs;
     this.#checkpointMs = times.checkpointMs;
+    this.#outageMs = times.outageMs;
     this.#windowStartMs = times.nowMs;
   }
 
@@ -149,7 +153,12 @@ export class Primary {
   }
 
   #inheritedDeadline(lease: Lease): number {
-    return this.#baseMs + recordedSeconds(lease) * 1000;
+    const restartedMs = this.#baseMs + recordedSeconds(lease) * 1000;
+    const hasPreviousDeadline = lease.epoch !== 0 && lease.epoch === this.#epoch - 1;
+    if (this.#outageMs === undefined || !hasPreviousDeadline) return restartedMs;
+
+    // The outage may include a process pause of any length, which the lease clock has already left out.
+    return Math.min(lease.deadlineMs + this.#outageMs, restartedMs);
   }
 
   #track(lease: Lease, deadlineMs: number, nowMs: number): void {
