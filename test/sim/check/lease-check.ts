@@ -20,6 +20,7 @@ interface Held {
 export class LeaseCheck {
   readonly #truth: Truth;
   readonly #held = new Map<LeaseId, Held>();
+  readonly #outages: { readonly fromMs: number; readonly toMs: number }[] = [];
   #checkedCount = 0;
   renewals = 0;
   expiries = 0;
@@ -58,6 +59,14 @@ export class LeaseCheck {
     this.#check(held);
   }
 
+  /**
+   * Records a period without renewals that an election has ended. It must not count against any lease.
+   * Periods must be recorded in order, and must not overlap.
+   */
+  outage(fromMs: number, toMs: number): void {
+    this.#outages.push({ fromMs, toMs });
+  }
+
   revokeRequested(id: LeaseId): void {
     const held = this.#held.get(id);
     if (held !== undefined) held.revokeRequested = true;
@@ -78,7 +87,12 @@ export class LeaseCheck {
   #check(held: Held): void {
     const endMs = this.#truth.revokedAtMs.get(held.id);
     if (endMs === undefined || held.revokeRequested) return;
-    const earliestMs = held.aliveFromMs + held.ttlMs * (1 - clockError) - clockAheadMs;
+
+    let earliestMs = held.aliveFromMs + held.ttlMs * (1 - clockError) - clockAheadMs;
+    for (const { fromMs, toMs } of this.#outages) {
+      const wasAlive = held.aliveFromMs <= fromMs && fromMs < earliestMs;
+      if (wasAlive) earliestMs += (toMs - fromMs) * (1 - clockError);
+    }
     if (endMs >= earliestMs) return;
     throw new Violation(
       "leases never expire early",

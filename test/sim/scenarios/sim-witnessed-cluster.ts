@@ -1,7 +1,7 @@
 /** Two members and a witness that is 50 ms away, with default timeouts. */
 import assert from "node:assert/strict";
 import type { RaftServer } from "../../../src/server/raft-server.ts";
-import { SimCluster } from "../world/sim-cluster.ts";
+import { SimCluster, type SimClusterOptions } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
@@ -15,13 +15,14 @@ export class SimWitnessedCluster {
   readonly cluster: SimCluster;
   readonly client: ClusterClient;
 
-  constructor(seed = 1, isAuto = false) {
+  constructor(seed = 1, isAuto = false, options: Partial<SimClusterOptions> = {}) {
     this.cluster = new SimCluster({
       seed,
       size: 2,
       isAuto,
       hasWitness: true,
       log: (line) => this.logs.push(line),
+      ...options,
     });
     this.client = new ClusterClient(this.cluster);
   }
@@ -65,8 +66,8 @@ export class SimWitnessedCluster {
 
 const putOfK = Uint8Array.of(0x0a, 1, 0x6b);
 
-export async function started(seed = 1, isAuto = false) {
-  const pair = new SimWitnessedCluster(seed, isAuto);
+export async function started(seed = 1, isAuto = false, options: Partial<SimClusterOptions> = {}) {
+  const pair = new SimWitnessedCluster(seed, isAuto, options);
   const { cluster, client } = pair;
   cluster.startAll();
   const roles = await pair.redundant();

@@ -355,7 +355,7 @@ describe("a pair with a witness", () => {
         await cluster.until("a leader", () => cluster.leader !== undefined);
       }
 
-      // A solo term ends within 9 s, and the next one starts the TTL again.
+      // The last change of leader has started the TTL again.
       for (let round = 0; round < 4; round++) {
         await cluster.run(8_000);
         await renew();
