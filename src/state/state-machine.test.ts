@@ -9,6 +9,7 @@ import { silentLogger as logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { finish } from "../lib/steps.ts";
 import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
+import type { Backend } from "../storage/backend/backend.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { openState } from "./load-state.ts";
 import type { Member } from "./membership/member.ts";
@@ -44,8 +45,9 @@ function setUp(storeLimits: StoreWriterLimits = settings.storeLimits) {
     random64: () => 0n,
   };
   const machine = new StateMachine(options, { failed: assert.ifError });
-  machine.attach({ applyConfChange: () => emptyConfState });
-  return { machine, clock, stores };
+  const log = { isFull: false };
+  machine.attach({ applyConfChange: () => emptyConfState, isLogFull: () => log.isFull });
+  return { machine, clock, stores, log, diskSpace: options.diskSpace };
 }
 
 /** Returns a state machine that has switched to a snapshot's store, and loads it in the next iteration. */
@@ -95,6 +97,87 @@ it("a member that has joined defragments only a database that is mostly free", a
   };
   assert.equal(await sizeAfter(8e6, 5e6), 8e6);
   assert.equal(await sizeAfter(8e6, 1e6), 1e6);
+});
+
+describe("the backend's pacing", () => {
+  function putAt(index: number) {
+    const body = toBinary("PutRequest", { key: Uint8Array.of(index), value: new Uint8Array(100) });
+    const data = encodeRaftRequest({ id: 1n, username: "", authRevision: 0 }, put.field, body);
+    return { type: EntryType.normal, term: 1 as Term, index: index as RaftIndex, data };
+  }
+
+  /** Returns a function that reports whether `backend` is paced. */
+  function observePacing(backend: Backend): () => boolean {
+    let suspensions = 0;
+    backend.suspendPacing = () => {
+      suspensions++;
+      return () => void suspensions--;
+    };
+    return () => suspensions === 0;
+  }
+
+  function start() {
+    const parts = setUp();
+    const { machine, stores } = parts;
+    const applyPut = () => machine.apply([putAt(machine.appliedIndex + 1)]);
+    return { ...parts, applyPut, isPaced: observePacing(stores.current) };
+  }
+
+  it("is suspended while a proposal waits for the disk's admission", () => {
+    const { machine, isPaced } = start();
+    for (const count of [1, 0, 0, 1]) {
+      machine.storage.admission.admit = () => count;
+      assert.equal(machine.admit([putAt(1)]), count);
+      assert.equal(isPaced(), count === 1);
+    }
+  });
+
+  it("continues while a full disk rejects proposals", () => {
+    const { machine, diskSpace, isPaced } = start();
+    Object.defineProperty(diskSpace, "isFull", { value: true });
+    machine.storage.admission.admit = () => 0;
+    machine.admit([putAt(1)]);
+    assert.ok(isPaced());
+  });
+
+  it("is suspended while proposals wait for a memtable, even if they are never offered again", async () => {
+    const { machine, applyPut, isPaced } = start();
+    while (machine.storage.store.overlayBytes <= 0.6 * settings.storeLimits.overlayBytesMax) applyPut();
+    assert.ok(isPaced());
+
+    const waiting = Array.from({ length: 1000 }, () => putAt(1));
+    assert.ok(machine.admit(waiting) < waiting.length);
+    assert.ok(!isPaced());
+
+    await machine.storage.writer.flush();
+    assert.ok(isPaced());
+  });
+
+  it("is suspended whenever a leader's entries fill the overlay", async () => {
+    const { machine, applyPut, isPaced } = start();
+    for (let round = 0; round < 2; round++) {
+      while (machine.storage.writer.hasCapacity) applyPut();
+      assert.ok(!isPaced());
+
+      await machine.storage.writer.flush();
+      assert.ok(isPaced());
+    }
+  });
+
+  it("is suspended while the log is full, also in the store of a snapshot", async () => {
+    const { machine, stores, log, isPaced } = start();
+    log.isFull = true;
+    machine.updatePacing();
+    assert.ok(!isPaced());
+
+    const isNextPaced = observePacing(await stores.createNext());
+    await machine.commitRestore(() => machine.updatePacing());
+    assert.ok(!isNextPaced());
+
+    log.isFull = false;
+    machine.updatePacing();
+    assert.ok(isNextPaced());
+  });
 });
 
 describe("a backlog of transactions that each span several iterations", () => {

@@ -136,6 +136,10 @@ export class StateMachine {
   #source: EntrySource | undefined;
   #storage: Storage;
   #isStopped = false;
+  /** Whether the last `admit` held back a proposal for the disk's space or the overlay's. */
+  #isProposalWaiting = false;
+  /** Set while the backend's pacing is suspended. */
+  #resumePacing: (() => void) | undefined;
   /** Stores that were replaced and are being closed. */
   readonly #retiring = new Set<Promise<void>>();
 
@@ -221,8 +225,16 @@ export class StateMachine {
       quotaLeftBytes: () => observer.quotaLeftBytes?.() ?? Number.POSITIVE_INFINITY,
       isBehind: () => this.#source?.isBehind?.() ?? false,
       isSoleVoter: () => this.cluster.voters().length === 1,
-      onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
-      onWritten: (index) => this.#source?.entriesWritten?.(index),
+      onBackpressure: (isOn) => {
+        this.#source?.setBackpressure?.(isOn);
+        this.updatePacing();
+      },
+      onWritten: (index) => {
+        this.#source?.entriesWritten?.(index);
+        // The proposal may have expired. If not, it is offered again.
+        this.#isProposalWaiting = false;
+        this.updatePacing();
+      },
       onCorruptWrite: observer.corruptWrite?.bind(observer) ?? ((error) => observer.failed(error)),
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space. Their entries are still in the log.
@@ -257,9 +269,33 @@ export class StateMachine {
    */
   admit(entries: readonly Entry[], pendingBytes = 0): number {
     if (this.#source?.isLogFull?.()) return 0;
+
     const { admission, writer } = this.#storage;
-    const count = Math.min(admission.admit(entries, pendingBytes), this.#watches.admit(entries.length));
-    return writer.admit(count < entries.length ? entries.slice(0, count) : entries);
+    const deliverable = Math.min(this.#watches.admit(entries.length), entries.length);
+    const fitting = Math.min(admission.admit(entries, pendingBytes), deliverable);
+    const count = writer.admit(fitting < entries.length ? entries.slice(0, fitting) : entries);
+
+    // A full disk rejects proposals instead.
+    this.#isProposalWaiting = count < deliverable && !this.#options.diskSpace.isFull;
+    this.updatePacing();
+    return count;
+  }
+
+  /**
+   * The backend paces its writes for the sake of new entries, so nothing is paced while entries wait for the
+   * backend. A full overlay or log also holds back the entries of peers, which never pass `admit`.
+   * Call when `EntrySource.isLogFull` may have changed.
+   */
+  updatePacing(): void {
+    const { backend, writer } = this.#storage;
+    const isAwaited = this.#isProposalWaiting || !writer.hasCapacity || this.#source?.isLogFull?.();
+    if (isAwaited) {
+      this.#resumePacing ??= backend.suspendPacing?.();
+      return;
+    }
+
+    this.#resumePacing?.();
+    this.#resumePacing = undefined;
   }
 
   /**
@@ -345,6 +381,7 @@ export class StateMachine {
     }
     if (this.#isStopped) return backend.close();
     this.#storage = this.#openStorage(backend, store);
+    this.#resumePacing = undefined;
     this.#context.store = store;
     this.watchHub.restore(store);
     this.#observer.stateReplaced?.();

@@ -133,6 +133,7 @@ class Member {
       machine: {
         proposals: this.#proposals,
         watchHub: { counts: this.watchCounts },
+        updatePacing: ignore,
         admit: (entries: Entry[]) => entries.length,
         apply: (entries: Entry[]) => this.#apply(entries),
         whenApplied: (_index: number, applied: () => void) => applied(),

@@ -20,7 +20,7 @@ import { RaftLoop } from "./raft-loop.ts";
 const MiB = 1024 * 1024;
 const [follower, leader] = [1n, 2n] as [MemberId, MemberId];
 
-function startFollower() {
+function startFollower(updatePacing = () => {}) {
   const config = { id: follower, electionTicks: 10, heartbeatTicks: 1, logger: silentLogger };
   const confState = { ...emptyConfState, voters: [follower, leader] };
   const node = new RawNode({ ...config, randomBelow: () => 0 }, { ...freshStart, confState });
@@ -38,6 +38,7 @@ function startFollower() {
       proposals,
       watchHub: { counts: { streams: 0 } },
       apply: ignore,
+      updatePacing,
       admit: (entries: Entry[]) => entries.length,
     } as unknown as StateMachine,
     tickMs: 100,
@@ -75,6 +76,14 @@ function startFollower() {
 }
 
 const bytesOf = ({ entries }: Message): number => entries.reduce((sum, { data }) => sum + data.length, 0);
+
+it("a follower without clients updates the backend's pacing, because appends can fill its log", () => {
+  let isUpdated = false;
+  startFollower(() => {
+    isUpdated = true;
+  });
+  assert.ok(isUpdated);
+});
 
 describe("forwarded proposals", () => {
   it("are sent in order, in size-limited batches, and wait for earlier ones", () => {

@@ -274,6 +274,7 @@ export class RaftLoop {
         while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
       } while (this.#needsRerun);
       this.#throttleAppends();
+      this.#options.machine.updatePacing();
     } catch (error) {
       this.#fail(error);
     } finally {

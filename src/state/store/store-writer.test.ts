@@ -3,7 +3,6 @@ import { describe, it } from "node:test";
 import { emptyPutRequest } from "../../codec/put.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { eventually } from "../../lib/testing/eventually.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import type { SealedMemtable } from "../../storage/backend/backend.ts";
 import { BackendIoError } from "../../storage/backend/errors.ts";
@@ -16,12 +15,6 @@ class HeldBackend extends MemoryBackend {
   complete: (error?: Error) => Promise<void> = async () => {};
   /** Applied index of the last memtable passed to `write`. */
   lastIndex = 0;
-  suspensions = 0;
-
-  suspendPacing(): () => void {
-    this.suspensions++;
-    return () => void this.suspensions--;
-  }
 
   override write(memtable: SealedMemtable): Promise<void> {
     this.lastIndex = memtable.appliedIndex;
@@ -73,12 +66,7 @@ function setUp(
     store.applyCompaction(revision as Revision, ++index as RaftIndex, 1 as Term);
     writer.applied();
   };
-  const drain = () =>
-    eventually("the overlay is empty", async () => {
-      await backend.complete();
-      return store.overlayBytes === 0;
-    });
-  return { backend, store, writer, clock, fatal, put, compact, drain };
+  return { backend, store, writer, clock, fatal, put, compact };
 }
 
 const entry: Entry = {
@@ -219,33 +207,6 @@ describe("StoreWriter", () => {
     assert.equal(writer.admit(waiting), 0, "the overlay is full");
     await writer.halt();
     await backend.complete();
-  });
-
-  it("suspends the backend's pacing while proposals wait for a memtable", async () => {
-    const { backend, store, writer, clock, put, drain } = setUp();
-    while (store.overlayBytes <= 0.6 * defaultLimits.overlayBytesMax) put();
-    await clock.advance(100);
-    assert.equal(writer.admit([entry]), 1);
-    assert.equal(backend.suspensions, 0);
-
-    const waiting = Array.from({ length: 1000 }, () => entry);
-    assert.ok(writer.admit(waiting) < waiting.length);
-    assert.ok(writer.admit(waiting) < waiting.length);
-    assert.equal(backend.suspensions, 1);
-
-    await drain();
-    assert.equal(backend.suspensions, 0);
-  });
-
-  it("suspends the backend's pacing whenever a leader's entries fill the overlay", async () => {
-    const { backend, writer, put, drain } = setUp();
-    for (let round = 0; round < 2; round++) {
-      while (writer.hasCapacity) put();
-      assert.equal(backend.suspensions, 1);
-
-      await drain();
-      assert.equal(backend.suspensions, 0);
-    }
   });
 
   it("admits a bounded amount of further proposals after a single large entry", async () => {

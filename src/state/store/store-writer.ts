@@ -113,8 +113,6 @@ export class StoreWriter {
   #isWaiting = false;
   #writeStartMs = Number.NEGATIVE_INFINITY;
   #full = false;
-  /** Set from when entries have to wait for the backend until the overlay is half empty again. */
-  #resumePacing: (() => void) | undefined;
   /**
    * Overlay bytes added by a single large entry, such as a deletion of all keys. They do not count against
    * the limit, so that other writers need not wait for them to be written.
@@ -153,9 +151,7 @@ export class StoreWriter {
     const capacityBytes = limits.overlayBytesMax + this.#largeBytes - store.overlayBytes;
     if (!this.#writing || capacityBytes > limits.overlayBytesMax / 2) return entries.length;
 
-    const count = this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
-    if (count < entries.length) this.#suspendPacing();
-    return count;
+    return this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
   }
 
   /**
@@ -181,11 +177,6 @@ export class StoreWriter {
     this.#applyWait = undefined;
   }
 
-  /** The backend paces its writes for the sake of new entries, but these are now waiting for those writes. */
-  #suspendPacing(): void {
-    this.#resumePacing ??= this.#options.backend.suspendPacing?.();
-  }
-
   /** Call after entries are applied. */
   applied(): void {
     const { store, limits } = this.#options;
@@ -196,7 +187,6 @@ export class StoreWriter {
     if (addedBytes > limits.overlayBytesMax / 4) this.#largeBytes = Math.max(this.#largeBytes, addedBytes);
     if (!this.#full && overlayBytes > limits.overlayBytesMax + this.#largeBytes) {
       this.#full = true;
-      this.#suspendPacing();
       this.#options.onFull();
     }
     if (this.#writing || this.#stopped) return;
@@ -397,10 +387,9 @@ export class StoreWriter {
     onWritten(applied);
     if (store.overlayBytes <= limits.overlayBytesMax / 2) {
       this.#largeBytes = 0;
-      this.#resumePacing?.();
-      this.#resumePacing = undefined;
-      if (this.#full) onCapacity();
+      const wasFull = this.#full;
       this.#full = false;
+      if (wasFull) onCapacity();
     }
     if (this.#full || this.#holdWaiters.length > 0) this.#write();
     else if (store.overlayBytes > 0) this.applied();
