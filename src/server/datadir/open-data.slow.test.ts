@@ -14,8 +14,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { EntryType } from "../../codec/raftpb/entry.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
+import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { MissingDiskError } from "../../lib/runtime/files/mounts.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -67,6 +69,20 @@ describe("a data directory", () => {
       await close(data);
     }
   }
+
+  it("reports the syncs of its WAL to the caller and to background writers", async () => {
+    const data = await open(join(root, "activity"));
+    let syncs = 0;
+    const { wal } = await data.openWal({ metadata: etcdMetadata, onSync: () => syncs++ }, 0 as RaftIndex);
+
+    const startMs = Date.now();
+    const entry = { type: EntryType.normal, term: 1 as Term, index: 1 as RaftIndex, data: new Uint8Array() };
+    await new Promise((resolve) => wal.save({ entries: [entry], mustSync: true }, resolve));
+    await wal.close();
+    await close(data);
+    assert.ok(syncs > 0);
+    assert.ok(walActivity.idleMs <= Date.now() - startMs);
+  });
 
   it("has member/wal only once it has a WAL, wherever that is", async () => {
     for (const walDir of ["", join(root, "late-wal")]) {

@@ -11,6 +11,7 @@ import { LostDataError } from "../../lib/lost-data-error.ts";
 import { rm, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import type { DirClaim } from "../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { requireDisks } from "../../lib/runtime/files/mounts.ts";
@@ -174,6 +175,10 @@ async function openLocked(
           ...options,
           dir: paths.log,
           sync: !config.unsafeNoFsync,
+          onSync: (seconds) => {
+            walActivity.recordSync();
+            options.onSync?.(seconds);
+          },
           onWarning: (message, fields) => logger.at("wal").warn(message, fields as LogFields),
           whenFull: (error) => diskMonitor.whenFull(error),
         };

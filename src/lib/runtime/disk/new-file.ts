@@ -17,6 +17,7 @@ import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memor
 import { writeAll } from "./disk.ts";
 import { syncData } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
+import { walActivity } from "./wal-activity.ts";
 
 /** The largest block size of any drive. */
 const blockBytes = 4096;
@@ -44,7 +45,7 @@ export class NewFile {
   /** For changing the owner and the mode. */
   readonly handle: FileHandle;
   readonly #direct: Direct | undefined;
-  readonly #pacer = new DiskPacer();
+  readonly #pacer = new DiskPacer(walActivity);
   #bufferedBytes = 0;
   /** File offset of the next write. */
   #position = 0;
@@ -109,14 +110,13 @@ export class NewFile {
   async #writePaced(fd: number, blocks: Uint8Array): Promise<number> {
     let written = 0;
     while (written < blocks.length) {
-      const chunk = blocks.subarray(written, written + this.#pacer.chunkBytes);
+      const chunk = blocks.subarray(written, written + this.#pacer.nextBytes());
       const startMs = performance.now();
       const count = await writeBlocks(fd, chunk, this.#position + written);
       written += count;
       if (count < chunk.length) break;
 
       const tookMs = performance.now() - startMs;
-      this.#pacer.measured(count, tookMs);
       const pauseMs = this.#pacer.pauseAfter(count, tookMs);
       if (pauseMs > 0) await sleep(pauseMs);
     }

@@ -5,8 +5,9 @@
  * This makes nothing durable, so every sync stays where it is, and merely has less left to write. It needs
  * Linux's sync_file_range(2), and therefore Bun or Deno.
  */
-import { chunkBytesMax, DiskPacer } from "../../disk-pacer.ts";
+import { DiskPacer, diskPageBytes } from "../../disk-pacer.ts";
 import { openLibc } from "../libc.ts";
+import { WalActivity } from "./wal-activity.ts";
 
 /** sync_file_range(2). Returns 0 or -1. */
 export type SyncFileRange = (fd: number, offset: number, bytes: number, flags: number) => number;
@@ -20,22 +21,38 @@ const writeAndWait = 7;
  */
 export type Priority = "low" | "equal" | "high";
 
-export interface DirtyRange {
-  /** File offsets, [start, end). */
-  readonly start: number;
-  readonly end: number;
-  /** A lower bound of the dirty bytes in the range, from which the disk's speed is measured. Default 0. */
-  readonly dirtyBytes?: number;
+/** The changed parts of a file. A chunk counts only these, however far apart they are. */
+export class DirtyPages {
+  readonly #numbers = new Set<number>();
+
+  get bytes(): number {
+    return this.#numbers.size * diskPageBytes;
+  }
+
+  /** Adds the pages that contain the file offsets [start, end). */
+  add(start: number, end: number): this {
+    const first = Math.floor(start / diskPageBytes);
+    for (let number = first; number * diskPageBytes < end; number++) this.#numbers.add(number);
+    return this;
+  }
+
+  /** Returns the file offsets of the pages, in ascending order. */
+  offsets(): Float64Array {
+    return Float64Array.from(this.#numbers, (number) => number * diskPageBytes).sort();
+  }
 }
 
 /** Resolves to undefined where the system call cannot be made. */
-export async function loadWriteBack(suspensions?: SharedArrayBuffer): Promise<WriteBack | undefined> {
+export async function loadWriteBack(
+  suspensions?: SharedArrayBuffer,
+  pacer?: DiskPacer,
+): Promise<WriteBack | undefined> {
   if (process.platform !== "linux") return undefined;
 
   const libc = await openLibc({
     sync_file_range: { parameters: ["i32", "u64", "u64", "u32"], result: "i32" },
   }).catch(() => undefined);
-  return libc && new WriteBack(libc.sync_file_range, suspensions);
+  return libc && new WriteBack(libc.sync_file_range, suspensions, pacer);
 }
 
 /**
@@ -46,7 +63,12 @@ export async function loadWriteBack(suspensions?: SharedArrayBuffer): Promise<Wr
 export function suspendWriteBack(suspensions: SharedArrayBuffer): () => void {
   const count = new Int32Array(suspensions);
   Atomics.add(count, 0, 1);
+  Atomics.notify(count, 0);
   return () => void Atomics.sub(count, 0, 1);
+}
+
+export function isWriteBackSuspended(suspensions: SharedArrayBuffer): boolean {
+  return Atomics.load(new Int32Array(suspensions), 0) !== 0;
 }
 
 export class WriteBack {
@@ -54,11 +76,16 @@ export class WriteBack {
   /** The total duration of all calls of `write`. */
   waitedMs = 0;
   readonly #syncFileRange: SyncFileRange;
-  readonly #pacer = new DiskPacer();
+  readonly #pacer: DiskPacer;
   readonly #suspensions: Int32Array;
 
   /** @param suspensions Four bytes, in which `suspendWriteBack` counts. */
-  constructor(syncFileRange: SyncFileRange, suspensions = new SharedArrayBuffer(4)) {
+  constructor(
+    syncFileRange: SyncFileRange,
+    suspensions = new SharedArrayBuffer(4),
+    pacer = new DiskPacer(new WalActivity()),
+  ) {
+    this.#pacer = pacer;
     this.#suspensions = new Int32Array(suspensions);
     this.#syncFileRange = syncFileRange;
   }
@@ -69,34 +96,36 @@ export class WriteBack {
   }
 
   /**
-   * Blocks the thread, so do not call it on the main thread.
+   * Leaves pages that fit one chunk to the sync. Blocks the thread, so do not call it on the main thread.
    * @throws Error with the code EIO. Treat it as a failed sync: the data may be lost, and the next sync may
    *   not report that.
    */
-  write(fd: number, { start, end, dirtyBytes = 0 }: DirtyRange): void {
+  write(fd: number, pages: DirtyPages): void {
+    if (this.fitsOneChunk(pages.bytes)) return;
+
     // Without flags the call does no I/O, so it fails only if the kernel lacks it or a sandbox forbids it.
     const isSupported = this.#syncFileRange(fd, 0, 0, 0) === 0;
     if (!isSupported) return;
 
-    const isMeasurable = !this.fitsOneChunk(dirtyBytes);
-    let busyMs = 0;
-    for (let at = start; at < end; ) {
+    const offsets = pages.offsets();
+    this.#pacer.start();
+    for (let at = 0; at < offsets.length; ) {
       if (Atomics.load(this.#suspensions, 0) !== 0) return;
 
-      const bytes = this.priority === "high" ? chunkBytesMax : this.#pacer.chunkBytes;
+      const bytes = this.#pacer.nextBytes(this.priority === "high");
+      const chunk = offsets.subarray(at, at + bytes / diskPageBytes);
+      const start = chunk[0]!;
+      const end = chunk.at(-1)! + diskPageBytes;
+      at += chunk.length;
+
       const startMs = performance.now();
-      const result = this.#syncFileRange(fd, at, bytes, writeAndWait);
+      const result = this.#syncFileRange(fd, start, end - start, writeAndWait);
       if (result !== 0) throw writeBackError();
 
-      const tookMs = performance.now() - startMs;
-      busyMs += tookMs;
-      at += bytes;
-
-      const pauseMs = this.#pacer.pauseAfter(bytes, tookMs);
+      const pauseMs = this.#pacer.pauseAfter(chunk.length * diskPageBytes, performance.now() - startMs);
       if (this.priority === "low" && pauseMs > 0) Atomics.wait(this.#suspensions, 0, 0, pauseMs);
       this.waitedMs += performance.now() - startMs;
     }
-    if (isMeasurable) this.#pacer.measured(dirtyBytes, busyMs);
   }
 }
 

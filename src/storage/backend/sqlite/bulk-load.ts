@@ -1,12 +1,11 @@
 /**
- * Paces the fsyncs of a bulk load, which writes directly to the database file without a WAL. Data is
- * synced in chunks with pauses in between, because a Raft WAL on the same disk is synced for every response
- * and would queue behind it.
+ * Syncs a bulk load, which writes directly to the database file without a WAL. Each batch is synced, because
+ * a Raft WAL on the same disk would queue behind one large sync at the end.
  */
 
 import { closeSync, fstatSync, openSync } from "node:fs";
 import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
-import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { DirtyPages, type WriteBack } from "../../../lib/runtime/disk/write-back.ts";
 
 export interface BulkLoadOptions {
   /** If false, nothing is synced. */
@@ -14,18 +13,10 @@ export interface BulkLoadOptions {
   readonly writeBack?: WriteBack | undefined;
 }
 
-/**
- * The pause after an fsync, as a multiple of that fsync's duration. It is the only one where write-back is
- * unavailable.
- */
-const pauseFactor = 2;
-const pauseMsMax = 100;
-
 export class BulkLoadSyncer {
   readonly #descriptor: number | undefined;
   readonly #syncValues: () => void;
   readonly #writeBack: WriteBack | undefined;
-  readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
   /** The size of the file at the last write-back. */
   #writtenBytes = 0;
 
@@ -39,35 +30,23 @@ export class BulkLoadSyncer {
     this.#descriptor = sync ? openSync(file, "r+") : undefined;
   }
 
-  /** Syncs and then sleeps, blocking the thread. Do not call on the main thread. */
-  syncAndPause(): void {
-    this.#writePages();
-    const startMs = performance.now();
-    this.#syncFiles();
-    if (this.#descriptor === undefined) return;
-    const pauseMs = Math.min((performance.now() - startMs) * pauseFactor, pauseMsMax);
-    Atomics.wait(this.#sleeper, 0, 0, pauseMs);
-  }
-
+  /** Blocks the thread, so do not call it on the main thread. */
   sync(): void {
     this.#writePages();
-    this.#syncFiles();
+    this.#syncValues();
+    if (this.#descriptor !== undefined) syncDataBlocking(this.#descriptor);
   }
 
   close(): void {
     if (this.#descriptor !== undefined) closeSync(this.#descriptor);
   }
 
+  /** Writes back the new pages. Older ones that the batch has changed are left to the sync. */
   #writePages(): void {
     if (this.#descriptor === undefined) return;
 
     const { size } = fstatSync(this.#descriptor);
-    this.#writeBack?.write(this.#descriptor, { start: 0, end: size, dirtyBytes: size - this.#writtenBytes });
+    this.#writeBack?.write(this.#descriptor, new DirtyPages().add(this.#writtenBytes, size));
     this.#writtenBytes = size;
-  }
-
-  #syncFiles(): void {
-    this.#syncValues();
-    if (this.#descriptor !== undefined) syncDataBlocking(this.#descriptor);
   }
 }

@@ -11,7 +11,7 @@
 import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
 import { alignedMemory } from "../../../lib/runtime/disk/aligned-memory.ts";
 import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
-import type { WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { DirtyPages, type WriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { toValueFileError } from "./value-file.ts";
 
@@ -60,12 +60,9 @@ export class PageFile {
     return fstatSync(this.#descriptor).size;
   }
 
-  /**
-   * Makes the file durable. Its dirty pages between the offsets `start` and `end` are written in paced
-   * chunks.
-   */
-  sync(start = 0, end = this.fileBytes): void {
-    this.#writeBack?.write(this.#descriptor, { start, end });
+  /** Makes the file durable, after writing `dirty` in paced chunks. */
+  sync(dirty: DirtyPages): void {
+    this.#writeBack?.write(this.#descriptor, dirty);
     syncDataBlocking(this.#descriptor);
   }
 
@@ -105,6 +102,7 @@ export class PageFile {
    */
   erase(first: number, last: number, sync: boolean): void {
     const bytes = this.#bytes;
+    const dirty = new DirtyPages();
     try {
       for (let number = first; number <= last; number++) {
         const gaps = this.#read(number, [rootPage, childPage])?.gaps ?? [];
@@ -121,8 +119,9 @@ export class PageFile {
 
         for (const [start, end] of gaps) bytes.fill(0, start, end);
         writeSync(this.#descriptor, bytes, 0, bytes.length, offset);
+        dirty.add(offset, offset + bytes.length);
       }
-      if (sync) this.sync((first - 1) * bytes.length, last * bytes.length);
+      if (sync) this.sync(dirty);
     } catch (error) {
       throw error instanceof BackendCorruptError ? error : toValueFileError(error, this.#file);
     }

@@ -17,6 +17,8 @@ export interface WorkerStart {
   readonly isSuspect?: boolean;
   /** @see suspendWriteBack */
   readonly suspensions?: SharedArrayBuffer;
+  /** @see WalActivity.memory */
+  readonly walActivity?: SharedArrayBuffer;
 }
 
 export type Request =

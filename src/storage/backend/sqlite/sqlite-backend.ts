@@ -9,7 +9,8 @@ import type { Logger } from "../../../lib/logger.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { diskReadCount, dropCachedPages } from "../../../lib/runtime/disk/page-cache.ts";
-import { suspendWriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { walActivity } from "../../../lib/runtime/disk/wal-activity.ts";
+import { isWriteBackSuspended, suspendWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type {
@@ -145,6 +146,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       file,
       isSuspect,
       suspensions,
+      walActivity: walActivity.memory,
       driver: driver.name,
       options: {
         pageSize,
@@ -192,6 +194,8 @@ export class SqliteBackend implements Backend {
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
   readonly #suspensions: SharedArrayBuffer;
+  /** Ends the latest `#yieldToBackground`. */
+  #endYield: (() => void) | undefined;
   readonly #horizon: Horizon;
   readonly #values: ValueReader;
   readonly #points: PointReader;
@@ -416,9 +420,12 @@ export class SqliteBackend implements Backend {
    * than they add.
    */
   async #yieldToBackground(ms: number): Promise<void> {
-    const { promise: timedOut, resolve } = Promise.withResolvers<void>();
+    if (isWriteBackSuspended(this.#suspensions)) return;
+
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    this.#endYield = resolve;
     const timer = setTimeout(resolve, ms);
-    await Promise.race([timedOut, Promise.allSettled([this.#background, this.#defragmentation])]);
+    await Promise.race([ended, Promise.allSettled([this.#background, this.#defragmentation])]);
     clearTimeout(timer);
   }
 
@@ -507,6 +514,7 @@ export class SqliteBackend implements Backend {
   }
 
   suspendPacing(): () => void {
+    this.#endYield?.();
     return suspendWriteBack(this.#suspensions);
   }
 

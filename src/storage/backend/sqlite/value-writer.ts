@@ -13,7 +13,7 @@ import { crc32c } from "../../../lib/crc32c.ts";
 import { crc32 } from "../../../lib/runtime/crc32.ts";
 import { syncDataBlocking } from "../../../lib/runtime/disk/drive-cache.ts";
 import { syncDirBlocking } from "../../../lib/runtime/disk/sync-dir.ts";
-import type { DirtyRange, WriteBack } from "../../../lib/runtime/disk/write-back.ts";
+import { DirtyPages, type WriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { suspendAccessTime } from "./access-time.ts";
@@ -61,7 +61,7 @@ export class ValueWriter {
   #descriptor: number | undefined;
   #fileBytes: number;
   /** Covers what was written since the last sync. */
-  #unsynced: Required<DirtyRange> | undefined;
+  #unsynced: DirtyPages | undefined;
   /** Set from a full disk until the file grows again. Meanwhile, every free block is reused first. */
   #isDiskFull = false;
   /** The blocks from `reserve` that have no value yet, in reverse order of use. */
@@ -297,12 +297,8 @@ export class ValueWriter {
   }
 
   #markUnsynced(offset: number, bytes: number): void {
-    const { start, end, dirtyBytes } = this.#unsynced ?? { start: offset, end: offset, dirtyBytes: 0 };
-    this.#unsynced = {
-      start: Math.min(start, offset),
-      end: Math.max(end, offset + bytes),
-      dirtyBytes: dirtyBytes + bytes,
-    };
+    this.#unsynced ??= new DirtyPages();
+    this.#unsynced.add(offset, offset + bytes);
   }
 
   #open(): number {

@@ -16,15 +16,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { DiskPacer } from "../../../lib/disk-pacer.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import {
+  DirtyPages,
   loadWriteBack,
   type SyncFileRange,
   suspendWriteBack,
   WriteBack,
 } from "../../../lib/runtime/disk/write-back.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
@@ -56,6 +59,17 @@ async function openStore(
   return { dir, store: await openLocally(dir, options) };
 }
 
+/** Takes every chunk for instant, so that a busy host does not change their number. */
+class InstantPacer extends DiskPacer {
+  constructor() {
+    super({ idleMs: 0 });
+  }
+
+  override pauseAfter(bytes: number): number {
+    return super.pauseAfter(bytes, 0);
+  }
+}
+
 function putAll(history: HistoryBuilder, valueBytes = 1000): HistoryBuilder {
   for (let i = 0; i < keys; i++) history.put(`key ${i}`, "v".repeat(valueBytes));
   return history;
@@ -76,7 +90,7 @@ async function assertComplete(dir: string): Promise<void> {
 
 /** Keeps a copy of what was written back to one file. */
 class WrittenCopy {
-  readonly #bytes = Buffer.alloc(16 * 1024 * 1024);
+  readonly #bytes = Buffer.alloc(32 * 1024 * 1024);
   #fd: number | undefined;
 
   add(fd: number, offset: number, bytes: number): number {
@@ -109,6 +123,75 @@ describe("paced write-back", { skip }, () => {
     assert.ok(dirtyPages >= 1 && dirtyPages <= 2, `${dirtyPages} pages`);
     await store.close();
     await assertComplete(dir);
+  });
+
+  it("finds a checkpoint's pages in several blocks of the -shm file", async () => {
+    const copy = new WrittenCopy();
+    const { store } = await openStore((name, ...chunk) => (name === fileName ? copy.add(...chunk) : 0));
+    const history = new HistoryBuilder();
+    for (let round = 0; round < 3; round++) putAll(history, 1500);
+    await store.write(history.compactTo(2).memtable());
+    assert.ok(statSync(`${store.file}-shm`).size > 32 * 1024);
+
+    await store.compact(2 as Revision);
+    assert.ok(copy.dirtyPages() <= 2, `${copy.dirtyPages()} pages`);
+    await store.close();
+  });
+
+  it("counts only the dirty pages of a chunk", () => {
+    const chunks: number[][] = [];
+    const syncFileRange: SyncFileRange = (_fd, offset, bytes, flags) => {
+      if (flags !== 0) chunks.push([offset, offset + bytes]);
+      return 0;
+    };
+    const writeBack = new WriteBack(syncFileRange, undefined, new InstantPacer());
+    const gapBytes = 2 ** 28;
+    const pages = new DirtyPages();
+    for (let i = 32; i > 0; i--) pages.add(i * gapBytes, i * gapBytes + 1);
+    writeBack.write(0, pages);
+    assert.equal(chunks.length, 0);
+
+    writeBack.write(0, pages.add(0, 1));
+    assert.deepEqual(chunks, [
+      [0, pageBytes],
+      [gapBytes, 32 * gapBytes + pageBytes],
+    ]);
+  });
+
+  it("does not measure the disk on frames that are synced already", async () => {
+    const offsets: number[] = [];
+    const { store } = await openStore((_name, _fd, offset) => {
+      offsets.push(offset);
+      return 0;
+    });
+    const history = new HistoryBuilder();
+    await store.write(history.put("small").memtable());
+    await store.sync();
+    const syncedBytes = statSync(`${store.file}-wal`).size;
+
+    await store.write(putAll(history).memtable());
+    assert.ok(offsets[0]! + pageBytes > syncedBytes, `from offset ${offsets[0]}`);
+    await store.close();
+  });
+
+  it("lists only the pages that a checkpoint copies", async () => {
+    const driver = await sqliteDriver();
+    const file = join(mkdtempSync(join(root, "store-")), fileName);
+    const db = driver.open(file, { readOnly: false });
+    // Page 3 has the table. The blob's pages are cut off again.
+    db.exec(`PRAGMA auto_vacuum = FULL; PRAGMA journal_mode = WAL; CREATE TABLE state (value);
+      INSERT INTO state VALUES (zeroblob(50000)); DELETE FROM state`);
+
+    const wal = new WalWriteBack(driver, file, pageBytes, new WriteBack(() => 0));
+    const offsets: number[] = [];
+    wal.copyPages({
+      commit: () => db.exec("INSERT INTO state VALUES (1)"),
+      copy() {},
+      syncDatabase: (copied) => offsets.push(...copied.offsets()),
+    });
+    db.close();
+    wal.close();
+    assert.deepEqual(offsets, [0, pageBytes]);
   });
 
   it("opens no database that has taken the place of its own before a checkpoint", async (t) => {
@@ -195,7 +278,8 @@ describe("paced write-back", { skip }, () => {
       // The kernel takes the pages for clean, so after a power failure they have what the disk had: here,
       // nothing.
       const failOnce = (name: string, fd: number, offset: number, bytes: number) => {
-        if (name !== fileName || offset === 0 || hasFailed) return 0;
+        // The start of the file also has clean pages, which a failed write does not lose.
+        if (name !== fileName || offset < 32 * pageBytes || hasFailed) return 0;
         hasFailed = true;
         writeSync(fd, new Uint8Array(bytes), 0, Math.min(bytes, fstatSync(fd).size - offset), offset);
         return -1;
@@ -247,6 +331,30 @@ describe("paced write-back", { skip }, () => {
     const compaction = store.compact(revision, undefined, { batchRows: 100, pause: () => nextIteration() });
     await store.write(putAll(history, 1500).memtable());
     assert.equal(store.position.compactedRevision, revision);
+    await compaction;
+    await store.close();
+  });
+
+  it("delays no memtable for a compaction while it is suspended", { timeout: 30_000 }, async () => {
+    const writeBack = new WriteBack(() => {
+      writeBack.waitedMs += 60_000;
+      return 0;
+    });
+    const store = await openLocally(mkdtempSync(join(root, "store-")), { sync: true, writeBack });
+    const history = new HistoryBuilder();
+    await store.write(putAll(putAll(history, 1), 1).compactTo(history.revision).memtable());
+
+    const resumed = Promise.withResolvers<void>();
+    const pace = { batchRows: 100, pause: () => resumed.promise };
+    const compaction = store.compact(history.revision as Revision, undefined, pace);
+    const delayed = store.write(putAll(history, 1500).memtable());
+    await eventually("the memtable is written", () => store.position.revision === history.revision);
+
+    store.suspendPacing();
+    await delayed;
+    await store.write(putAll(history, 1500).memtable());
+
+    resumed.resolve();
     await compaction;
     await store.close();
   });
@@ -312,15 +420,15 @@ describe("paced write-back", { skip }, () => {
       if (flags !== 0) chunks++;
       return 0;
     };
-    const writeBack = new WriteBack(syncFileRange, suspensions);
+    const writeBack = new WriteBack(syncFileRange, suspensions, new InstantPacer());
 
     for (const resume of [suspendWriteBack(suspensions), suspendWriteBack(suspensions)]) {
-      writeBack.write(0, { start: 0, end: 1 });
+      writeBack.write(0, new DirtyPages().add(0, 33 * pageBytes));
       assert.equal(chunks, 0);
       resume();
     }
-    writeBack.write(0, { start: 0, end: 1 });
-    assert.equal(chunks, 1);
+    writeBack.write(0, new DirtyPages().add(0, 33 * pageBytes));
+    assert.equal(chunks, 2);
   });
 
   it("only commits if it can open none of the files", async () => {

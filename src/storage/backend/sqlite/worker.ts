@@ -1,5 +1,7 @@
 import { dirname } from "node:path";
+import { DiskPacer } from "../../../lib/disk-pacer.ts";
 import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
+import { WalActivity } from "../../../lib/runtime/disk/wal-activity.ts";
 import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
@@ -59,7 +61,8 @@ async function open(message: WorkerStart): Promise<void> {
   let isIntact: boolean;
   try {
     const driver = await sqliteDriver(start.driver);
-    const writeBack = start.options.sync ? await loadWriteBack(start.suspensions) : undefined;
+    const pacer = new DiskPacer(new WalActivity(start.walActivity));
+    const writeBack = start.options.sync ? await loadWriteBack(start.suspensions, pacer) : undefined;
     isIntact = await verifyBeforeOpen(start);
     writer = await confirmStoreRead(start.file, async () => {
       const recovered = await recoverWal(driver, start.file);

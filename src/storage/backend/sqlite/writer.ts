@@ -224,7 +224,7 @@ export class SqliteWriter {
       const pageBytes = 3 * (memtable.size - memtable.largeValueBytes) + expandedBytes;
       this.#fitQuota(pageBytes, memtable.largeValueBlocks * blockBytes);
       this.#transaction(() => {
-        return this.#memtables.apply(memtable, this.#state, () => this.#bulkLoad?.syncAndPause());
+        return this.#memtables.apply(memtable, this.#state, () => this.#bulkLoad?.sync());
       });
     } catch (error) {
       this.#failedWrite = { appliedIndex, error };
@@ -507,17 +507,17 @@ export class SqliteWriter {
     // Without this seal, a restart after a crash during the checkpoint would mistake the modified file for a
     // copy.
     const commit = () => this.#writeSeal(occasion);
-    const wal = this.#walWriteBack;
-    if (this.#bulkLoad !== undefined || !wal?.isLarge) {
+    const wal = this.#bulkLoad === undefined ? this.#walWriteBack : undefined;
+    wal?.writeFrames();
+    if (!wal?.isLarge) {
       commit();
       return;
     }
 
-    wal.writeFrames();
     wal.copyPages({
       commit,
       copy: () => pragmaValue(this.#db, "wal_checkpoint(PASSIVE)"),
-      syncDatabase: () => this.#pages.sync(),
+      syncDatabase: (copied) => this.#pages.sync(copied),
     });
   }
 
@@ -547,7 +547,7 @@ export class SqliteWriter {
   /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
   syncSome(): void {
     if (this.#bulkLoad === undefined) this.sync();
-    else this.#guard(() => this.#bulkLoad?.syncAndPause());
+    else this.#guard(() => this.#bulkLoad?.sync());
   }
 
   /** Makes what was written durable. */
@@ -558,6 +558,7 @@ export class SqliteWriter {
     if (this.#options.sync) {
       this.writeBack();
       this.#guard(() => syncWal(this.file));
+      this.#walWriteBack?.synced();
     }
     this.#durable = this.#state;
   }
