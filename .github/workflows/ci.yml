@@ -78,3 +78,26 @@ jobs:
         shell: bash # PowerShell removes the `--`
       - if: runner.os == 'macOS'
         run: npx bun test ./src/lib/runtime/disk/drive-cache.slow.test.ts
+
+  # The archives for these systems keep the JIT build until this job has passed. It does not block a merge.
+  smoke-aot:
+    continue-on-error: true
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash # PowerShell removes the `--`
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm run compile -- --aot
+      - run: npm run suite -- compiled
