@@ -54,12 +54,20 @@ function removeCreateRequire(dir: string): void {
 
 /** Defines `ETCLITE_WORKER_CODE` of lib/runtime/start-worker.ts. The value is too long for a command line. */
 function inlineWorkers(dir: string): void {
+  // In CommonJS, the bundler would replace it with a path on the build host.
+  const withoutUrl = "--define=import.meta.url=undefined";
   const code: Record<string, string> = {};
   for (const path of workerPaths) {
     const outfile = join(out, "worker.js");
-    const flags = ["--target=node", "--minify-whitespace", "--minify-syntax", `--outfile=${outfile}`];
-    run(process.execPath, "build", ...flags, ...withoutBuildPath, `src/${path}`);
-    code[path] = readFileSync(outfile, "utf8");
+    const flags = [
+      "--target=node",
+      "--format=cjs",
+      "--minify-whitespace",
+      "--minify-syntax",
+      `--outfile=${outfile}`,
+    ];
+    run(process.execPath, "build", ...flags, withoutUrl, `src/${path}`);
+    code[path] = `"use strict";${readFileSync(outfile, "utf8")}\n//# sourceURL=etclite/${path}`;
     rmSync(outfile);
   }
 
@@ -151,7 +159,7 @@ run(
   ...withoutBuildPath,
   ...withoutAddOns,
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
-  "src/cmd/main.ts",
+  "src/cmd/package-main.ts",
   "src/embed/npm/index.ts",
   "src/embed/npm/client.ts",
   "src/embed/npm/methods.ts",

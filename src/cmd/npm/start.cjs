@@ -1,1 +1,1 @@
-import("../../../dist/npm/cmd/main.js");
+import("../../../dist/npm/cmd/package-main.js");

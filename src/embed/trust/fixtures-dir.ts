@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { temporaryPath } from "../../lib/runtime/files/temporary-dir.ts";
+import { temporaryPath } from "../../lib/runtime/files/temporary-path.ts";
 import { names } from "../../server/datadir/layout.ts";
 
 /** One for the process, because a member's start can open and close these listeners many times. */

@@ -3,6 +3,7 @@
  * CPU time.
  */
 export const childProcess = () => process.getBuiltinModule("node:child_process");
+export const dgram = () => process.getBuiltinModule("node:dgram");
 export const dns = () => process.getBuiltinModule("node:dns/promises");
 export const tls = () => process.getBuiltinModule("node:tls");
 export const zlib = () => process.getBuiltinModule("node:zlib");

@@ -21,7 +21,7 @@ export const workerPaths = [
 type WorkerPath = (typeof workerPaths)[number];
 
 /**
- * Only the npm package defines this: the code of each worker as one module without imports of other files.
+ * Only the npm package defines this: the code of each worker as a script that loads no other file.
  * A worker could not load a file of the package from an application's bundle, or from one of Yarn's archives.
  */
 declare const ETCLITE_WORKER_CODE: Readonly<Record<WorkerPath, string>> | undefined;
@@ -35,7 +35,7 @@ const workerCode = typeof ETCLITE_WORKER_CODE === "undefined" ? undefined : ETCL
  */
 function urlOf(path: WorkerPath): URL {
   if (workerCode !== undefined) {
-    const code = Buffer.from(`${workerCode[path]}\n//# sourceURL=etclite/${path}`);
+    const code = Buffer.from(workerCode[path]);
     return new URL(`data:text/javascript;base64,${code.toString("base64")}`);
   }
 
@@ -90,7 +90,7 @@ export function startWorker(path: WorkerPath): WorkerThread {
   const exited = new Promise((resolve) => events.once("exit", resolve));
   const onData = ownMessages((message) => events.emit("message", message));
   const start = isBun ? startWebThread : startNodeThread;
-  const thread = start(urlOf(path), events, onData);
+  const thread = start(path, events, onData);
 
   return Object.assign(events, {
     postMessage: (message: unknown, transfer: readonly ArrayBuffer[] = []) =>
@@ -103,22 +103,29 @@ export function startWorker(path: WorkerPath): WorkerThread {
 }
 
 /** On Bun, `node:worker_threads` loads the stream modules into every thread: 2 MiB, and a slower start. */
-function startWebThread(url: URL, events: EventEmitter, onData: (data: unknown) => void): Thread {
-  const worker = new web.Worker(url);
+function startWebThread(path: WorkerPath, events: EventEmitter, onData: (data: unknown) => void): Thread {
+  const worker = new web.Worker(urlOf(path));
   worker.addEventListener("message", ({ data }) => onData(data));
   worker.addEventListener("error", ({ message }) => events.emit("error", new Error(message)));
   worker.addEventListener("close", ({ code }) => events.emit("exit", code));
   return worker;
 }
 
-function startNodeThread(url: URL, events: EventEmitter, onData: (data: unknown) => void): Thread {
+function startNodeThread(path: WorkerPath, events: EventEmitter, onData: (data: unknown) => void): Thread {
   if ("deno" in process.versions && process.env["NODE_UNIQUE_ID"]) {
     throw new Error("Deno cannot start a thread while NODE_UNIQUE_ID is set: unset that variable");
   }
 
   // Node passes `--watch` on in the second variable.
   const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES, ...env } = process.env;
-  const worker = new (workerThreads().Worker)(url, { execArgv: [], env });
+
+  // A data URL would make the thread's start a third slower on Node, and three times as slow on Deno.
+  const code = workerCode?.[path];
+  const worker = new (workerThreads().Worker)(code ?? urlOf(path), {
+    eval: code !== undefined,
+    execArgv: [],
+    env,
+  });
   worker.on("message", onData);
   worker.on("error", (error) => events.emit("error", error));
   worker.on("exit", (code) => events.emit("exit", code));

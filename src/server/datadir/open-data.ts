@@ -15,7 +15,7 @@ import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { requireDisks } from "../../lib/runtime/files/mounts.ts";
-import { temporaryPath } from "../../lib/runtime/files/temporary-dir.ts";
+import { temporaryPath } from "../../lib/runtime/files/temporary-path.ts";
 import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { whileWorking } from "../../lib/service-status.ts";

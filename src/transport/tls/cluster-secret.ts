@@ -4,7 +4,7 @@
  */
 import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
-import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { zlib } from "../../lib/runtime/lazy-builtins.ts";
 import { algorithm, type CertificateRequest, issue, type Subject } from "./issue.ts";
 import type { IssuedPems, TlsSettings } from "./tls-settings.ts";
 
@@ -79,7 +79,7 @@ export function formatSecretFile({ secrets, ...history }: SecretFile): string {
   const lines = secrets.map(encodeSecret).join("");
   if (history.rotations === 0) return lines;
 
-  const record = deflateRawSync(JSON.stringify(history));
+  const record = zlib().deflateRawSync(JSON.stringify(history));
   return `${lines}${encodeChecked(historyPrefix, record)}\n`;
 }
 
@@ -99,7 +99,7 @@ export function parseSecretFile(text: string, source: string): SecretFile {
     const secret = decodeSecret(line.trim());
     const record = decodeChecked(historyPrefix, line.trim());
     if (secret) secrets.push(secret);
-    else if (record) history = JSON.parse(inflateRawSync(record).toString());
+    else if (record) history = JSON.parse(zlib().inflateRawSync(record).toString());
     else {
       throw new Error(
         `${source} is truncated or altered in line ${at + 1}, or \`etclite utl secret\` did not generate it: ${copyRemedy}`,

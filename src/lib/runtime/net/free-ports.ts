@@ -6,8 +6,9 @@
  * ephemeral range. Each is reserved by binding the UDP port with the same number, which excludes other
  * processes that use this module, and ends with the process.
  */
-import { createSocket, type Socket } from "node:dgram";
+import type { Socket } from "node:dgram";
 import { createServer } from "node:net";
+import { dgram } from "../lazy-builtins.ts";
 
 const host = "127.0.0.1";
 
@@ -63,7 +64,7 @@ export class FreePorts {
 /** Resolves to undefined if UDP is unavailable, as in some sandboxes. */
 function reserve(port: number): Promise<Socket | "in use" | undefined> {
   return new Promise((resolve) => {
-    const socket = createSocket("udp4");
+    const socket = dgram().createSocket("udp4");
     socket.on("error", (error: NodeJS.ErrnoException) => {
       socket.close();
       resolve(error.code === "EADDRINUSE" ? "in use" : undefined);
