@@ -177,7 +177,8 @@ describe("the synced watchers of one stream", () => {
   });
 
   for (const [interruption, capacity] of [
-    ["full stream", 127],
+    // The stream then fills at the end of a step, so its watchers can catch up before the slice is complete.
+    ["full stream", 126],
     ["snapshot", 1000],
   ] as const) {
     it(`get each event once after a ${interruption} at any step`, () => {
