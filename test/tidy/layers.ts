@@ -28,7 +28,8 @@ export const directories: readonly string[] = [
  * file belongs to the component with the longest matching path.
  */
 export const layers: readonly (readonly string[])[] = [
-  ["cmd", "embed/npm"],
+  ["cmd"],
+  ["embed/npm"],
   ["cmd/etcdctl", "cmd/etcdutl", "cmd/proxy", "embed"],
   ["cmd/flags", "console"],
   ["api/http"],

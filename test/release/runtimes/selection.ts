@@ -8,6 +8,7 @@ import { repository } from "../../framework/paths.ts";
  * the runtime through these adapters. The e2e tier runs all files on Deno and Node.
  */
 export const runtimeDependent: readonly string[] = [
+  "src/client/held-connections",
   "src/embed/npm/etcd",
   "src/lib/runtime/",
   "src/storage/backend/sqlite/sqlite-backend",

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
-import { Client } from "../../client/client.ts";
-import { status } from "../../client/methods/maintenance.ts";
-import { GrpcCode } from "../../codec/errors/etcd-error.ts";
-import { eventually } from "../../lib/testing/eventually.ts";
-import { testCertificates } from "../testing/certificates.ts";
-import { TestServer } from "../testing/test-server.ts";
+import { GrpcCode } from "../codec/errors/etcd-error.ts";
+import { eventually } from "../lib/testing/eventually.ts";
+import { testCertificates } from "../transport/testing/certificates.ts";
+import { TestServer } from "../transport/testing/test-server.ts";
+import { Client } from "./client.ts";
+import { status } from "./methods/maintenance.ts";
 
 async function startHeld(scheme: string) {
   const test = await TestServer.start();
