@@ -234,7 +234,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "vote twice",
     found: /election safety|state machine safety/,
-    firstSeed: 14,
+    firstSeed: 8,
     faults: ["partition", "kill", "one way"],
     nodeClass: VotesTwice,
   },

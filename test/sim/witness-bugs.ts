@@ -77,6 +77,7 @@ export const witnessBugs: readonly InjectedBug[] = [
   {
     ...common,
     name: "a missing record that counts as free",
+    firstSeed: 2,
     witnessFaults: ["link failure", "link failure", "record deleted"],
     onServer: patchVotes(async (request, { log }, { witness }) => {
       const value = JSON.stringify({

@@ -60,7 +60,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 46,
+  firstSeed: 9,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {

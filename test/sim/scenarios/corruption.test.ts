@@ -101,6 +101,10 @@ describe("a member with silently corrupted data", () => {
     for (const [i, member] of cluster.members.entries())
       if (member !== wrong) assert.equal(member.id, ids[i]);
     await client.put(cluster.leader!, "key1", "x");
+    await cluster.until(
+      "the new member's promotion",
+      () => wrong.server?.cluster.voters().some(({ id }) => id === wrong.id) === true,
+    );
     for (const member of cluster.members) assert.equal(await client.get(member, "key2"), "value16");
   });
 });

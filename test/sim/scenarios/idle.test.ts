@@ -1,7 +1,7 @@
 /** An idle member wakes up rarely, and its clients and peers cannot tell. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { noMember, type Revision } from "../../../src/lib/ids.ts";
+import type { Revision } from "../../../src/lib/ids.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import { urlOf } from "../world/sim-cluster.ts";
@@ -68,7 +68,8 @@ describe("an idle cluster", () => {
       const { cluster, leader, followers } = await idleCluster(3, seed);
       leader.clock!.freeze();
 
-      const hasTimedOut = () => followers.some(({ node }) => node!.leader === noMember);
+      // An election can start and end between two polls.
+      const hasTimedOut = () => followers.some(({ node }) => node!.leader !== leader.id);
       const waitedMs = await durationOf(cluster, "an election", hasTimedOut);
       // The last heartbeat is up to two ticks old, and arrived up to one tick before the first that counts.
       const minMs = electionTimeoutMs - 3 * tickMs;
