@@ -57,7 +57,7 @@ const messageComparison = new RegExp(
 /** Files that inspect the text of errors that have no code or reason. */
 const textClassifiers: readonly string[] = [
   // Errors of SQLite.
-  "src/storage/backend/sqlite/failures.ts",
+  "src/storage/backend/sqlite/format/failures.ts",
   "src/lib/runtime/files/dir-lock.ts",
   // Errors of OpenSSL and of the runtimes' sockets.
   "src/client/http2/connection.ts",

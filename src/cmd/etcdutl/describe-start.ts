@@ -26,7 +26,7 @@ import { revisionBound } from "../../replication/raft/revision-bump.ts";
 import { readHistoryState } from "../../server/datadir/history-state.ts";
 import type { Inventory } from "../../server/datadir/inventory.ts";
 import { planStart } from "../../server/datadir/plan-start.ts";
-import type { StoreReport } from "../../storage/backend/sqlite/check.ts";
+import type { StoreReport } from "../../storage/backend/sqlite/check/check.ts";
 import { salvageWal } from "../../storage/wal/salvage.ts";
 
 export interface StartDescription {

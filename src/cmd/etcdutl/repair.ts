@@ -4,7 +4,7 @@ import { recreatedLeaseTtlSeconds } from "../../server/datadir/rebuild-store.ts"
 import { type RepairReport, repairDataDir } from "../../server/datadir/repair.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import { keyName } from "../../storage/backend/sqlite/verify-row.ts";
+import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 

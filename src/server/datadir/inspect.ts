@@ -15,7 +15,11 @@ import { confStateFromJson, confStateKey, metaBucket } from "../../state/members
 import { formatId } from "../../state/membership/member.ts";
 import { rowMismatches } from "../../state/membership/raft-members.ts";
 import { Alarms, alarmBucket } from "../../state/requests/alarm/alarms.ts";
-import { checkStore, type OnCheckProgress, type StoreReport } from "../../storage/backend/sqlite/check.ts";
+import {
+  checkStore,
+  type OnCheckProgress,
+  type StoreReport,
+} from "../../storage/backend/sqlite/check/check.ts";
 import { verifyWal, type WalReport } from "../../storage/wal/verify.ts";
 import { hasEntry } from "./inventory.ts";
 import { databaseNames, incompleteMarker, names } from "./layout.ts";

@@ -8,8 +8,8 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { readState } from "../../lib/runtime/files/read-state.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
-import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/leftover-wal.ts";
-import { fileName as databaseFileName } from "../../storage/backend/sqlite/schema.ts";
+import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/check/leftover-wal.ts";
+import { fileName as databaseFileName } from "../../storage/backend/sqlite/format/schema.ts";
 import { parseSegmentName } from "../../storage/wal/segment-name.ts";
 import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
 import {

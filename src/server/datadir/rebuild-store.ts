@@ -22,8 +22,8 @@ import { plainBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import { timesBucket } from "../../state/store/revision-times.ts";
 import type { Backend, KeyMetadata, MetaChange, Version } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import type { Salvage, Salvaged } from "../../storage/backend/sqlite/salvage.ts";
-import { sealBucket } from "../../storage/backend/sqlite/seal.ts";
+import type { Salvage, Salvaged } from "../../storage/backend/sqlite/check/salvage.ts";
+import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
 import { shrinkBackend } from "./create-backend.ts";
 

@@ -21,8 +21,8 @@ import { bumpRevision, type RevisionBump } from "../../replication/raft/revision
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { openCorruptionJournal } from "../../storage/backend/sqlite/corruption-journal.ts";
-import { Salvage } from "../../storage/backend/sqlite/salvage.ts";
+import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
+import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
 import { replaceWal, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
 import { databaseBytes, withSpaceFor } from "./copy-space.ts";
 import { syncFiles } from "./create-backend.ts";

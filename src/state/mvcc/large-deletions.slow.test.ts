@@ -12,7 +12,7 @@ import { finish } from "../../lib/steps.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
-import { checkStore } from "../../storage/backend/sqlite/check.ts";
+import { checkStore } from "../../storage/backend/sqlite/check/check.ts";
 import { SqliteBackend } from "../../storage/backend/sqlite/sqlite-backend.ts";
 import { MvccStore } from "./store.ts";
 import { backendsUnderTest } from "./testing/backends.ts";

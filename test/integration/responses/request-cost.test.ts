@@ -18,7 +18,7 @@ import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { prefixEnd } from "../../../src/lib/bytes.ts";
 import type { SqliteDriver, SqliteStatement } from "../../../src/lib/runtime/sqlite/sqlite.ts";
-import { decodeRecords } from "../../../src/storage/backend/sqlite/record.ts";
+import { decodeRecords } from "../../../src/storage/backend/sqlite/format/record.ts";
 import { openLocally } from "../../../src/storage/backend/testing/local-client.ts";
 import { joinParts, LocalCall } from "../../../src/transport/local/local-call.ts";
 import { bytesOf, encodeRequest, pathOf, type RequestOf } from "../../framework/test-client.ts";

@@ -27,9 +27,9 @@ export interface SyncSite {
 
 const disk = "lib/runtime/disk/disk.ts";
 const createSegment = "storage/wal/create-segment.ts";
-const connection = "storage/backend/sqlite/connection.ts";
-const writer = "storage/backend/sqlite/writer.ts";
-const valueWriter = "storage/backend/sqlite/value-writer.ts";
+const connection = "storage/backend/sqlite/format/connection.ts";
+const writer = "storage/backend/sqlite/write/writer.ts";
+const valueWriter = "storage/backend/sqlite/write/value-writer.ts";
 const backendPair = "server/datadir/file-backend-pair.ts";
 const createBackend = "server/datadir/create-backend.ts";
 
@@ -79,7 +79,7 @@ export const syncSites: readonly SyncSite[] = [
   },
   {
     name: "copied-pages",
-    file: "storage/backend/sqlite/page-file.ts",
+    file: "storage/backend/sqlite/write/page-file.ts",
     code: "«syncDataBlocking(this.#descriptor)»",
   },
   // This includes opening and closing the file: ext4 writes a truncated file's new data when it is closed.
@@ -115,13 +115,13 @@ export const syncSites: readonly SyncSite[] = [
   // A snapshot from the leader
   {
     name: "snapshot-database",
-    file: "storage/backend/sqlite/bulk-load.ts",
+    file: "storage/backend/sqlite/write/bulk-load.ts",
     code: "«syncDataBlocking(this.#descriptor)»",
     neededIn: "ext4/snapshot",
   },
   {
     name: "snapshot-values",
-    file: "storage/backend/sqlite/bulk-load.ts",
+    file: "storage/backend/sqlite/write/bulk-load.ts",
     code: "«this.#syncValues()»",
     neededIn: "ext4/snapshot",
   },

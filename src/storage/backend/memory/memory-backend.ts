@@ -276,7 +276,7 @@ export class MemoryBackend implements Backend {
   }
 
   /**
-   * Uses the same algorithm as sqlite/compactor.ts: each version at or before `revision` makes its
+   * Uses the same algorithm as sqlite/write/compactor.ts: each version at or before `revision` makes its
    * predecessor obsolete.
    */
   async #compact(

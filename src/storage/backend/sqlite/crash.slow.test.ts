@@ -12,7 +12,7 @@ import { compareCounts, compareWith, expectedOf } from "../testing/compare.ts";
 import { crashHistory } from "../testing/crash-history.ts";
 import { KnownHistory } from "../testing/known-history.ts";
 import { openLocally } from "../testing/local-client.ts";
-import { checkStore } from "./check.ts";
+import { checkStore } from "./check/check.ts";
 
 const crashes = Number(process.env["ETCLITE_TEST_CRASHES"] ?? 6);
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);

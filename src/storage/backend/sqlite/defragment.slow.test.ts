@@ -10,8 +10,8 @@ import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
-import { checkStore } from "./check.ts";
-import { openReader } from "./connection.ts";
+import { checkStore } from "./check/check.ts";
+import { openReader } from "./format/connection.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-defragment-"));
 after(() => rmSync(root, { recursive: true, force: true }));

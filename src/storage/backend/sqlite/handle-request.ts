@@ -1,8 +1,8 @@
 /** Dispatches worker requests to the writer. */
-import { isCorrupt } from "./failures.ts";
+import { isCorrupt } from "./format/failures.ts";
+import { CorruptRowError } from "./format/verify-row.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";
-import { CorruptRowError } from "./verify-row.ts";
-import type { SqliteWriter } from "./writer.ts";
+import type { SqliteWriter } from "./write/writer.ts";
 
 export function statusOf(writer: SqliteWriter): WriterStatus {
   return {

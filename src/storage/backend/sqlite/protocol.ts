@@ -1,12 +1,12 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
 import type { SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
 import type { BackendSizes, HistoryContent } from "../backend.ts";
-import type { CompactRequest } from "./compactor.ts";
-import type { Failure } from "./failures.ts";
-import type { PrefetchResult } from "./read-ahead.ts";
-import type { State } from "./state.ts";
-import type { RowId } from "./verify-row.ts";
-import type { WriterOptions } from "./writer.ts";
+import type { Failure } from "./format/failures.ts";
+import type { State } from "./format/state.ts";
+import type { RowId } from "./format/verify-row.ts";
+import type { PrefetchResult } from "./read/read-ahead.ts";
+import type { CompactRequest } from "./write/compactor.ts";
+import type { WriterOptions } from "./write/writer.ts";
 
 /** Given to the worker as its workerData. */
 export interface WorkerStart {

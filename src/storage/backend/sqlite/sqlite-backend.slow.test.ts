@@ -17,9 +17,9 @@ import { HistoryBuilder } from "../testing/history-builder.ts";
 import { importSuite } from "../testing/import-suite.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { propertySuite } from "../testing/property-suite.ts";
-import { checkStore } from "./check.ts";
-import { toBackendError } from "./failures.ts";
-import { fileName } from "./schema.ts";
+import { checkStore } from "./check/check.ts";
+import { toBackendError } from "./format/failures.ts";
+import { fileName } from "./format/schema.ts";
 import { openSqliteBackend, SqliteBackend } from "./sqlite-backend.ts";
 
 const tempDir = mkdtempSync(join(tmpdir(), "etclite-backend-"));

@@ -6,8 +6,8 @@
 import { startWorker, type WorkerThread } from "../../../lib/runtime/start-worker.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
-import { fromFailure } from "./failures.ts";
-import { encodeMemtable } from "./memtable-buffer.ts";
+import { fromFailure } from "./format/failures.ts";
+import { encodeMemtable } from "./format/memtable-buffer.ts";
 import type {
   CheckpointNotice,
   ReleaseMemory,

@@ -6,9 +6,9 @@ import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { connectToParent } from "../../../lib/runtime/start-worker.ts";
-import { verifyBeforeOpen } from "./check.ts";
-import { confirmStoreRead, recoverWal } from "./confirm.ts";
-import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
+import { verifyBeforeOpen } from "./check/check.ts";
+import { confirmStoreRead, recoverWal } from "./check/confirm.ts";
+import { isCorrupt, toBackendError, toFailure } from "./format/failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
 import type {
   CheckpointNotice,
@@ -18,7 +18,7 @@ import type {
   SharedWrite,
   WorkerStart,
 } from "./protocol.ts";
-import { SqliteWriter } from "./writer.ts";
+import { SqliteWriter } from "./write/writer.ts";
 
 /**
  * Idle time before SQLite's WAL is checkpointed and caches are released. Long enough that a write every few

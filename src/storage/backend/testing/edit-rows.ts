@@ -1,7 +1,7 @@
 /** Changes the records of a closed database, as a bug or a disk would. */
 import assert from "node:assert/strict";
 import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
-import type { RecordFields } from "../sqlite/key-metadata.ts";
+import type { RecordFields } from "../sqlite/format/key-metadata.ts";
 import {
   decodeKeyedRecord,
   decodeRecord,
@@ -9,8 +9,8 @@ import {
   encodeRecord,
   fieldsOf,
   type Row,
-} from "../sqlite/record.ts";
-import type { KeyColumns, LogColumns } from "../sqlite/schema.ts";
+} from "../sqlite/format/record.ts";
+import type { KeyColumns, LogColumns } from "../sqlite/format/schema.ts";
 
 export function logRows(db: SqliteDatabase): Row[] {
   const rows = db.prepare<LogColumns>("SELECT * FROM log ORDER BY seq").all();

@@ -3,15 +3,15 @@ import { join } from "node:path";
 import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { SealedMemtable } from "../backend.ts";
-import { openReader } from "../sqlite/connection.ts";
-import { toBackendError } from "../sqlite/failures.ts";
+import { openReader } from "../sqlite/format/connection.ts";
+import { toBackendError } from "../sqlite/format/failures.ts";
+import { encodeMemtable } from "../sqlite/format/memtable-buffer.ts";
+import { fileName } from "../sqlite/format/schema.ts";
 import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
-import { encodeMemtable } from "../sqlite/memtable-buffer.ts";
 import type { Request, WriterStatus } from "../sqlite/protocol.ts";
-import { fileName } from "../sqlite/schema.ts";
 import { SqliteBackend, type SqliteBackendOptions } from "../sqlite/sqlite-backend.ts";
 import type { SuccessReply, WriterClient } from "../sqlite/worker-client.ts";
-import { SqliteWriter, type WriterOptions } from "../sqlite/writer.ts";
+import { SqliteWriter, type WriterOptions } from "../sqlite/write/writer.ts";
 
 class LocalClient implements WriterClient {
   readonly #writer: SqliteWriter;

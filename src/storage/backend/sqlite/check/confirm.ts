@@ -1,0 +1,65 @@
+/** Confirms the errors and findings of a store that is not in use. */
+
+import { existsSync, statSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
+import { dropCachedPages } from "../../../../lib/runtime/disk/page-cache.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { openReader, pragmaValue } from "../format/connection.ts";
+import { readState } from "../format/state.ts";
+import { valueFileOf } from "../format/value-file.ts";
+
+/** The existing files of the store whose database is `file`. */
+export const filesOf = (file: string): string[] =>
+  [file, `${file}-wal`, valueFileOf(file)].filter(existsSync);
+
+/**
+ * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read
+ * directly between two attempts. That releases SQLite's locks: `read` must leave no connection open that
+ * writes.
+ */
+export function confirmStoreRead<T>(
+  file: string,
+  read: () => Promise<T>,
+  findingOf: (result: T) => string | undefined = () => undefined,
+): Promise<T> {
+  const dropCaches = async () => {
+    const buffer = new Uint8Array(256 * 1024);
+    for (const path of filesOf(file)) {
+      const handle = await open(path, "r");
+      try {
+        await dropCachedPages(handle);
+        for (;;) {
+          const { bytesRead } = await handle.read(buffer, 0, buffer.length);
+          if (bytesRead === 0) break;
+        }
+      } finally {
+        await handle.close();
+      }
+    }
+  };
+  return confirmRead(read, { dropCaches, findingOf });
+}
+
+/**
+ * Recovers the -wal file that a crash left, if any. SQLite silently drops everything after a frame that it
+ * reads wrongly, so two recoveries must agree. While the returned connection is open, other connections use
+ * its result.
+ */
+export async function recoverWal(driver: SqliteDriver, file: string): Promise<SqliteDatabase | undefined> {
+  if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return undefined;
+  let db: SqliteDatabase | undefined;
+  const recover = async () => {
+    db?.close();
+    db = undefined;
+    db = openReader(driver, file, 0);
+    return pragmaValue(db, "schema_version") === 0 ? "empty" : JSON.stringify(readState(db, file));
+  };
+  const dropCaches = () => nodeDisk.dropCache?.(`${file}-wal`);
+  await confirmRead(recover, { dropCaches, findingOf: (state) => state }).catch((error: unknown) => {
+    db?.close();
+    throw error;
+  });
+  return db;
+}

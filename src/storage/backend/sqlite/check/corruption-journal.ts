@@ -1,0 +1,76 @@
+/**
+ * `corruption.jsonl`, next to the database: one JSON record per line. It is a separate file because a corrupt
+ * database may not be writable, and it is in the same directory so that it disappears when the database is
+ * replaced.
+ */
+
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { replaceFile } from "../../../../lib/disk.ts";
+import { open } from "../../../../lib/runtime/disk/claimed-files.ts";
+import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
+import { syncHandle } from "../../../../lib/runtime/disk/drive-cache.ts";
+import type { CorruptionJournal, CorruptionRecord } from "../../backend.ts";
+import { BackendCorruptError } from "../../errors.ts";
+
+const fileName = "corruption.jsonl";
+
+const lineOf = (record: CorruptionRecord): string => `${JSON.stringify(record)}\n`;
+
+/**
+ * Opens the journal in `dir` and reads its records. An incomplete last line, left by a crash, is ignored and
+ * later overwritten.
+ * @throws BackendCorruptError if a complete line is invalid.
+ */
+export function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
+  const file = join(dir, fileName);
+  return confirmRead(() => readJournal(dir, file), { dropCaches: () => nodeDisk.dropCache?.(file) });
+}
+
+async function readJournal(dir: string, file: string): Promise<CorruptionJournal> {
+  const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return Buffer.alloc(0);
+    throw error;
+  });
+  let sizeBytes = bytes.lastIndexOf("\n") + 1;
+  const lines = bytes.toString("utf8", 0, sizeBytes).split("\n").slice(0, -1);
+  const records = lines.map((line, at): CorruptionRecord => {
+    try {
+      return JSON.parse(line);
+    } catch (error) {
+      throw new BackendCorruptError(file, `line ${at + 1}`, "invalid JSON", error);
+    }
+  });
+  const write = async (record: CorruptionRecord): Promise<void> => {
+    const line = lineOf(record);
+    const handle = await open(file, "a", 0o600);
+    try {
+      await handle.truncate(sizeBytes);
+      await handle.appendFile(line);
+      await syncHandle(handle);
+    } finally {
+      await handle.close();
+    }
+    if (sizeBytes === 0) await nodeDisk.syncDir(dir);
+    sizeBytes += Buffer.byteLength(line);
+  };
+  let last: Promise<unknown> = Promise.resolve();
+  return {
+    records,
+    append(record) {
+      const written = last.then(() => write(record));
+      last = written.catch(() => {});
+      return written;
+    },
+    async dropRejectionsAfter(lastIndex) {
+      const kept = records.filter((record) => record.event !== "rejected" || record.index <= lastIndex);
+      if (kept.length === records.length) return;
+
+      const text = kept.map(lineOf).join("");
+      await replaceFile(nodeDisk, dir, fileName, text);
+      sizeBytes = Buffer.byteLength(text);
+      records.splice(0, records.length, ...kept);
+    },
+  };
+}

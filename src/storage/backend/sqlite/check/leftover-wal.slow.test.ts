@@ -1,0 +1,74 @@
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { HistoryBuilder } from "../../testing/history-builder.ts";
+import { openReader } from "../format/connection.ts";
+import { openSqliteBackend } from "../sqlite-backend.ts";
+import { hasLeftoverWal } from "./leftover-wal.ts";
+
+// The name has characters that are special in a URI.
+const root = mkdtempSync(join(tmpdir(), "etclite-leftover #%41-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const driver = await sqliteDriver();
+const open = (dir: string) => openSqliteBackend({ dir, sync: false, busyTimeoutMs: 1 });
+const fileIn = (dir: string) => join(dir, "store.db");
+
+async function closedStore(name: string, value = "closed") {
+  const dir = join(root, name);
+  const history = new HistoryBuilder().put("key", value);
+  const backend = await open(dir);
+  await backend.write(history.memtable());
+  await backend.close();
+  return { dir, history, closedFile: readFileSync(fileIn(dir)) };
+}
+
+/** Returns a copy of the files as a crash after one more write would leave them. */
+async function crashAfterWrite(dir: string, history: HistoryBuilder): Promise<string> {
+  const backend = await open(dir);
+  await backend.write(history.put("key", "later").memtable());
+  const crashed = `${dir} crashed`;
+  cpSync(dir, crashed, { recursive: true });
+  await backend.close();
+  return crashed;
+}
+
+describe("a -wal file", { skip: driver.name === "better-sqlite3" && "cannot ignore a -wal file" }, () => {
+  it("is left over once an earlier, closed copy has replaced its database file", async () => {
+    const { dir, history, closedFile } = await closedStore("earlier");
+    const file = fileIn(await crashAfterWrite(dir, history));
+    assert.equal(await hasLeftoverWal(file), false);
+
+    writeFileSync(file, closedFile);
+    assert.equal(await hasLeftoverWal(file), true);
+  });
+
+  it("is left over beside another closed database", async () => {
+    const { dir, history } = await closedStore("first");
+    const file = fileIn(await crashAfterWrite(dir, history));
+
+    writeFileSync(file, (await closedStore("second", "x".repeat(1000))).closedFile);
+    assert.equal(await hasLeftoverWal(file), true);
+  });
+
+  it("belongs to a closed database file whose checkpoints a reader has blocked", async () => {
+    const { dir, history, closedFile } = await closedStore("blocked");
+    const backend = await open(dir);
+    const reader = openReader(driver, fileIn(dir), 0);
+    reader.exec("BEGIN");
+    reader.prepare("SELECT * FROM state").get();
+    await backend.write(history.put("key", "later").memtable());
+
+    const crashed = `${dir} crashed`;
+    cpSync(dir, crashed, { recursive: true });
+    reader.close();
+    await backend.close();
+
+    assert.ok(readFileSync(fileIn(crashed), "latin1").includes('"isClosed":true'));
+    assert.equal(readFileSync(fileIn(crashed)).length, closedFile.length);
+    assert.equal(await hasLeftoverWal(fileIn(crashed)), false);
+  });
+});

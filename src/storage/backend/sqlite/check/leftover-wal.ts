@@ -1,0 +1,55 @@
+/**
+ * Recognizes a -wal file that has outlived its database file. A closed database has no -wal file, so a copy
+ * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
+ */
+import { statSync } from "node:fs";
+import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { openReader, requireDiskSpace } from "../format/connection.ts";
+import { isCorrupt } from "../format/failures.ts";
+import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "../format/seal.ts";
+
+/**
+ * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
+ * unknown, it is false.
+ */
+export async function hasLeftoverWal(file: string): Promise<boolean> {
+  if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return false;
+
+  const driver = await sqliteDriver();
+  let closedState: number | undefined;
+  try {
+    closedState = readOnce(driver.open(file, { readOnly: true, ignoresWal: true }), closedStateOf);
+  } catch {
+    // A crash during a checkpoint leaves a file that is readable only together with its -wal file.
+  }
+  if (closedState === undefined) return false;
+
+  try {
+    requireDiskSpace(file);
+    return !readOnce(openReader(driver, file, 0), (db) => continuesClosedFile(db, file, closedState));
+  } catch (error) {
+    return isCorrupt(error);
+  }
+}
+
+/**
+ * Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown.
+ */
+export async function originOf(file: string): Promise<FileOrigin | undefined> {
+  const driver = await sqliteDriver();
+  try {
+    requireDiskSpace(file);
+    return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
+  } catch {
+    return undefined;
+  }
+}
+
+function readOnce<T>(db: SqliteDatabase, read: (db: SqliteDatabase) => T): T {
+  try {
+    return read(db);
+  } finally {
+    db.close();
+  }
+}

@@ -1,0 +1,121 @@
+/** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
+import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
+import { SqliteCode, sqliteCodeOf } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
+import {
+  BackendClosedError,
+  BackendCopyError,
+  BackendCorruptError,
+  BackendIoError,
+  isStoreFull,
+} from "../../errors.ts";
+
+/** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
+const unsupported = /^(unsupported file format|.*malformed database schema)/;
+
+/** Whether a write found the disk full. This excludes a failed fsync, after which data may be lost. */
+export const isDiskFull = (error: unknown): boolean =>
+  sqliteCodeOf(error) === SqliteCode.full || isStoreFull(error);
+
+/** Whether `error`, from SQLite or from the backend, reports corruption or a failed read. */
+export const isCorrupt = (error: unknown): boolean =>
+  toBackendError(error, "") instanceof BackendCorruptError;
+
+/** Converts an SQLite error to a backend error. Other errors are returned unchanged. */
+export function toBackendError(error: unknown, file: string): Error {
+  if (!(error instanceof Error)) return new Error(String(error));
+  switch (sqliteCodeOf(error)) {
+    case SqliteCode.corrupt:
+      return new BackendCorruptError(file, error.message, "the database is corrupt", error);
+    // The backend's inserts cannot violate a constraint unless the database is corrupt.
+    case SqliteCode.constraint:
+      return new BackendCorruptError(file, error.message, "a table has an unexpected row", error);
+    case SqliteCode.notADatabase:
+      return new BackendCorruptError(file, error.message, "the file is not a database", error);
+    case SqliteCode.full:
+      return new BackendIoError(file, "no space left on the disk", true, error);
+    case SqliteCode.readOnly:
+    case SqliteCode.cannotOpen: {
+      const accessError = diagnoseDatabaseAccess(file);
+      return new BackendIoError(
+        accessError?.path ?? file,
+        accessError?.reason ?? error.message,
+        false,
+        error,
+      );
+    }
+    case SqliteCode.shmMap:
+      return noSharedMemory(file, error);
+    case SqliteCode.ioError: {
+      // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could
+      // block the event loop.
+      const reason = isMainThread() || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
+      return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
+    }
+    case SqliteCode.busy:
+      return new BackendIoError(file, error.message, false, error);
+    default:
+      if (unsupported.test(error.message)) {
+        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
+      }
+      // node:sqlite throws on integers outside the safe range, and the backend never stores one.
+      if ((error as { code?: unknown }).code === "ERR_OUT_OF_RANGE") {
+        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
+      }
+      return error;
+  }
+}
+
+/** The file system cannot map files for writing, as on JFFS2. */
+export const noSharedMemory = (file: string, cause?: unknown): BackendIoError =>
+  new BackendIoError(
+    file,
+    "the file system does not support SQLite's WAL mode (no shared memory); use a file system with writable mmap for the database",
+    false,
+    cause,
+  );
+
+/** An error as a plain object, so that its class can be restored in another thread. */
+export interface Failure {
+  readonly kind: "corrupt" | "copy" | "io" | "closed" | "other";
+  readonly message: string;
+  readonly stack: string | undefined;
+  readonly file: string;
+  readonly location: string;
+  readonly diskFull: boolean;
+  readonly mayBeIoError?: boolean;
+}
+
+export function toFailure(error: Error): Failure {
+  const base = { message: error.message, stack: error.stack, file: "", location: "", diskFull: false };
+  if (error instanceof BackendCorruptError) {
+    const kind = error instanceof BackendCopyError ? "copy" : "corrupt";
+    return { ...base, kind, file: error.file, location: error.location, mayBeIoError: error.mayBeIoError };
+  }
+  if (error instanceof BackendIoError) {
+    return { ...base, kind: "io", file: error.file, diskFull: error.diskFull };
+  }
+  return { ...base, kind: error instanceof BackendClosedError ? "closed" : "other" };
+}
+
+export function fromFailure(failure: Failure): Error {
+  const error = revive(failure);
+  error.message = failure.message;
+  if (failure.stack !== undefined) error.stack = failure.stack;
+  return error;
+}
+
+function revive({ kind, file, location, diskFull, message, mayBeIoError }: Failure): Error {
+  switch (kind) {
+    case "corrupt":
+      return new BackendCorruptError(file, location, message, mayBeIoError ? message : undefined);
+    case "copy":
+      return new BackendCopyError(file, location, message);
+    case "io":
+      return new BackendIoError(file, message, diskFull);
+    case "closed":
+      return new BackendClosedError();
+    case "other":
+      return new Error(message);
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * Converts between keys and stored keys, which are short and sort in the same order. All tables hold stored
+ * keys. See "Long keys" in ../../DESIGN.md.
+ *
+ *   stored key = the first 256 bytes, then any number of (code, up to 32 bytes)
+ *
+ * The bytes before a code are a stem. The first key that continued a stem left its next bytes in the table
+ * `tail`. A code stands for the bytes that a key has in common with that tail: it is their number, or the
+ * complement of their number if the key sorts after the tail. Below a tail, more common bytes make a key
+ * greater, and above it they make it smaller.
+ */
+import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
+import { concatBytes } from "../../../../lib/bytes.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { type BinaryKey, type KeySpan, plainKeyBytesMax } from "../../backend.ts";
+import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
+import { keyPartChecksum } from "./checksums.ts";
+import { justAbove, KeyTable, type StoredSpan } from "./key-tables.ts";
+import type { Row } from "./record.ts";
+import { headTableNames, type KeyPartRow } from "./schema.ts";
+import { keyName, outOfOrder, verifyKeyPart } from "./verify-row.ts";
+
+const codeBytes = 4;
+/** The bytes of the key that follow a code. */
+const literalBytes = 32;
+const levelBytes = codeBytes + literalBytes;
+/**
+ * A tail has at most this many times the bytes of the key before it. Every key that continues a stem reads
+ * the whole tail, so this bounds that cost by the key's own length.
+ */
+const tailFactorMax = 16;
+/** Separates the numbers of the tails that one key adds. It is above every seq. */
+const tailNumberStep = 2 ** 48;
+
+/** A verified row of `stem`, with its unverified row of `tail`. */
+interface StemRow extends KeyPartRow {
+  readonly tail: Uint8Array | null;
+  readonly tail_check: number;
+}
+
+export class KeyCodec {
+  readonly #file: string;
+  readonly #stemFrom: SqliteStatement<StemRow>;
+  readonly #stemBefore: SqliteStatement<KeyPartRow>;
+
+  constructor(db: SqliteDatabase, file: string) {
+    this.#file = file;
+    this.#stemFrom = db.prepare(`SELECT s.*, t.key AS tail, t.row_check AS tail_check
+      FROM stem s LEFT JOIN tail t ON t.seq = iif(s.key = +?, s.seq, NULL) WHERE s.key >= +? ORDER BY s.key LIMIT 1`);
+    this.#stemBefore = db.prepare("SELECT * FROM stem WHERE key < +? ORDER BY key DESC LIMIT 1");
+  }
+
+  /**
+   * Returns bytes that compare with every stored key as `key` compares with its key. They are valid only in
+   * the current transaction.
+   * @throws BackendCorruptError
+   */
+  encode(key: BinaryKey): Uint8Array {
+    return this.encodeBytes(fromBinaryKey(key));
+  }
+
+  /** Like `encode`, for both ends of a span. */
+  encodeSpan({ from, to }: KeySpan): StoredSpan {
+    return { from: this.encode(from), to: to === undefined ? undefined : this.encode(to) };
+  }
+
+  /** Like `encode`, but returns undefined if the lack of a stem proves that the key is not stored. */
+  encodeIfKnown(key: BinaryKey): Uint8Array | undefined {
+    let isKnown = true;
+    const stored = this.encodeBytes(fromBinaryKey(key), () => {
+      isKnown = false;
+    });
+    return isKnown ? stored : undefined;
+  }
+
+  /**
+   * Like `encode`. Calls `onNewStem` with each stem and tail that must be added before the result can be
+   * decoded.
+   */
+  encodeBytes(key: Uint8Array, onNewStem?: (stem: Uint8Array, tail: Uint8Array) => void): Uint8Array {
+    if (key.length <= plainKeyBytesMax) return key;
+
+    let stored = key.subarray(0, plainKeyBytesMax);
+    let rest = key.subarray(plainKeyBytesMax);
+    while (rest.length > 0) {
+      let tail = this.#tailOf(stored);
+      if (tail === undefined) {
+        tail = rest.subarray(0, tailFactorMax * (key.length - rest.length));
+        onNewStem?.(stored, tail);
+      }
+
+      const common = commonLength(rest, tail);
+      const isAbove = (rest[common] ?? -1) > (tail[common] ?? -1);
+      const literal = rest.subarray(common, common + literalBytes);
+      stored = concatBytes([stored, codeOf(common, isAbove), literal]);
+      rest = rest.subarray(common + literalBytes);
+    }
+    return stored;
+  }
+
+  /**
+   * Returns the key that a stored key stands for.
+   * @throws BackendCorruptError
+   */
+  decode(stored: Uint8Array): BinaryKey {
+    if (stored.length <= plainKeyBytesMax) return toBinaryKey(stored);
+
+    let key = toBinaryKey(stored.subarray(0, plainKeyBytesMax));
+    for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) {
+      const stem = stored.subarray(0, at);
+      const tail = this.#tailOf(stem);
+      if (tail === undefined) throw this.#missing(`row of stem, key ${keyName(stem)}`);
+
+      key += toBinaryKey(tail.subarray(0, commonLengthAt(stored, at)));
+      key += toBinaryKey(stored.subarray(at + codeBytes, at + levelBytes));
+    }
+    return key;
+  }
+
+  /** Like `decode`, for the key of a row. */
+  keyOf(row: Row): BinaryKey {
+    return hasLongKey(row) ? this.decode(row.storedKey()) : row.key;
+  }
+
+  /**
+   * Returns a stem's row, or verifies that the stem does not exist.
+   * @throws BackendCorruptError
+   */
+  findStem(stem: Uint8Array): StemRow | undefined {
+    const next = this.#stemFrom.get(stem, stem);
+    if (next) verifyKeyPart(next, this.#file, "stem");
+    const order = next ? Buffer.compare(next.key, stem) : 1;
+    if (order === 0) return next!;
+
+    // A search that a corrupt key has misdirected ends next to that key.
+    const previous = this.#stemBefore.get(stem);
+    if (previous) verifyKeyPart(previous, this.#file, "stem");
+    const isAfterPrevious = !previous || Buffer.compare(previous.key, stem) < 0;
+    if (order < 0 || !isAfterPrevious) throw outOfOrder(this.#file, "stem", stem);
+    return undefined;
+  }
+
+  #tailOf(stem: Uint8Array): Uint8Array | undefined {
+    const row = this.findStem(stem);
+    if (row === undefined) return undefined;
+
+    const { seq, tail, tail_check } = row;
+    if (tail === null) throw this.#missing(`row ${seq} of tail`);
+    verifyKeyPart({ key: tail, seq, row_check: tail_check }, this.#file, "tail");
+    return tail;
+  }
+
+  #missing(location: string): BackendCorruptError {
+    return new BackendCorruptError(this.#file, location, "a part of a long key is missing");
+  }
+}
+
+/** Adds and removes stems and their tails, inside the caller's transaction. */
+export class StemWriter {
+  readonly codec: KeyCodec;
+  readonly #keyTables: readonly KeyTable[];
+  readonly #insertStem: SqliteStatement;
+  readonly #insertTail: SqliteStatement;
+  readonly #deleteStem: SqliteStatement;
+  readonly #deleteTail: SqliteStatement;
+
+  constructor(db: SqliteDatabase, file: string) {
+    this.codec = new KeyCodec(db, file);
+    this.#keyTables = headTableNames.map((name) => new KeyTable(db, file, name));
+    this.#insertStem = db.prepare("INSERT INTO stem (key, seq, row_check) VALUES (?, ?, ?)");
+    this.#insertTail = db.prepare("INSERT INTO tail (key, seq, row_check) VALUES (?, ?, ?)");
+    this.#deleteStem = db.prepare("DELETE FROM stem WHERE key = +?");
+    this.#deleteTail = db.prepare("DELETE FROM tail WHERE seq = +?");
+  }
+
+  /**
+   * Returns the stored key for a new version. `seq` numbers its new tails, and must never have been passed
+   * before.
+   */
+  store(key: Uint8Array, seq: number): Uint8Array {
+    let number = seq;
+    return this.codec.encodeBytes(key, (stem, tail) => {
+      this.#insertStem.run(stem, number, keyPartChecksum(stem, number));
+      this.#insertTail.run(tail, number, keyPartChecksum(tail, number));
+      number += tailNumberStep;
+    });
+  }
+
+  /**
+   * Removes those stems of a stored key that no key continues any more. A stem next to a corrupt row stays.
+   */
+  release(stored: Uint8Array): void {
+    for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) {
+      const stem = stored.subarray(0, at);
+      if (this.#isContinued(stem)) continue;
+
+      const seq = unlessCorrupt(() => this.codec.findStem(stem)?.seq);
+      if (seq === undefined) continue;
+      this.#deleteStem.run(stem);
+      this.#deleteTail.run(seq);
+    }
+  }
+
+  #isContinued(stem: Uint8Array): boolean {
+    const prefix = toBinaryKey(stem);
+    const from = justAbove(stem);
+    return this.#keyTables.some((table) => table.firstKeyFrom(from)?.startsWith(prefix));
+  }
+}
+
+/** Whether the row's stored key differs from its key. */
+const hasLongKey = ({ keyAt, keyEnd }: Row): boolean => keyEnd - keyAt > plainKeyBytesMax;
+
+/**
+ * Estimates the length of a key's stored form, and of the tail that it adds to a store that has the key
+ * `earlier`.
+ */
+export function estimateStoredKey(
+  key: Uint8Array,
+  earlier: Uint8Array,
+): { storedBytes: number; tailBytes: number } {
+  if (key.length <= plainKeyBytesMax) return { storedBytes: key.length, tailBytes: 0 };
+
+  const common = commonLength(key, earlier);
+  const tailStart = common < plainKeyBytesMax ? plainKeyBytesMax : common + literalBytes;
+  return { storedBytes: plainKeyBytesMax + levelBytes, tailBytes: Math.max(0, key.length - tailStart) };
+}
+
+function codeOf(common: number, isAbove: boolean): Uint8Array {
+  const code = isAbove ? ~common : common;
+  return Uint8Array.of(code >> 24, code >> 16, code >> 8, code);
+}
+
+function commonLengthAt(stored: Uint8Array, at: number): number {
+  const code = (stored[at]! << 24) | (stored[at + 1]! << 16) | (stored[at + 2]! << 8) | stored[at + 3]!;
+  return code < 0 ? ~code : code;
+}
+
+/**
+ * Returns the length of the common prefix. It bisects, because native comparisons are far faster than a loop.
+ */
+function commonLength(a: Uint8Array, b: Uint8Array): number {
+  let low = 0;
+  let high = Math.min(a.length, b.length);
+  for (let end = high; low < high; end = Math.ceil((low + high) / 2)) {
+    const isEqual = Buffer.compare(a.subarray(low, end), b.subarray(low, end)) === 0;
+    if (isEqual) low = end;
+    else high = end - 1;
+  }
+  return low;
+}

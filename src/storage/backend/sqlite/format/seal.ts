@@ -1,0 +1,190 @@
+/**
+ * The seal: a row of `meta`, rewritten in every transaction, that detects a database assembled from different
+ * points in time.
+ *
+ * SQLite does not verify that a -wal file belongs to the database file beside it. If the files are copied
+ * while a checkpoint runs, or with a checkpoint between them, the copy mixes old and new pages, and every row
+ * still passes its checksum. The seal records which file it was written to, so that a copy is recognized
+ * without reading it (`isCopy`), and totals that `checkStore` compares with the tables.
+ */
+import { statSync } from "node:fs";
+import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { metaRowChecksum, stateChecksum } from "./checksums.ts";
+import type { MetaRow } from "./schema.ts";
+import type { State } from "./state.ts";
+
+/** Not one of etcd's buckets: it is never hashed, exported or sent to peers. */
+export const sealBucket = "sqlite";
+const sealKey = new TextEncoder().encode("seal");
+
+interface Totals {
+  /** Sum of the checksums of all other rows of `meta`, modulo 2^32. */
+  metaSum: number;
+  /** Rows of `log` that compaction has removed. */
+  removedRows: number;
+}
+
+interface Seal extends Totals {
+  /** Checksum of the `state` row of the same transaction. */
+  readonly state: number;
+  /** Inode number and creation time of the database file. */
+  readonly fileId: string;
+  /** Modification time of the database file. Absent if a checkpoint, which changes it, follows. */
+  readonly mtimeNs?: string;
+  /**
+   * Set if the writer closed the database. All other changes were checkpointed before this seal was written.
+   */
+  readonly isClosed?: true;
+  /** `state` of the closed database that the writer has opened, until a checkpoint has changed that file. */
+  readonly closedState?: number | undefined;
+}
+
+/** Why a seal is written: as part of a regular transaction, before a checkpoint, or before closing. */
+export type SealOccasion = "transaction" | "checkpoint" | "close";
+
+export class SealWriter {
+  /** Whether the last seal is that of a closed database. */
+  isClosed: boolean;
+  readonly #file: string;
+  readonly #put: SqliteStatement;
+  #closedState: number | undefined;
+  #committed: Totals;
+  #pending: Totals;
+
+  constructor(db: SqliteDatabase, file: string, state: State) {
+    this.#file = file;
+    this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
+    const seal = readSeal(db);
+    this.isClosed = seal?.isClosed === true;
+    this.#closedState = seal?.isClosed ? seal.state : seal?.closedState;
+    const { metaSum, removedRows } = seal ?? countTotals(db, state);
+    this.#committed = { metaSum, removedRows };
+    this.#pending = { ...this.#committed };
+  }
+
+  /** Records a change to a row of `meta` by its checksums; 0 stands for no row. */
+  replaceMeta(oldChecksum: number, newChecksum: number): void {
+    this.#pending.metaSum = (this.#pending.metaSum - oldChecksum + newChecksum) >>> 0;
+  }
+
+  removeRows(count: number): void {
+    this.#pending.removedRows += count;
+  }
+
+  /** Writes the seal in the open transaction. The caller then calls `commit` or `rollBack`. */
+  write(state: State, occasion: SealOccasion = "transaction"): void {
+    const { fileId, mtimeNs } = identify(this.#file);
+    const seal: Seal = {
+      ...this.#pending,
+      state: stateChecksum(state),
+      fileId,
+      closedState: this.#closedState,
+      ...(occasion === "transaction" && { mtimeNs }),
+      ...(occasion === "close" && { isClosed: true }),
+    };
+    const value = new TextEncoder().encode(JSON.stringify(seal));
+    this.#put.run(sealBucket, sealKey, value, metaRowChecksum(sealBucket, sealKey, value));
+    this.isClosed = occasion === "close";
+  }
+
+  /** Call after a complete checkpoint. */
+  onCheckpoint(): void {
+    this.#closedState = undefined;
+  }
+
+  commit(): void {
+    this.#committed = { ...this.#pending };
+  }
+
+  rollBack(): void {
+    this.#pending = { ...this.#committed };
+  }
+}
+
+/**
+ * Whether the database may have been copied while it was open.
+ * @param walBytes The size of the -wal file before `db` was opened, which creates one; undefined if there was
+ * none.
+ */
+export function isCopy(db: SqliteDatabase, file: string, walBytes: number | undefined): boolean {
+  const seal = readSeal(db);
+  const hasFrames = (walBytes ?? 0) > 0;
+  if (seal?.isClosed && !hasFrames) return false;
+
+  // There is no -wal file although the seal is not marked closed, so this is a copy.
+  if (walBytes === undefined) return true;
+
+  const { fileId, mtimeNs } = identify(file);
+  if (seal?.fileId !== fileId) return true;
+
+  // A different modification time means that the file was overwritten in place. If the -wal file has no
+  // frames, the times cannot be compared, because the seal predates the checkpoint at the last start.
+  return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
+}
+
+export type FileOrigin = "original" | "copy";
+
+/**
+ * Whether the seal was written to this file, which may have been modified in place since, or to a different
+ * one. Undefined without an intact seal.
+ */
+export function sealedOrigin(db: SqliteDatabase, file: string): FileOrigin | undefined {
+  const seal = readSeal(db);
+  if (seal === undefined) return undefined;
+
+  return seal.fileId === identify(file).fileId ? "original" : "copy";
+}
+
+/** Identifies the contents of a closed database. Undefined if `db` is not closed. */
+export function closedStateOf(db: SqliteDatabase): number | undefined {
+  const seal = readSeal(db);
+  return seal?.isClosed ? seal.state : undefined;
+}
+
+/** Whether the -wal file of `db` was written on top of `file`, a closed database with `closedState`. */
+export function continuesClosedFile(db: SqliteDatabase, file: string, closedState: number): boolean {
+  const seal = readSeal(db);
+  if (seal === undefined) return false;
+  if ((seal.isClosed ? seal.state : seal.closedState) === closedState) return true;
+
+  // The file was not replaced, so its disk has lost a checkpoint. The -wal file may have the only copy of
+  // later writes.
+  const { fileId, mtimeNs } = identify(file);
+  return seal.fileId === fileId && seal.mtimeNs === mtimeNs;
+}
+
+/** Compares the seal with the tables. Scans `log` and `meta`. */
+export function sealProblems(db: SqliteDatabase, state: State): string[] {
+  const seal = readSeal(db);
+  if (seal === undefined) return [];
+  if (seal.state !== stateChecksum(state)) return ["state and meta are from different transactions"];
+
+  const { metaSum, removedRows } = countTotals(db, state);
+  const problems: string[] = [];
+  if (metaSum !== seal.metaSum) problems.push("meta: the rows do not match the last transaction");
+  if (removedRows !== seal.removedRows) {
+    problems.push(`log: ${removedRows} rows are absent, but compaction has removed ${seal.removedRows}`);
+  }
+  return problems;
+}
+
+/** Returns undefined if the row is missing or fails its checksum. */
+function readSeal(db: SqliteDatabase): Seal | undefined {
+  const select = "SELECT value, row_check FROM meta WHERE bucket = +? AND key = +?";
+  const row = db.prepare<Omit<MetaRow, "key">>(select).get(sealBucket, sealKey);
+  if (!row || metaRowChecksum(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
+  return JSON.parse(new TextDecoder().decode(row.value)) as Seal;
+}
+
+function countTotals(db: SqliteDatabase, state: State): Totals {
+  const select = `SELECT (SELECT count(*) FROM log) AS count,
+    (SELECT coalesce(sum(row_check), 0) & 4294967295 FROM meta WHERE bucket != +?) AS sum`;
+  const { count, sum } = db.prepare<{ count: number; sum: number }>(select).get(sealBucket)!;
+  return { metaSum: sum, removedRows: state.next_seq - 1 - count };
+}
+
+function identify(file: string): { fileId: string; mtimeNs: string } {
+  const { ino, birthtimeNs, mtimeNs } = statSync(file, { bigint: true });
+  // File systems reuse inode numbers. An unstable creation time only causes an unnecessary check.
+  return { fileId: `${ino}:${birthtimeNs}`, mtimeNs: String(mtimeNs) };
+}

@@ -1,0 +1,182 @@
+/**
+ * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
+ * order, so updating `cur` per memtable would rewrite pages across the whole table. Instead, the latest
+ * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid
+ * until the import completes.
+ *
+ * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
+ * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
+ */
+
+import { assert } from "../../../../lib/assert.ts";
+import { type LeaseId, noLease, type Revision } from "../../../../lib/ids.ts";
+import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { KeyFilter } from "../format/key-filter.ts";
+import { KeyTableWriter } from "../format/key-tables.ts";
+import { type Lineage, lineageAfter, linkTo } from "../format/lineage.ts";
+import type { MemtableReader } from "../format/memtable-buffer.ts";
+import { isMilestone, type KeyTableName, tableOf } from "../format/schema.ts";
+
+/** Maximum number of keys with buffered metadata. */
+export const defaultKeysMax = 2 ** 18;
+/** Maximum total size of the buffered keys. */
+const keyBytesMax = 32 * 1024 * 1024;
+/** Maximum number of buffered milestones and keys with older versions. */
+const lineagesMax = 2 ** 17;
+/** Size of the Bloom filter; sufficient for 10,000,000 keys. */
+const filterBytes = 16 * 1024 * 1024;
+/** Keys written between pauses. */
+const keysPerPause = 16_384;
+
+const columns = 7;
+const [mainAt, createAt, versionAt, subAt, seqAt, chainAt, valueBytesAt] = [0, 1, 2, 3, 4, 5, 6] as const;
+
+interface Milestone {
+  readonly key: string;
+  readonly lineage: Lineage;
+}
+
+function byKeyAndSeq(a: Milestone, b: Milestone): number {
+  if (a.key === b.key) return a.lineage.seq - b.lineage.seq;
+  return a.key < b.key ? -1 : 1;
+}
+
+export class ImportWriter {
+  readonly #keysMax: number;
+  readonly #keyTables: KeyTableWriter;
+  /** Maps each key to the row of `#numbers` that holds its latest metadata. */
+  readonly #slots = new Map<string, number>();
+  readonly #numbers: Float64Array;
+  /** The lease of each key that has one, by slot. */
+  readonly #leases = new Map<number, LeaseId>();
+  /** `Lineage.older` of each key that has older versions, by slot. */
+  readonly #older = new Map<number, readonly number[]>();
+  /** The leases of rows in `cur` that are about to be replaced, by slot. */
+  readonly #replaced = new Map<number, LeaseId>();
+  /** The table that has earlier metadata of the key, by slot. */
+  #storedIn: (KeyTableName | undefined)[] = [];
+  #milestones: Milestone[] = [];
+  #keyBytes = 0;
+  /** Bloom filter of the keys in `cur`; undefined until the first flush. */
+  #known: KeyFilter | undefined;
+
+  constructor(db: SqliteDatabase, file: string, keysMax: number) {
+    this.#keysMax = keysMax;
+    this.#numbers = new Float64Array(keysMax * columns);
+    this.#keyTables = new KeyTableWriter(db, file);
+  }
+
+  /** Whether `flush` must be called before the next `add`. */
+  get isFull(): boolean {
+    const lineages = this.#milestones.length + this.#older.size;
+    const isLong = this.#keyBytes >= keyBytesMax || lineages >= lineagesMax;
+    return isLong || this.#slots.size >= this.#keysMax;
+  }
+
+  /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
+  add(memtable: MemtableReader, row: number, seq: number): Lineage {
+    const key = memtable.keyText(row);
+    let slot = this.#slots.get(key);
+    let previous: Lineage | undefined;
+    if (slot === undefined) {
+      slot = this.#slots.size;
+      assert(slot < this.#keysMax, "sqlite: the import buffer is full");
+      this.#storedIn.push(undefined);
+      previous = this.#known && this.#stored(this.#known, memtable.key(row), slot);
+      this.#slots.set(key, slot);
+      this.#keyBytes += key.length;
+    } else {
+      const at = slot * columns;
+      previous = {
+        seq: this.#numbers[at + seqAt]!,
+        chain: this.#numbers[at + chainAt]!,
+        older: this.#older.get(slot) ?? [],
+      };
+    }
+
+    const lineage = lineageAfter(previous, seq);
+    const fields = memtable.fields(row, lineage);
+    const at = slot * columns;
+    this.#numbers[at + mainAt] = fields.modRevision;
+    this.#numbers[at + createAt] = fields.createRevision;
+    this.#numbers[at + versionAt] = fields.version;
+    this.#numbers[at + subAt] = fields.sub;
+    this.#numbers[at + seqAt] = seq;
+    this.#numbers[at + chainAt] = lineage.chain;
+    this.#numbers[at + valueBytesAt] = fields.valueBytes;
+
+    if (lineage.older.length > 0) this.#older.set(slot, lineage.older);
+    if (fields.lease !== noLease) this.#leases.set(slot, fields.lease);
+    else this.#leases.delete(slot);
+    if (isMilestone(lineage.chain)) this.#milestones.push({ key, lineage });
+    return linkTo(previous?.seq ?? 0, seq, lineage.chain);
+  }
+
+  /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
+  flush(pause: () => void): void {
+    this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
+    this.#write(pause, this.#known);
+  }
+
+  /** The final flush. It does not update the Bloom filter. */
+  end(pause: () => void): void {
+    this.#write(pause, undefined);
+  }
+
+  #write(pause: () => void, known: KeyFilter | undefined): void {
+    let left = keysPerPause;
+    for (const text of [...this.#slots.keys()].sort()) {
+      const key = Buffer.from(text, "latin1");
+      this.#writeMetadata(key, this.#slots.get(text)!);
+      known?.add(key);
+      left--;
+      if (left > 0) continue;
+
+      pause();
+      left = keysPerPause;
+    }
+
+    for (const { key, lineage } of this.#milestones.sort(byKeyAndSeq)) {
+      this.#keyTables.addMilestone(Buffer.from(key, "latin1"), lineage);
+    }
+
+    this.#milestones = [];
+    this.#slots.clear();
+    this.#leases.clear();
+    this.#older.clear();
+    this.#replaced.clear();
+    this.#storedIn = [];
+    this.#keyBytes = 0;
+  }
+
+  /** Looks up the latest version of a key that is not buffered. */
+  #stored(known: KeyFilter, key: Uint8Array, slot: number): Lineage | undefined {
+    if (!known.mayHave(key)) return undefined;
+
+    const row = this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key);
+    if (!row) return undefined;
+
+    this.#storedIn[slot] = tableOf(row.version);
+    if (row.lease !== noLease) this.#replaced.set(slot, row.lease);
+    return row;
+  }
+
+  #writeMetadata(key: Uint8Array, slot: number): void {
+    const at = slot * columns;
+    const numbers = this.#numbers;
+    const lease = this.#leases.get(slot) ?? noLease;
+    const metadata = {
+      version: numbers[at + versionAt]!,
+      modRevision: numbers[at + mainAt]! as Revision,
+      sub: numbers[at + subAt]!,
+      createRevision: numbers[at + createAt]! as Revision,
+      lease,
+      valueBytes: numbers[at + valueBytesAt]!,
+      seq: numbers[at + seqAt]!,
+      chain: numbers[at + chainAt]!,
+      older: this.#older.get(slot) ?? [],
+    };
+    this.#keyTables.store(key, metadata, this.#storedIn[slot]);
+    this.#keyTables.moveLease(key, this.#replaced.get(slot) ?? noLease, lease);
+  }
+}
