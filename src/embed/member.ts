@@ -22,7 +22,7 @@ import type { MemberHooks, RecoveringMember } from "../recovery/host.ts";
 import type { ReplicatedLog } from "../replication/log.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
-import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
+import type { ClusterFinder } from "../replication/raft/start/join-cluster.ts";
 import type { WitnessStore } from "../replication/raft/witness/store.ts";
 import { recordBump } from "../server/datadir/history-state.ts";
 import { storesDirOf } from "../server/datadir/layout.ts";
@@ -64,8 +64,8 @@ import { etcliteVersion } from "./version.ts";
 import { openClaimFile, openWitnessStore, registerWitnessMetrics } from "./witness/witness.ts";
 
 /**
- * Exceeds the time for which a removed member keeps running (see replication/raft/departure.ts), so that a
- * MemberRemove call sent to that member still gets its response.
+ * Exceeds the time for which a removed member keeps running (see replication/raft/members/departure.ts), so
+ * that a MemberRemove call sent to that member still gets its response.
  */
 const removedGraceMs = 5000;
 

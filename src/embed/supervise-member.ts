@@ -17,7 +17,7 @@ import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
 import type { WaitStep } from "../recovery/steps.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
-import type { VoterData } from "../replication/raft/bootstrap.ts";
+import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import {
   type HistoryState,
   newGenerationId,

@@ -7,7 +7,7 @@ import { type BackupPosition, encodePosition } from "../backup/position.ts";
 import { BackupTargetError } from "../backup/target.ts";
 import { link, TestBackup } from "../backup/testing/test-backup.ts";
 import { configFromObject } from "../config/from-object.ts";
-import type { VoterData } from "../replication/raft/bootstrap.ts";
+import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import { inSync } from "../server/datadir/history-state.ts";
 import { names, storesDirOf } from "../server/datadir/layout.ts";
 import { compareAtStart } from "./ask-backup.ts";

@@ -11,7 +11,7 @@ import type { Config } from "../config/config.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { readState } from "../lib/runtime/files/read-state.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
-import type { VoterData } from "../replication/raft/bootstrap.ts";
+import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import { names, storesDirOf } from "../server/datadir/layout.ts";
 import { formatId } from "../state/membership/member.ts";

@@ -52,8 +52,8 @@
  * independent decisions.
  */
 import type { Generation } from "../backup/timeline-file.ts";
-import type { VoterData } from "../replication/raft/bootstrap.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
+import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
 import type { Comparison, Facts, PendingUpload, Serving } from "./facts.ts";
 import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";

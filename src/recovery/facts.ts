@@ -1,6 +1,6 @@
 /** Everything that `decide` may know. A failure is a fact too. */
 import type { TimelineLink } from "../backup/timeline-file.ts";
-import type { VoterData } from "../replication/raft/bootstrap.ts";
+import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
 
 export interface Facts {

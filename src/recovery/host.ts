@@ -5,7 +5,7 @@
 import type { Generation } from "../backup/timeline-file.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import type { Comparison, PendingUpload, Policy, RepairFailure, RestoreFailure } from "./facts.ts";

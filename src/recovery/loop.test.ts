@@ -9,7 +9,7 @@ import { CorruptionError } from "../codec/errors/etcd-error.ts";
 import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/start/bootstrap.ts";
 import { inSync } from "../server/datadir/history-state.ts";
 import type { RecoveringMember, RecoveryHost } from "./host.ts";
 import { runRecovery } from "./loop.ts";

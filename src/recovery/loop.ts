@@ -5,8 +5,8 @@
 import { messageOf } from "../lib/caught.ts";
 import type { Clock } from "../lib/clock.ts";
 import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
-import type { BackupCheck, VoterData } from "../replication/raft/bootstrap.ts";
 import type { RevisionBump } from "../replication/raft/revision-bump.ts";
+import type { BackupCheck, VoterData } from "../replication/raft/start/bootstrap.ts";
 import { afterBump, type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";
 import { attemptsAfter, noAttempts } from "./attempts.ts";
 import { decide } from "./decide.ts";

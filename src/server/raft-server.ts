@@ -1,8 +1,12 @@
 /** Creates a server that replicates with Raft. */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
-import { bootstrapRaft, type RaftBootstrapOptions, type Recovery } from "../replication/raft/bootstrap.ts";
 import type { RaftSettings } from "../replication/raft/options.ts";
 import type { RaftReplicatedLog } from "../replication/raft/raft-replicated-log.ts";
+import {
+  bootstrapRaft,
+  type RaftBootstrapOptions,
+  type Recovery,
+} from "../replication/raft/start/bootstrap.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";

@@ -13,7 +13,7 @@ import type { LeaseId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import { Metrics } from "../../src/lib/metrics.ts";
 import { FakeClock, settle } from "../../src/lib/testing/fake-clock.ts";
 import { silentLogger } from "../../src/lib/testing/silent-logger.ts";
-import type { ClusterFinder } from "../../src/replication/raft/join-cluster.ts";
+import type { ClusterFinder } from "../../src/replication/raft/start/join-cluster.ts";
 import { findCluster, prepareMember } from "../../src/replication/shared/bootstrap.ts";
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import { noPeers } from "../../src/server/peers.ts";

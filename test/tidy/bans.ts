@@ -13,7 +13,8 @@ interface Ban {
   readonly in: "code" | "code and strings" | "text";
 }
 
-const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-replicated-log|raft-loop)\.ts$)/;
+const rawNodeHolders =
+  /^src\/(?:raft\/|replication\/raft\/(?:start\/bootstrap|raft-replicated-log|raft-loop)\.ts$)/;
 
 const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);

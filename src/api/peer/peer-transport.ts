@@ -13,7 +13,7 @@ import type { MemberVersions } from "../../lib/versions.ts";
 import { messageName } from "../../raft/message.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
 import type { OutgoingSnapshot } from "../../replication/raft/options.ts";
-import type { IncomingSnapshot } from "../../replication/raft/receive-snapshot.ts";
+import type { IncomingSnapshot } from "../../replication/raft/snapshot/receive-snapshot.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
 import type { LeaseTimes, MaintenanceTask, PeerHash, Peers, ReportQuery } from "../../server/peers.ts";

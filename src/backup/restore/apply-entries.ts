@@ -7,7 +7,7 @@ import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 import { collectNow } from "../../lib/runtime/memory/release-memory.ts";
-import { InvalidEntryError, type Replay } from "../../replication/raft/replay.ts";
+import { InvalidEntryError, type Replay } from "../../replication/raft/start/replay.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { textOf } from "../../state/requests/describe.ts";
 import { jumpKinds } from "../../state/requests/kv/revision-jump.ts";

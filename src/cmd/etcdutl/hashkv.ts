@@ -9,7 +9,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish } from "../../lib/steps.ts";
 import { textTable } from "../../lib/text-table.ts";
-import { Replay } from "../../replication/raft/replay.ts";
+import { Replay } from "../../replication/raft/start/replay.ts";
 import { openStopped } from "../../server/datadir/open-stopped.ts";
 import { unwrittenEntries } from "../../server/datadir/unwritten-entries.ts";
 import { MvccStore } from "../../state/mvcc/store.ts";

@@ -23,7 +23,7 @@ import { memoryRecord, recordFile } from "../../replication/raft/auto/bootstrap-
 import type { Unjoined, UrlsByName } from "../../replication/raft/auto/protocol.ts";
 import type { BootstrapListener } from "../../replication/raft/auto/resolve-identity.ts";
 import type { SupervisedTask } from "../../replication/raft/auto/supervise.ts";
-import { joinCluster } from "../../replication/raft/join-cluster.ts";
+import { joinCluster } from "../../replication/raft/start/join-cluster.ts";
 import { names, storesDirOf } from "../../server/datadir/layout.ts";
 import { type DataDir, openData, openExistingData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";

@@ -20,7 +20,7 @@ import type { Supervised } from "../../recovery/host.ts";
 import type { WaitStep } from "../../recovery/steps.ts";
 import { waysOutOfEmpty, waysOutOfStale } from "../../recovery/ways-out.ts";
 import { supervise, type TaskControl } from "../../replication/raft/auto/supervise.ts";
-import type { VoterData } from "../../replication/raft/bootstrap.ts";
+import type { VoterData } from "../../replication/raft/start/bootstrap.ts";
 import { type HistoryState, readHistoryState } from "../../server/datadir/history-state.ts";
 import { findOperations, takeInventory } from "../../server/datadir/inventory.ts";
 import { dirsOf, type MemberDirs, mountableDirsOf, storesDirOf } from "../../server/datadir/layout.ts";

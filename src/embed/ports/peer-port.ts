@@ -16,7 +16,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
-import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
+import type { ClusterFinder } from "../../replication/raft/start/join-cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { Redirect } from "../../transport/http1/client/dial.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";

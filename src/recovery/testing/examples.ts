@@ -3,7 +3,7 @@
  * and revision 200.
  */
 import type { ClusterId, RaftIndex } from "../../lib/ids.ts";
-import type { VoterData } from "../../replication/raft/bootstrap.ts";
+import type { VoterData } from "../../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness } from "../../server/datadir/history-state.ts";
 import type { BackupState, Comparison, Facts, Failed, MemberState, Policy, Serving } from "../facts.ts";
 import { initialFacts } from "../loop.ts";

@@ -9,7 +9,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId } from "../../state/membership/member.ts";
 import type { Timing } from "../log.ts";
-import { longestConnected } from "./connectivity.ts";
+import { longestConnected } from "./members/connectivity.ts";
 import type { RaftPeers } from "./options.ts";
 import type { RaftLoop } from "./raft-loop.ts";
 

@@ -11,7 +11,7 @@ import type { SoftState } from "../../raft/ready.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { electionTimeoutMs } from "../log.ts";
-import type { Connectivity } from "./connectivity.ts";
+import type { Connectivity } from "./members/connectivity.ts";
 import type { RaftEnvironment } from "./options.ts";
 import { timeoutError } from "./timeout-error.ts";
 

@@ -4,7 +4,7 @@ import { errors } from "../../codec/errors/table.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
-import { type Connectivity, countConnectedSince, isConnectedSince } from "./connectivity.ts";
+import { type Connectivity, countConnectedSince, isConnectedSince } from "./members/connectivity.ts";
 
 export interface TimeoutContext {
   readonly peers: Connectivity;

@@ -5,7 +5,7 @@
 
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { Replay } from "../raft/replay.ts";
+import { Replay } from "../raft/start/replay.ts";
 import { CorruptLogError, type LogRead, type LogStore, readAfter, type StoredSnapshot } from "./log-store.ts";
 import { idsAfter } from "./members.ts";
 import { decodeRecord } from "./record.ts";

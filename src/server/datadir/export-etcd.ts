@@ -14,8 +14,8 @@ import { chownTreeToDirOwner, diskForOwner } from "../../lib/runtime/files/dir-o
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish, isPause } from "../../lib/steps.ts";
-import { membersAfter } from "../../replication/raft/force-new-cluster.ts";
-import { reconcile } from "../../replication/raft/reconcile.ts";
+import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
+import { reconcile } from "../../replication/raft/start/reconcile.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { withoutV2 } from "../../state/requests/from-v2.ts";
 import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";

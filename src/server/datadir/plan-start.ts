@@ -24,7 +24,7 @@ export type StartStep =
   | { readonly action: "refuse"; readonly error: Error }
   /** There is no data. The peers and the backup decide whether the member bootstraps, joins or restores. */
   | { readonly action: "create" }
-  /** replication/raft/reconcile.ts then compares the database with the WAL. */
+  /** replication/raft/start/reconcile.ts then compares the database with the WAL. */
   | { readonly action: "open"; readonly isForced: boolean };
 
 const refuse = (error: Error): StartStep => ({ action: "refuse", error });

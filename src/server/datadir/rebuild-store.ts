@@ -9,7 +9,7 @@ import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from 
 import { silentLogger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish } from "../../lib/steps.ts";
-import { Replay } from "../../replication/raft/replay.ts";
+import { Replay } from "../../replication/raft/start/replay.ts";
 import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
 import { tombstone } from "../../state/mvcc/overlay/memtable.ts";
 import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";

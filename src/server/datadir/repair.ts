@@ -10,14 +10,14 @@ import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
 import {
   appliedPosition,
   deriveMetadata,
   describeLoss,
   replacementOf,
   termOf,
-} from "../../replication/raft/reconcile.ts";
-import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
+} from "../../replication/raft/start/reconcile.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";

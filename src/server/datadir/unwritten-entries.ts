@@ -1,8 +1,8 @@
 /** Finds the writes that a member which was killed has only in its WAL. */
 
 import type { Entry } from "../../codec/raftpb/entry.ts";
-import { membersAfter } from "../../replication/raft/force-new-cluster.ts";
-import { withoutRejected } from "../../replication/raft/replay.ts";
+import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
+import { withoutRejected } from "../../replication/raft/start/replay.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { readWalTail } from "../../storage/wal/verify.ts";

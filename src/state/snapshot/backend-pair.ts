@@ -1,6 +1,6 @@
 /**
  * Holds a member's backends: the current one and, while a leader's snapshot is being installed, the next one.
- * After a crash, the WAL determines which of the two is current (see replication/raft/bootstrap.ts).
+ * After a crash, the WAL determines which of the two is current (see replication/raft/start/bootstrap.ts).
  */
 
 import type { DiskFile } from "../../lib/disk.ts";

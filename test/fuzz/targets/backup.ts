@@ -19,7 +19,7 @@ import { encode } from "../../../src/codec/messages.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { Replay } from "../../../src/replication/raft/replay.ts";
+import { Replay } from "../../../src/replication/raft/start/replay.ts";
 import { requestKinds } from "../../../src/state/requests/all-kinds.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";
 import { openBytes } from "../../../src/state/snapshot/testing/snapshot-file.ts";

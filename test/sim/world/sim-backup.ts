@@ -13,7 +13,7 @@ import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
-import type { VoterData } from "../../../src/replication/raft/bootstrap.ts";
+import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
 import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";

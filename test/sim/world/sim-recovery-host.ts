@@ -8,7 +8,7 @@ import type { Logger } from "../../../src/lib/logger.ts";
 import type { Policy, RestoreFailure } from "../../../src/recovery/facts.ts";
 import type { MemberHooks, RecoveringMember, RecoveryHost, Supervised } from "../../../src/recovery/host.ts";
 import type { WaitStep } from "../../../src/recovery/steps.ts";
-import type { VoterData } from "../../../src/replication/raft/bootstrap.ts";
+import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
 import type { HistoryState } from "../../../src/server/datadir/history-state.ts";
 import type { SimMember } from "./sim-member.ts";
 

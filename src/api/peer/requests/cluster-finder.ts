@@ -3,7 +3,7 @@ import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { HostNames } from "../../../lib/host-names.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { AutoClient } from "../../../replication/raft/auto/protocol.ts";
-import type { ClusterFinder } from "../../../replication/raft/join-cluster.ts";
+import type { ClusterFinder } from "../../../replication/raft/start/join-cluster.ts";
 import { HttpClient, type HttpClientOptions } from "../../../transport/http1/client/client.ts";
 import { defaultHttp1Limits } from "../../../transport/http1/limits.ts";
 import { fetchCluster, type RequestOptions } from "./cluster.ts";

@@ -13,7 +13,7 @@ import { formatId, type Member } from "../../../state/membership/member.ts";
 import type { RequestOrigin } from "../../../state/requests/request-kind.ts";
 import type { LeaderCalls } from "../../leader-calls.ts";
 import { electionTimeoutMs, linearize, type ReplicatedLog, type Timing } from "../../log.ts";
-import type { MemberChanges } from "../member-changes.ts";
+import type { MemberChanges } from "../members/member-changes.ts";
 import type { RaftPeers } from "../options.ts";
 import type { AutoSettings, MembershipAudit } from "./protocol.ts";
 import {

@@ -1,7 +1,7 @@
 /** Which peers are connected, and since when. etcd checks this before a membership change. */
-import type { MemberId } from "../../lib/ids.ts";
-import type { Member } from "../../state/membership/member.ts";
-import type { RaftPeers } from "./options.ts";
+import type { MemberId } from "../../../lib/ids.ts";
+import type { Member } from "../../../state/membership/member.ts";
+import type { RaftPeers } from "../options.ts";
 
 export type Connectivity = Pick<RaftPeers, "activeSinceMs">;
 

@@ -3,30 +3,30 @@
  * A leader accepts one at a time, so later changes are queued.
  */
 
-import type { ConfChange } from "../../codec/conf-change.ts";
-import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
-import { errors } from "../../codec/errors/table.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { isWitnessId, type MemberId } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { encodeUtf8 } from "../../lib/utf8.ts";
-import { clusterVersion } from "../../lib/versions.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import type { Proposal } from "../../state/apply/proposal.ts";
-import { type Cluster, ConfChangeType } from "../../state/membership/cluster.ts";
-import { computeMemberId, formatId, type Member, memberToJson } from "../../state/membership/member.ts";
-import { rowMismatches } from "../../state/membership/raft-members.ts";
-import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
-import type { StateMachine } from "../../state/state-machine.ts";
-import { sha1 } from "../initial-members.ts";
-import type { LeaderCalls } from "../leader-calls.ts";
-import type { LogListener, Reconfiguration } from "../log.ts";
+import type { ConfChange } from "../../../codec/conf-change.ts";
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { isWitnessId, type MemberId } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import { clusterVersion } from "../../../lib/versions.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import type { Proposal } from "../../../state/apply/proposal.ts";
+import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
+import { computeMemberId, formatId, type Member, memberToJson } from "../../../state/membership/member.ts";
+import { rowMismatches } from "../../../state/membership/raft-members.ts";
+import type { ServerMetrics } from "../../../state/metrics/server-metrics.ts";
+import type { StateMachine } from "../../../state/state-machine.ts";
+import { sha1 } from "../../initial-members.ts";
+import type { LeaderCalls } from "../../leader-calls.ts";
+import type { LogListener, Reconfiguration } from "../../log.ts";
+import type { RaftPeers, RaftSettings } from "../options.ts";
+import type { RaftLoop } from "../raft-loop.ts";
+import type { Witness } from "../witness/witness.ts";
 import type { Departure } from "./departure.ts";
 import { NewLearners } from "./new-learners.ts";
-import type { RaftPeers, RaftSettings } from "./options.ts";
-import type { RaftLoop } from "./raft-loop.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
-import type { Witness } from "./witness/witness.ts";
 
 /** A learner is ready to vote once it has this fraction of the leader's log. */
 const readyRatio = 0.9;

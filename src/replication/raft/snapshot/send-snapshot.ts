@@ -3,14 +3,14 @@
  * of the result of every attempt.
  */
 
-import type { Message } from "../../codec/raftpb/message.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { formatGoDuration } from "../../lib/go-duration.ts";
-import type { MemberId } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { formatId } from "../../state/membership/member.ts";
-import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
-import type { RaftPeers } from "./options.ts";
+import type { Message } from "../../../codec/raftpb/message.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { formatGoDuration } from "../../../lib/go-duration.ts";
+import type { MemberId } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../../state/snapshot/database-snapshot.ts";
+import type { RaftPeers } from "../options.ts";
 
 export interface SnapshotSenderOptions {
   readonly open: (reader: SnapshotReader) => Promise<DatabaseSnapshot>;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ConfChangeType } from "../../codec/conf-change.ts";
-import type { MemberId, Term } from "../../lib/ids.ts";
+import { ConfChangeType } from "../../../codec/conf-change.ts";
+import type { MemberId, Term } from "../../../lib/ids.ts";
 import { NewLearners } from "./new-learners.ts";
 
 const id = 2n as MemberId;

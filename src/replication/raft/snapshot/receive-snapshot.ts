@@ -4,15 +4,15 @@
  * stores, and a crash in between is recovered at the next start (see bootstrap.ts).
  */
 
-import type { SnapshotMetadata } from "../../codec/raftpb/entry.ts";
-import type { Message } from "../../codec/raftpb/message.ts";
-import { assert } from "../../lib/assert.ts";
-import type { Logger } from "../../lib/logger.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import { formatId } from "../../state/membership/member.ts";
-import type { StateMachine } from "../../state/state-machine.ts";
-import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
-import type { RaftLoop } from "./raft-loop.ts";
+import type { SnapshotMetadata } from "../../../codec/raftpb/entry.ts";
+import type { Message } from "../../../codec/raftpb/message.ts";
+import { assert } from "../../../lib/assert.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import type { StateMachine } from "../../../state/state-machine.ts";
+import type { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+import type { RaftLoop } from "../raft-loop.ts";
 
 export interface IncomingSnapshot {
   /** Raft's MsgSnap. */

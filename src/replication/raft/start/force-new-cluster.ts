@@ -8,18 +8,18 @@
  * response, which is allowed to take effect.
  */
 
-import type { ConfChange } from "../../codec/conf-change.ts";
-import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
-import { encodeLeaseCheckpointRequest } from "../../codec/lease.ts";
-import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
-import { type ConfState, type Entry, EntryType, type HardState } from "../../codec/raftpb/entry.ts";
-import type { LeaseId, MemberId, RaftIndex } from "../../lib/ids.ts";
-import { noMember } from "../../lib/ids.ts";
-import { encodeUtf8 } from "../../lib/utf8.ts";
-import { ConfChangeType } from "../../state/membership/cluster.ts";
-import { memberFromJson, memberToJson } from "../../state/membership/member.ts";
-import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
-import { firstTerm } from "../initial-members.ts";
+import type { ConfChange } from "../../../codec/conf-change.ts";
+import { decodeConfChange, encodeConfChange } from "../../../codec/conf-change-wire.ts";
+import { encodeLeaseCheckpointRequest } from "../../../codec/lease.ts";
+import { decodeRaftRequest, encodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { type ConfState, type Entry, EntryType, type HardState } from "../../../codec/raftpb/entry.ts";
+import type { LeaseId, MemberId, RaftIndex } from "../../../lib/ids.ts";
+import { noMember } from "../../../lib/ids.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import { ConfChangeType } from "../../../state/membership/cluster.ts";
+import { memberFromJson, memberToJson } from "../../../state/membership/member.ts";
+import { leaseCheckpoint } from "../../../state/requests/lease/lease-checkpoint.ts";
+import { firstTerm } from "../../initial-members.ts";
 
 export interface ForcedStart {
   readonly localId: MemberId;

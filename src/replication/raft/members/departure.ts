@@ -5,12 +5,12 @@
  * membership it knows, so a peer that has missed the removal still needs the removed member's vote. If a
  * second member failed at that point, the rest would have no quorum and could never learn of the removal.
  */
-import { errors } from "../../codec/errors/table.ts";
-import type { Clock } from "../../lib/clock.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
-import type { Cluster } from "../../state/membership/cluster.ts";
-import type { Member } from "../../state/membership/member.ts";
-import type { PeerProgress, RaftPeers } from "./options.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import type { RaftIndex } from "../../../lib/ids.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import type { Member } from "../../../state/membership/member.ts";
+import type { PeerProgress, RaftPeers } from "../options.ts";
 
 const reportTimeoutMs = 1000;
 const pollIntervalMs = 100;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { type Message, MessageType } from "../../codec/raftpb/message.ts";
-import type { MemberId } from "../../lib/ids.ts";
-import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
-import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
+import type { MemberId } from "../../../lib/ids.ts";
+import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
+import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
 
 it("backs off exponentially when snapshots to a member keep failing", async () => {

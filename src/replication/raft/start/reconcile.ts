@@ -3,17 +3,17 @@
  * alike. src/server/datadir/DESIGN.md has the table of cases.
  */
 
-import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
-import { emptyConfState, type HardState, type LogPosition } from "../../codec/raftpb/entry.ts";
-import { noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { LostDataError } from "../../lib/lost-data-error.ts";
-import { membershipBuckets } from "../../state/membership/cluster.ts";
-import { storedConfState } from "../../state/membership/conf-state-row.ts";
-import { computeClusterId, memberFromRow } from "../../state/membership/member.ts";
-import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
-import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
-import { type OpenedWal, walExists } from "../../storage/wal/open.ts";
+import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadata.ts";
+import { emptyConfState, type HardState, type LogPosition } from "../../../codec/raftpb/entry.ts";
+import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { LostDataError } from "../../../lib/lost-data-error.ts";
+import { membershipBuckets } from "../../../state/membership/cluster.ts";
+import { storedConfState } from "../../../state/membership/conf-state-row.ts";
+import { computeClusterId, memberFromRow } from "../../../state/membership/member.ts";
+import type { BackendPair } from "../../../state/snapshot/backend-pair.ts";
+import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
+import { type OpenedWal, walExists } from "../../../storage/wal/open.ts";
 import {
   isUnreadable,
   type ReplacementLog,
@@ -21,11 +21,11 @@ import {
   type SalvagedLog,
   salvageWal,
   type WalFiles,
-} from "../../storage/wal/salvage.ts";
-import { type WalContents, WalCorruptError } from "../../storage/wal/wal.ts";
-import { sha1 } from "../initial-members.ts";
+} from "../../../storage/wal/salvage.ts";
+import { type WalContents, WalCorruptError } from "../../../storage/wal/wal.ts";
+import { sha1 } from "../../initial-members.ts";
+import { type BumpOptions, bumpRevision } from "../revision-bump.ts";
 import { membersAfter } from "./force-new-cluster.ts";
-import { type BumpOptions, bumpRevision } from "./revision-bump.ts";
 
 export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly stores: BackendPair;

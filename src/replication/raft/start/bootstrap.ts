@@ -3,9 +3,9 @@
  * store and the WAL, checks that they are consistent, and builds Raft's initial state.
  */
 
-import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
-import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
-import { BootstrapError } from "../../lib/bootstrap-error.ts";
+import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadata.ts";
+import type { ConfState, HardState } from "../../../codec/raftpb/entry.ts";
+import { BootstrapError } from "../../../lib/bootstrap-error.ts";
 import {
   type ClusterId,
   isWitnessId,
@@ -13,27 +13,38 @@ import {
   noMember,
   type RaftIndex,
   type Term,
-} from "../../lib/ids.ts";
-import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
-import { finish } from "../../lib/steps.ts";
-import type { RaftConfig } from "../../raft/config.ts";
-import { freshStart, type RaftStart } from "../../raft/log/start.ts";
-import { RawNode } from "../../raft/raw-node.ts";
-import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
-import type { Cluster } from "../../state/membership/cluster.ts";
-import { computeClusterId, formatId, type Member } from "../../state/membership/member.ts";
-import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
-import type { OpenedWal } from "../../storage/wal/open.ts";
-import type { WalFiles } from "../../storage/wal/salvage.ts";
-import { replaceWal } from "../../storage/wal/salvage.ts";
-import type { Wal, WalBatch, WalContents } from "../../storage/wal/wal.ts";
-import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
-import { type LogFactory, requestTimeoutMs } from "../log.ts";
-import { windowBytesMax } from "../proposal-window.ts";
-import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
+} from "../../../lib/ids.ts";
+import { LostDataError, missingWalError } from "../../../lib/lost-data-error.ts";
+import { finish } from "../../../lib/steps.ts";
+import type { RaftConfig } from "../../../raft/config.ts";
+import { freshStart, type RaftStart } from "../../../raft/log/start.ts";
+import { RawNode } from "../../../raft/raw-node.ts";
+import {
+  type LoadedState,
+  loadConfirmed,
+  type OpenStateOptions,
+  openState,
+} from "../../../state/load-state.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import { computeClusterId, formatId, type Member } from "../../../state/membership/member.ts";
+import type { BackendPair } from "../../../state/snapshot/backend-pair.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
+import type { OpenedWal } from "../../../storage/wal/open.ts";
+import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import { replaceWal } from "../../../storage/wal/salvage.ts";
+import type { Wal, WalBatch, WalContents } from "../../../storage/wal/wal.ts";
+import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../../initial-members.ts";
+import { type LogFactory, requestTimeoutMs } from "../../log.ts";
+import { windowBytesMax } from "../../proposal-window.ts";
+import { type LocalState, localStateOf } from "../auto/validate-local-state.ts";
+import type { Identity } from "../identity.ts";
+import type { RaftEnvironment, RaftPeers, RaftSettings } from "../options.ts";
+import { RaftReplicatedLog } from "../raft-replicated-log.ts";
+import { type BumpOptions, bumpRevision } from "../revision-bump.ts";
+import { ownClaim } from "../witness/claims.ts";
+import { retireRecord } from "../witness/register.ts";
+import { startWaitMs } from "../witness/witness.ts";
 import { forceNewCluster, membersAfter } from "./force-new-cluster.ts";
-import type { Identity } from "./identity.ts";
 import {
   type ClusterFinder,
   type JoinOptions,
@@ -41,14 +52,8 @@ import {
   otherUrls,
   wasBootstrapped,
 } from "./join-cluster.ts";
-import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
-import { RaftReplicatedLog } from "./raft-replicated-log.ts";
 import { appliedPosition, reconcile, replacementOf, termOf } from "./reconcile.ts";
 import { replayAll } from "./replay.ts";
-import { type BumpOptions, bumpRevision } from "./revision-bump.ts";
-import { ownClaim } from "./witness/claims.ts";
-import { retireRecord } from "./witness/register.ts";
-import { startWaitMs } from "./witness/witness.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment, Pick<BumpOptions, "onBump"> {
   readonly settings: RaftSettings & OpenStateOptions["settings"];

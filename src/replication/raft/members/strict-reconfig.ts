@@ -2,11 +2,11 @@
  * `--strict-reconfig-check`: membership changes that could cost the cluster its quorum are rejected before
  * they are proposed. The rules are etcd's.
  */
-import { errors } from "../../codec/errors/table.ts";
-import type { MemberId } from "../../lib/ids.ts";
-import { quorumOf } from "../../lib/quorum.ts";
-import type { Cluster } from "../../state/membership/cluster.ts";
-import type { Member } from "../../state/membership/member.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { MemberId } from "../../../lib/ids.ts";
+import { quorumOf } from "../../../lib/quorum.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import type { Member } from "../../../state/membership/member.ts";
 import { type Connectivity, countConnectedSince } from "./connectivity.ts";
 
 /** How long a member must have been connected to count as healthy. */

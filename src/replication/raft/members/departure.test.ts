@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../codec/errors/table.ts";
-import type { MemberId, RaftIndex } from "../../lib/ids.ts";
-import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
-import type { Cluster } from "../../state/membership/cluster.ts";
-import type { Member } from "../../state/membership/member.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { MemberId, RaftIndex } from "../../../lib/ids.ts";
+import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import type { Member } from "../../../state/membership/member.ts";
 import { Departure } from "./departure.ts";
 
 /** The applied index of each peer that responds; undefined for an etcd member. */

@@ -2,10 +2,10 @@
  * Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred.
  */
 
-import { humanBytes } from "../../lib/human-bytes.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
-import type { RaftEnvironment } from "./options.ts";
+import { humanBytes } from "../../../lib/human-bytes.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import { isOutOfSpace, spaceForCopy } from "../../../storage/backend/space.ts";
+import type { RaftEnvironment } from "../options.ts";
 
 const logIntervalMs = 10 * 60_000;
 /**

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { errors } from "../../codec/errors/table.ts";
-import type { ClusterId, MemberId } from "../../lib/ids.ts";
-import { Cluster, ConfChangeType } from "../../state/membership/cluster.ts";
-import { memberToJson } from "../../state/membership/member.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import type { ClusterId, MemberId } from "../../../lib/ids.ts";
+import { Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
+import { memberToJson } from "../../../state/membership/member.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
 
 const nowMs = 100_000;

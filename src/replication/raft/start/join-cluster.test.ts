@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { ClusterId, MemberId } from "../../lib/ids.ts";
-import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import type { Member } from "../../state/membership/member.ts";
+import type { ClusterId, MemberId } from "../../../lib/ids.ts";
+import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+import type { Member } from "../../../state/membership/member.ts";
 import { type ClusterFinder, type JoinOptions, joinCluster, wasBootstrapped } from "./join-cluster.ts";
 
 const member = (id: bigint, name: string, isLearner = false): Member => ({

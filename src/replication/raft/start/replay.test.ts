@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { toBinary } from "../../codec/messages.ts";
-import { encodeRaftRequest } from "../../codec/raft-internal.ts";
-import { EntryType } from "../../codec/raftpb/entry.ts";
-import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { recordingLogger } from "../../lib/testing/recording-logger.ts";
-import { compaction } from "../../state/requests/kv/compaction.ts";
-import { put } from "../../state/requests/kv/put.ts";
-import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
-import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
+import { toBinary } from "../../../codec/messages.ts";
+import { encodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { EntryType } from "../../../codec/raftpb/entry.ts";
+import type { RaftIndex, Term } from "../../../lib/ids.ts";
+import { FakeClock } from "../../../lib/testing/fake-clock.ts";
+import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
+import { compaction } from "../../../state/requests/kv/compaction.ts";
+import { put } from "../../../state/requests/kv/put.ts";
+import { BackendCorruptError, BackendIoError } from "../../../storage/backend/errors.ts";
+import { MemoryBackend } from "../../../storage/backend/memory/memory-backend.ts";
 import { Replay, replayAll } from "./replay.ts";
 
 const diskFull = new BackendIoError("store", "disk is full", true);

@@ -1,11 +1,11 @@
 /** A joining member fetches the cluster's member list and finds itself in it by its peer URLs. */
 
-import { errors } from "../../codec/errors/table.ts";
-import { BootstrapError } from "../../lib/bootstrap-error.ts";
-import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { urlsEqual } from "../../lib/host-names.ts";
-import type { ClusterId, MemberId } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
+import { errors } from "../../../codec/errors/table.ts";
+import { BootstrapError } from "../../../lib/bootstrap-error.ts";
+import { type EtcdUrl, parseEtcdUrl } from "../../../lib/etcd-url.ts";
+import { urlsEqual } from "../../../lib/host-names.ts";
+import type { ClusterId, MemberId } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import {
   clusterVersion,
   isBefore,
@@ -13,8 +13,8 @@ import {
   minClusterVersion,
   oldestPeer,
   parseVersion,
-} from "../../lib/versions.ts";
-import { compareIds, formatId, type Member } from "../../state/membership/member.ts";
+} from "../../../lib/versions.ts";
+import { compareIds, formatId, type Member } from "../../../state/membership/member.ts";
 
 /** The requests that a starting member makes before it has joined. */
 export interface ClusterFinder {

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
-import { encodeLeaseCheckpointRequest } from "../../codec/lease.ts";
-import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
-import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
-import { type LeaseId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { encodeUtf8 } from "../../lib/utf8.ts";
-import { ConfChangeType } from "../../state/membership/cluster.ts";
-import { memberToJson } from "../../state/membership/member.ts";
-import { leaseCheckpoint } from "../../state/requests/lease/lease-checkpoint.ts";
+import { decodeConfChange, encodeConfChange } from "../../../codec/conf-change-wire.ts";
+import { encodeLeaseCheckpointRequest } from "../../../codec/lease.ts";
+import { decodeRaftRequest, encodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
+import { type LeaseId, type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import { ConfChangeType } from "../../../state/membership/cluster.ts";
+import { memberToJson } from "../../../state/membership/member.ts";
+import { leaseCheckpoint } from "../../../state/requests/lease/lease-checkpoint.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 
 const localId = 1n as MemberId;

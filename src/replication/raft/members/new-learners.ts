@@ -3,10 +3,10 @@
  * are still on their first connection. They hold no entries of another history, so their promotion need not
  * wait for a comparison of all data.
  */
-import { type ConfChangeSingle, ConfChangeType } from "../../codec/conf-change.ts";
-import type { MemberId, Term } from "../../lib/ids.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import type { RaftPeers } from "./options.ts";
+import { type ConfChangeSingle, ConfChangeType } from "../../../codec/conf-change.ts";
+import type { MemberId, Term } from "../../../lib/ids.ts";
+import type { RawNode } from "../../../raft/raw-node.ts";
+import type { RaftPeers } from "../options.ts";
 
 export interface NewLearnersOptions {
   readonly node: Pick<RawNode, "term">;

@@ -3,24 +3,24 @@
  * snapshot forward to the recovery point. There are no clients or peers, and leases do not expire.
  */
 
-import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
-import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { type ClusterId, type MemberId, noMember, type Revision } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { Metrics } from "../../lib/metrics.ts";
-import { finish } from "../../lib/steps.ts";
-import { applyChange, ConfChangeError } from "../../raft/confchange/changer.ts";
-import type { EntryRejections } from "../../state/apply/apply-context.ts";
-import { minLeaseTtlSeconds } from "../../state/lease/lessor.ts";
-import { openState } from "../../state/load-state.ts";
-import type { Cluster } from "../../state/membership/cluster.ts";
-import { createServerMetrics } from "../../state/metrics/server-metrics.ts";
-import type { MvccStore } from "../../state/mvcc/store.ts";
-import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
-import { type EntrySource, StateMachine, type StateMachineSettings } from "../../state/state-machine.ts";
-import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
-import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
+import type { ConfChange, ConfChangeV2 } from "../../../codec/conf-change.ts";
+import type { ConfState, Entry } from "../../../codec/raftpb/entry.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { type ClusterId, type MemberId, noMember, type Revision } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { Metrics } from "../../../lib/metrics.ts";
+import { finish } from "../../../lib/steps.ts";
+import { applyChange, ConfChangeError } from "../../../raft/confchange/changer.ts";
+import type { EntryRejections } from "../../../state/apply/apply-context.ts";
+import { minLeaseTtlSeconds } from "../../../state/lease/lessor.ts";
+import { openState } from "../../../state/load-state.ts";
+import type { Cluster } from "../../../state/membership/cluster.ts";
+import { createServerMetrics } from "../../../state/metrics/server-metrics.ts";
+import type { MvccStore } from "../../../state/mvcc/store.ts";
+import { MemoryBackendPair } from "../../../state/snapshot/backend-pair.ts";
+import { type EntrySource, StateMachine, type StateMachineSettings } from "../../../state/state-machine.ts";
+import { DiskSpaceMonitor } from "../../../state/store/disk-space-monitor.ts";
+import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
 
 /** An entry can be decoded, but is not valid after the entries before it. */
 export class InvalidEntryError extends Error {}
