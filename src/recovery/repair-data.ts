@@ -5,13 +5,13 @@ import { DirInUseError } from "../lib/runtime/files/dir-lock.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import type { MemberDirs } from "../server/datadir/layout.ts";
-import { lockStopped } from "../server/datadir/open-stopped.ts";
+import { lockStopped } from "../server/datadir/offline/open-stopped.ts";
 import {
   ClusterMemberError,
   keepsEveryKey,
   type RepairReport,
   repairDataDir,
-} from "../server/datadir/repair.ts";
+} from "../server/datadir/offline/repair.ts";
 import type { RepairFailure } from "./facts.ts";
 
 /** These do not show that the backup is the better copy. */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
-import { openStopped, storeOf } from "../../server/datadir/open-stopped.ts";
+import { openStopped, storeOf } from "../../server/datadir/offline/open-stopped.ts";
 import { valueFileOf } from "../../storage/backend/sqlite/format/value-file.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";

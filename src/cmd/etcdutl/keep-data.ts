@@ -7,8 +7,8 @@ import {
   writeHistoryState,
 } from "../../server/datadir/history-state.ts";
 import type { Inventory } from "../../server/datadir/inventory.ts";
+import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { recordForcedStart } from "../../server/datadir/open-data.ts";
-import { lockStopped } from "../../server/datadir/open-stopped.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 

@@ -1,9 +1,9 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 
+import { exportToEtcd } from "../../server/datadir/etcd/export-etcd.ts";
+import { importEtcd } from "../../server/datadir/etcd/import-etcd.ts";
+import { checkDiskSpaceForImport } from "../../server/datadir/etcd/import-space.ts";
 import { databaseIn, isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
-import { exportToEtcd } from "../../server/datadir/export-etcd.ts";
-import { importEtcd } from "../../server/datadir/import-etcd.ts";
-import { checkDiskSpaceForImport } from "../../server/datadir/import-space.ts";
 import { memberDirOf } from "../../server/datadir/layout.ts";
 import { stageMember } from "../../server/datadir/staging.ts";
 import type { CommandCall } from "../flags/command.ts";

@@ -1,7 +1,7 @@
 import { fromBinaryKey } from "../../lib/binary-key.ts";
-import { lockStopped } from "../../server/datadir/open-stopped.ts";
-import { recreatedLeaseTtlSeconds } from "../../server/datadir/rebuild-store.ts";
-import { type RepairReport, repairDataDir } from "../../server/datadir/repair.ts";
+import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
+import { recreatedLeaseTtlSeconds } from "../../server/datadir/offline/rebuild-store.ts";
+import { type RepairReport, repairDataDir } from "../../server/datadir/offline/repair.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";

@@ -376,7 +376,7 @@ async function performStep(
     case "convert":
       return adoptEtcdData(dirs, logger);
     case "finish repair": {
-      const { finishRepair } = await import("./repair.ts");
+      const { finishRepair } = await import("./offline/repair.ts");
       await finishRepair(found);
       return;
     }
@@ -431,7 +431,7 @@ async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promi
  */
 async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logger): Promise<void> {
   const member = memberDirOf(dir);
-  const { adoptEtcdDataDir } = await import("./adopt-etcd.ts");
+  const { adoptEtcdDataDir } = await import("./etcd/adopt-etcd.ts");
 
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const hasWalDir = walDir !== undefined && (await exists(walDir));

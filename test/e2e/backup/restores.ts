@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { encode } from "../../../src/codec/messages.ts";
 import { decodeRangeRequest } from "../../../src/codec/range.ts";
 import { finish } from "../../../src/lib/steps.ts";
-import { openStopped } from "../../../src/server/datadir/open-stopped.ts";
+import { openStopped } from "../../../src/server/datadir/offline/open-stopped.ts";
 import { MvccStore } from "../../../src/state/mvcc/store.ts";
 import { decodedRange } from "../../../src/state/mvcc/testing/decode.ts";
 import { mustExec } from "../../framework/exec.ts";

@@ -11,7 +11,7 @@ import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
 import { Etcd } from "../../../src/embed/npm/index.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { exportToEtcd } from "../../../src/server/datadir/export-etcd.ts";
+import { exportToEtcd } from "../../../src/server/datadir/etcd/export-etcd.ts";
 import { resolveDataPaths } from "../../../src/server/datadir/layout.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import type { WalBatch, WalContents } from "../../../src/storage/wal/wal.ts";

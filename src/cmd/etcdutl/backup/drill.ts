@@ -31,8 +31,8 @@ import { isInMemory, withTemporaryDir } from "../../../lib/runtime/files/tempora
 import { policyOf } from "../../../recovery/policy.ts";
 import { tokenDigest } from "../../../replication/raft/auto/protocol.ts";
 import { describeShortage, freeOnDisk } from "../../../server/datadir/copy-space.ts";
-import { type DirReport, inspectDir } from "../../../server/datadir/inspect.ts";
-import { lockStopped, storeOf } from "../../../server/datadir/open-stopped.ts";
+import { type DirReport, inspectDir } from "../../../server/datadir/offline/inspect.ts";
+import { lockStopped, storeOf } from "../../../server/datadir/offline/open-stopped.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";

@@ -23,7 +23,7 @@ import type { LeaseId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
 import { randomSeed } from "../../../lib/testing/random-seed.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
-import { openStopped } from "../../../server/datadir/open-stopped.ts";
+import { openStopped } from "../../../server/datadir/offline/open-stopped.ts";
 import { MvccStore } from "../../../state/mvcc/store.ts";
 import { alarmChange } from "../../../state/requests/alarm/alarm.ts";
 import { requestKinds } from "../../../state/requests/all-kinds.ts";

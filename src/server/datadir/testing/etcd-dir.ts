@@ -7,7 +7,7 @@ import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { HistoryBuilder } from "../../../storage/backend/testing/history-builder.ts";
 import { createWal } from "../create-wal.ts";
-import { exportToEtcd } from "../export-etcd.ts";
+import { exportToEtcd } from "../etcd/export-etcd.ts";
 
 /** The encoded `etcdserverpb.Metadata` of member 2a. */
 export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);

@@ -4,33 +4,33 @@
  */
 
 import { join } from "node:path";
-import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { rm } from "../../lib/runtime/disk/claimed-files.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
+import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
+import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { bumpRevision, type RevisionBump } from "../../../replication/raft/revision-bump.ts";
 import {
   appliedPosition,
   deriveMetadata,
   describeLoss,
   replacementOf,
   termOf,
-} from "../../replication/raft/start/reconcile.ts";
-import { storedConfState } from "../../state/membership/conf-state-row.ts";
-import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import { openBackend } from "../../storage/backend/open.ts";
-import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
-import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
-import { replaceWal, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
-import { databaseBytes, withSpaceFor } from "./copy-space.ts";
-import { syncFiles } from "./create-backend.ts";
-import { recordBump } from "./history-state.ts";
-import type { Inventory } from "./inventory.ts";
-import { names } from "./layout.ts";
+} from "../../../replication/raft/start/reconcile.ts";
+import { storedConfState } from "../../../state/membership/conf-state-row.ts";
+import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import { openBackend } from "../../../storage/backend/open.ts";
+import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/corruption-journal.ts";
+import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
+import { replaceWal, salvageWal, type WalFiles } from "../../../storage/wal/salvage.ts";
+import { databaseBytes, withSpaceFor } from "../copy-space.ts";
+import { syncFiles } from "../create-backend.ts";
+import { recordBump } from "../history-state.ts";
+import type { Inventory } from "../inventory.ts";
+import { names } from "../layout.ts";
+import { freeQuarantineName } from "../quarantine.ts";
 import { type LockedDataDir, requireOwnWal } from "./open-stopped.ts";
-import { freeQuarantineName } from "./quarantine.ts";
 import { type Losses, rebuildStore } from "./rebuild-store.ts";
 
 export interface RepairReport extends Losses {

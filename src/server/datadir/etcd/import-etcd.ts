@@ -5,35 +5,35 @@
 
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
-import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import type { ConfState, Entry, HardState } from "../../codec/raftpb/entry.ts";
-import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
-import { isFileLocked } from "../../lib/runtime/files/file-lock.ts";
-import { decodeUtf8 } from "../../lib/utf8.ts";
-import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../lib/versions.ts";
-import { membershipBuckets } from "../../state/membership/cluster.ts";
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
+import type { ConfState, Entry, HardState } from "../../../codec/raftpb/entry.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { exists } from "../../../lib/runtime/files/exists.ts";
+import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
+import { decodeUtf8 } from "../../../lib/utf8.ts";
+import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../../lib/versions.ts";
+import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import {
   confStateFromJson,
   confStateKey,
   confStateRow,
   metaBucket,
-} from "../../state/membership/conf-state-row.ts";
-import { formatId } from "../../state/membership/member.ts";
-import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
-import { checkStorageVersion, readPosition } from "../../state/snapshot/file-position.ts";
-import { readFileRow } from "../../state/snapshot/file-rows.ts";
-import type { Imported, ImportOptions } from "../../state/snapshot/import-database.ts";
-import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
-import { readBuckets } from "../../storage/bbolt/read-rows.ts";
-import { type EtcdLog, readEtcdLog } from "../../storage/etcd-wal/read-log.ts";
-import { latestSnapshot } from "../../storage/etcd-wal/snapshot-file.ts";
-import { createBackendFromFile } from "./create-backend.ts";
-import { createWal } from "./create-wal.ts";
-import { databaseIn, snapDirIn } from "./etcd-guard-file.ts";
-import { hasEtcdWal } from "./layout.ts";
+} from "../../../state/membership/conf-state-row.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import { memberBuckets } from "../../../state/snapshot/etcd-buckets.ts";
+import { checkStorageVersion, readPosition } from "../../../state/snapshot/file-position.ts";
+import { readFileRow } from "../../../state/snapshot/file-rows.ts";
+import type { Imported, ImportOptions } from "../../../state/snapshot/import-database.ts";
+import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+import { readBuckets } from "../../../storage/bbolt/read-rows.ts";
+import { type EtcdLog, readEtcdLog } from "../../../storage/etcd-wal/read-log.ts";
+import { latestSnapshot } from "../../../storage/etcd-wal/snapshot-file.ts";
+import { createBackendFromFile } from "../create-backend.ts";
+import { createWal } from "../create-wal.ts";
+import { databaseIn, snapDirIn } from "../etcd-guard-file.ts";
+import { hasEtcdWal } from "../layout.ts";
 import { concernsMembers, replayMembers } from "./replay-members.ts";
 
 export interface EtcdPaths {

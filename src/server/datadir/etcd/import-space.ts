@@ -3,19 +3,19 @@
  * time and disrupt other writers.
  */
 
-import { decodeKeyValue } from "../../codec/key-value.ts";
-import { noBytes } from "../../lib/bytes.ts";
-import { noLease } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { existingDir } from "../../lib/runtime/files/exists.ts";
-import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
-import { spaceToRun } from "../../storage/backend/space.ts";
-import { estimateStoredKey } from "../../storage/backend/sqlite/format/long-keys.ts";
-import { largeValueBytesMin } from "../../storage/backend/sqlite/format/schema.ts";
-import { blockBytes, blocksOf } from "../../storage/backend/sqlite/format/value-file.ts";
-import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
-import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
-import { describeShortage, type FreeBytes, freeOnDisk } from "./copy-space.ts";
+import { decodeKeyValue } from "../../../codec/key-value.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import { noLease } from "../../../lib/ids.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { existingDir } from "../../../lib/runtime/files/exists.ts";
+import { keyBucket } from "../../../state/snapshot/etcd-buckets.ts";
+import { spaceToRun } from "../../../storage/backend/space.ts";
+import { estimateStoredKey } from "../../../storage/backend/sqlite/format/long-keys.ts";
+import { largeValueBytesMin } from "../../../storage/backend/sqlite/format/schema.ts";
+import { blockBytes, blocksOf } from "../../../storage/backend/sqlite/format/value-file.ts";
+import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
+import { readBuckets, readLeaves } from "../../../storage/bbolt/read-rows.ts";
+import { describeShortage, type FreeBytes, freeOnDisk } from "../copy-space.ts";
 
 /** Upper bound on the ratio of backend size to etcd database size. */
 const growthMax = 5;

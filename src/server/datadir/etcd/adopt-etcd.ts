@@ -13,11 +13,11 @@
 
 import { link, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Logger } from "../../lib/logger.ts";
-import { rm } from "../../lib/runtime/disk/claimed-files.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
-import { isFileLocked } from "../../lib/runtime/files/file-lock.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { exists } from "../../../lib/runtime/files/exists.ts";
+import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
 import {
   databaseIn,
   importMarker,
@@ -26,10 +26,10 @@ import {
   tempGuardPath,
   walDirIn,
   writeTempGuardFile,
-} from "./etcd-guard-file.ts";
+} from "../etcd-guard-file.ts";
+import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
 import { checkDiskSpaceForImport } from "./import-space.ts";
-import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "./layout.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;

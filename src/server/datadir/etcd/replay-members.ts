@@ -6,22 +6,22 @@
  * change, and the voters are stored only after a membership change under 3.5 or later.
  */
 
-import type { ClusterMemberAttrSetRequest } from "../../codec/gen/membershippb/membership_pb.ts";
-import type { LogMetadata } from "../../codec/log-metadata.ts";
-import { decodeRaftRequest } from "../../codec/raft-internal.ts";
-import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
-import type { Snapshot } from "../../codec/raftpb/message.ts";
-import { noMember } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { applyChange } from "../../raft/confchange/changer.ts";
-import { applyConfChange } from "../../state/apply/apply-conf-change.ts";
-import type { MembershipContext } from "../../state/apply/apply-context.ts";
-import { Cluster } from "../../state/membership/cluster.ts";
-import { confStateRow } from "../../state/membership/conf-state-row.ts";
-import { clusterMemberAttrSet } from "../../state/requests/cluster/member-attr-set.ts";
-import { fromV2 } from "../../state/requests/from-v2.ts";
-import { loadRaftData } from "../../state/snapshot/raft-data.ts";
-import type { MetaChange } from "../../storage/backend/backend.ts";
+import type { ClusterMemberAttrSetRequest } from "../../../codec/gen/membershippb/membership_pb.ts";
+import type { LogMetadata } from "../../../codec/log-metadata.ts";
+import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { type ConfState, type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
+import type { Snapshot } from "../../../codec/raftpb/message.ts";
+import { noMember } from "../../../lib/ids.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { applyChange } from "../../../raft/confchange/changer.ts";
+import { applyConfChange } from "../../../state/apply/apply-conf-change.ts";
+import type { MembershipContext } from "../../../state/apply/apply-context.ts";
+import { Cluster } from "../../../state/membership/cluster.ts";
+import { confStateRow } from "../../../state/membership/conf-state-row.ts";
+import { clusterMemberAttrSet } from "../../../state/requests/cluster/member-attr-set.ts";
+import { fromV2 } from "../../../state/requests/from-v2.ts";
+import { loadRaftData } from "../../../state/snapshot/raft-data.ts";
+import type { MetaChange } from "../../../storage/backend/backend.ts";
 
 export interface ReplayedMembers {
   readonly confState: ConfState;

@@ -1,13 +1,13 @@
 /** Finds the writes that a member which was killed has only in its WAL. */
 
-import type { Entry } from "../../codec/raftpb/entry.ts";
-import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
-import { withoutRejected } from "../../replication/raft/start/replay.ts";
-import { storedConfState } from "../../state/membership/conf-state-row.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
-import { readWalTail } from "../../storage/wal/verify.ts";
-import { takeInventory } from "./inventory.ts";
-import { bindingError } from "./plan-start.ts";
+import type { Entry } from "../../../codec/raftpb/entry.ts";
+import { membersAfter } from "../../../replication/raft/start/force-new-cluster.ts";
+import { withoutRejected } from "../../../replication/raft/start/replay.ts";
+import { storedConfState } from "../../../state/membership/conf-state-row.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
+import { readWalTail } from "../../../storage/wal/verify.ts";
+import { takeInventory } from "../inventory.ts";
+import { bindingError } from "../plan-start.ts";
 
 /**
  * Returns the committed entries that `backend` lacks. The caller must hold the lock of the data directory.

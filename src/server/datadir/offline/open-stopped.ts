@@ -1,16 +1,16 @@
 /** Opens the data directory of a stopped server for the offline tools. */
 
 import { join } from "node:path";
-import { missingWalError } from "../../lib/lost-data-error.ts";
-import { DirInUseError, type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
-import { openBackend } from "../../storage/backend/open.ts";
-import { isEtcdMember } from "./etcd-guard-file.ts";
-import { hasEntry, type Inventory, takeInventory } from "./inventory.ts";
-import { memberDirOf, names } from "./layout.ts";
-import { bindingError, incompleteError } from "./plan-start.ts";
-import { claimDirs, lockWalDir } from "./wal-binding.ts";
+import { missingWalError } from "../../../lib/lost-data-error.ts";
+import { DirInUseError, type DirLock, lockDir } from "../../../lib/runtime/files/dir-lock.ts";
+import { exists } from "../../../lib/runtime/files/exists.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
+import { openBackend } from "../../../storage/backend/open.ts";
+import { isEtcdMember } from "../etcd-guard-file.ts";
+import { hasEntry, type Inventory, takeInventory } from "../inventory.ts";
+import { memberDirOf, names } from "../layout.ts";
+import { bindingError, incompleteError } from "../plan-start.ts";
+import { claimDirs, lockWalDir } from "../wal-binding.ts";
 
 export interface StoppedDir {
   readonly backend: Backend;

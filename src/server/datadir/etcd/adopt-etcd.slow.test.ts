@@ -15,16 +15,16 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import type { RaftIndex } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { openBackend } from "../../storage/backend/open.ts";
-import { databaseBytes } from "../../storage/bbolt/testing/random-database.ts";
-import { openWal } from "../../storage/wal/open.ts";
+import type { RaftIndex } from "../../../lib/ids.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+import { openBackend } from "../../../storage/backend/open.ts";
+import { databaseBytes } from "../../../storage/bbolt/testing/random-database.ts";
+import { openWal } from "../../../storage/wal/open.ts";
+import { isEtcdMember } from "../etcd-guard-file.ts";
+import { resolveDataPaths } from "../layout.ts";
+import { createEtcdDir, etcdMetadata } from "../testing/etcd-dir.ts";
 import { adoptEtcdDataDir } from "./adopt-etcd.ts";
-import { isEtcdMember } from "./etcd-guard-file.ts";
-import { resolveDataPaths } from "./layout.ts";
-import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
 after(() => rmSync(root, { recursive: true, force: true }));

@@ -4,27 +4,27 @@
  */
 
 import { join } from "node:path";
-import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import type { ConfState } from "../../codec/raftpb/entry.ts";
-import type { ClusterId, MemberId, RaftIndex } from "../../lib/ids.ts";
-import { finish } from "../../lib/steps.ts";
-import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
-import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
-import { Cluster, membershipBuckets } from "../../state/membership/cluster.ts";
-import { confStateFromJson, confStateKey, metaBucket } from "../../state/membership/conf-state-row.ts";
-import { formatId } from "../../state/membership/member.ts";
-import { rowMismatches } from "../../state/membership/raft-members.ts";
-import { Alarms, alarmBucket } from "../../state/requests/alarm/alarms.ts";
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
+import type { ConfState } from "../../../codec/raftpb/entry.ts";
+import type { ClusterId, MemberId, RaftIndex } from "../../../lib/ids.ts";
+import { finish } from "../../../lib/steps.ts";
+import { AuthState, authBuckets } from "../../../state/auth/auth-state.ts";
+import { Lessor, leaseBucket } from "../../../state/lease/lessor.ts";
+import { Cluster, membershipBuckets } from "../../../state/membership/cluster.ts";
+import { confStateFromJson, confStateKey, metaBucket } from "../../../state/membership/conf-state-row.ts";
+import { formatId } from "../../../state/membership/member.ts";
+import { rowMismatches } from "../../../state/membership/raft-members.ts";
+import { Alarms, alarmBucket } from "../../../state/requests/alarm/alarms.ts";
 import {
   checkStore,
   type OnCheckProgress,
   type StoreReport,
-} from "../../storage/backend/sqlite/check/check.ts";
-import { verifyWal, type WalReport } from "../../storage/wal/verify.ts";
-import { hasEntry } from "./inventory.ts";
-import { databaseNames, incompleteMarker, names } from "./layout.ts";
+} from "../../../storage/backend/sqlite/check/check.ts";
+import { verifyWal, type WalReport } from "../../../storage/wal/verify.ts";
+import { hasEntry } from "../inventory.ts";
+import { databaseNames, incompleteMarker, names } from "../layout.ts";
+import { bindingError } from "../plan-start.ts";
 import type { LockedDataDir } from "./open-stopped.ts";
-import { bindingError } from "./plan-start.ts";
 
 export interface DirReport {
   /** Problems found, each with its file and location. Empty if the directory is intact. */
