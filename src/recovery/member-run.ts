@@ -6,7 +6,7 @@ import type { Generation } from "../backup/timeline-file.ts";
 import { isCorruption } from "../codec/errors/etcd-error.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import type { BackupCheck, VoterData } from "../replication/raft/start/bootstrap.ts";
-import { RestartError } from "../replication/shared/restart-error.ts";
+import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
 import type { Failed, MemberState, PendingUpload, Removed, Serving } from "./facts.ts";
 import type { MemberHooks, RecoveringMember, RecoveryHost } from "./host.ts";

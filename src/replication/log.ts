@@ -1,6 +1,6 @@
 /**
  * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft
- * protocol, and shared/ on an external database. See DESIGN.md.
+ * protocol, and shared-log/ on an external database. See DESIGN.md.
  */
 
 import type { EntryRun } from "../codec/entry-record.ts";

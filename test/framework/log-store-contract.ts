@@ -9,7 +9,7 @@ import {
   LogStoreError,
   type NewSnapshot,
   type StoredSnapshot,
-} from "../../src/replication/shared/log-store.ts";
+} from "../../src/replication/shared-log/log-store.ts";
 
 /** Opens another connection to the same log. */
 type Connect = () => LogStore | Promise<LogStore>;

@@ -15,7 +15,7 @@ import {
   type Move,
   type NewSnapshot,
   type StoredSnapshot,
-} from "../../src/replication/shared/log-store.ts";
+} from "../../src/replication/shared-log/log-store.ts";
 
 /** One attempt to upload a snapshot. It is compared by identity. */
 interface Upload {

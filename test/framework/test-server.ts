@@ -14,7 +14,7 @@ import { Metrics } from "../../src/lib/metrics.ts";
 import { FakeClock, settle } from "../../src/lib/testing/fake-clock.ts";
 import { silentLogger } from "../../src/lib/testing/silent-logger.ts";
 import type { ClusterFinder } from "../../src/replication/raft/start/join-cluster.ts";
-import { findCluster, prepareMember } from "../../src/replication/shared/bootstrap.ts";
+import { findCluster, prepareMember } from "../../src/replication/shared-log/bootstrap.ts";
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import { noPeers } from "../../src/server/peers.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../src/server/raft-server.ts";

@@ -66,7 +66,7 @@ const textClassifiers: readonly string[] = [
   "src/transport/tls/client-error.ts",
   "src/cmd/etcdctl/diagnose.ts",
   // PgBouncer reports all of its errors with one SQLSTATE.
-  "src/replication/shared/postgres/failures.ts",
+  "src/replication/shared-log/postgres/failures.ts",
   // Omits an S3 message that only repeats the code.
   "src/backup/s3/s3-error.ts",
   // The line that a failed command prints, from any source, selects the connection hints.

@@ -10,7 +10,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
-import { idsAfter, storedMembers } from "../../replication/shared/members.ts";
+import { idsAfter, storedMembers } from "../../replication/shared-log/members.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { shrinkBackend, syncFiles } from "../../server/datadir/create-backend.ts";
 import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";

@@ -191,7 +191,8 @@ async function sharedLogHint(
 ): Promise<string | undefined> {
   const { Client } = await import("../../client/client.ts");
   const { check } = await import("../../client/methods/health.ts");
-  const { healthService: service } = (await import("../../replication/shared/store-monitor.ts")).storeNames;
+  const { healthService: service } = (await import("../../replication/shared-log/store-monitor.ts"))
+    .storeNames;
   const { HealthCheckResponse_ServingStatus: Status } = await import("../../codec/gen/services.ts");
   const client = new Client({ ...options, ...anonymous, endpoints: [endpoint], onFailedAttempt: undefined });
   try {

@@ -2,8 +2,8 @@
 
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { openLogStore } from "../../replication/shared/open-store.ts";
-import { settleMove } from "../../replication/shared/restore.ts";
+import { openLogStore } from "../../replication/shared-log/open-store.ts";
+import { settleMove } from "../../replication/shared-log/restore.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";

@@ -7,7 +7,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
-import { progressReporter } from "../../replication/shared/snapshots.ts";
+import { progressReporter } from "../../replication/shared-log/snapshots.ts";
 import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
 import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";

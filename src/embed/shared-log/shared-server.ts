@@ -1,6 +1,6 @@
 /** Creates a server that replicates through a shared log. */
-import { openSharedMember, type SharedMemberOptions } from "../../replication/shared/bootstrap.ts";
-import type { SharedLog } from "../../replication/shared/shared-log.ts";
+import { openSharedMember, type SharedMemberOptions } from "../../replication/shared-log/bootstrap.ts";
+import type { SharedLog } from "../../replication/shared-log/shared-log.ts";
 import { unknownStart } from "../../server/audit/search/segments.ts";
 import { EtcdServer } from "../../server/etcd-server.ts";
 import type { RaftServerOptions } from "../../server/raft-server.ts";

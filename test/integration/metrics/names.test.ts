@@ -13,7 +13,7 @@ import { registerWitnessMetrics } from "../../../src/embed/witness/witness.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
 import type { WitnessStatus } from "../../../src/replication/raft/witness/store.ts";
-import { createSharedLogMetrics } from "../../../src/replication/shared/metrics.ts";
+import { createSharedLogMetrics } from "../../../src/replication/shared-log/metrics.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { startFromSource } from "../../framework/source-server.ts";

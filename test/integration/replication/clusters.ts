@@ -6,7 +6,7 @@ import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
-import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
+import { LogStoreError } from "../../../src/replication/shared-log/log-store.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";

@@ -12,8 +12,8 @@ import { createMessage, MessageType } from "../../../src/codec/raftpb/message.ts
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { encodeUtf8 } from "../../../src/lib/utf8.ts";
 import { linearize } from "../../../src/replication/log.ts";
-import { emptyEntry } from "../../../src/replication/shared/record.ts";
-import type { SharedLog } from "../../../src/replication/shared/shared-log.ts";
+import { emptyEntry } from "../../../src/replication/shared-log/record.ts";
+import type { SharedLog } from "../../../src/replication/shared-log/shared-log.ts";
 import { ConfChangeType } from "../../../src/state/membership/cluster.ts";
 import { requestKinds } from "../../../src/state/requests/all-kinds.ts";
 import { clusterVersionSet } from "../../../src/state/requests/cluster/version-set.ts";

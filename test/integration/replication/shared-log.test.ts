@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AlarmType } from "../../../src/codec/gen/services.ts";
 import { createLogger } from "../../../src/lib/logger.ts";
-import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
+import { LogStoreError } from "../../../src/replication/shared-log/log-store.ts";
 import { alarmChange } from "../../../src/state/requests/alarm/alarm.ts";
 import { MemoryDatabase } from "../../framework/memory-log-store.ts";
 import { sharedLog } from "./clusters.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { type LogStore, LogStoreError } from "../../../src/replication/shared/log-store.ts";
+import { type LogStore, LogStoreError } from "../../../src/replication/shared-log/log-store.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import {
   appendTo,

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import type { LogStore } from "../../../src/replication/shared/log-store.ts";
-import { logStatements } from "../../../src/replication/shared/postgres/statements.ts";
+import type { LogStore } from "../../../src/replication/shared-log/log-store.ts";
+import { logStatements } from "../../../src/replication/shared-log/postgres/statements.ts";
 import {
   appendTo,
   createTestLog,

@@ -1,7 +1,7 @@
 /** Opens log stores for the checks. */
 import { silentLogger } from "../../../src/lib/logger.ts";
-import type { LogStore } from "../../../src/replication/shared/log-store.ts";
-import { type OpenLogStoreOptions, openLogStore } from "../../../src/replication/shared/open-store.ts";
+import type { LogStore } from "../../../src/replication/shared-log/log-store.ts";
+import { type OpenLogStoreOptions, openLogStore } from "../../../src/replication/shared-log/open-store.ts";
 
 let schemas = 0;
 

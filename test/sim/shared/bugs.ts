@@ -2,7 +2,7 @@
  * The injected bugs of the shared log. Each removes one rule from the protocol, the store or the recovery.
  */
 import type { MemberId, Term } from "../../../src/lib/ids.ts";
-import { LogNode, type LogReady } from "../../../src/replication/shared/log-node.ts";
+import { LogNode, type LogReady } from "../../../src/replication/shared-log/log-node.ts";
 import type { DatabaseRule } from "./sim-database.ts";
 import type { RecoveryRule } from "./sim-shared-host.ts";
 

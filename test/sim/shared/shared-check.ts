@@ -6,8 +6,8 @@
 import type { Entry, LogPosition } from "../../../src/codec/raftpb/entry.ts";
 import type { SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
-import type { LogNode } from "../../../src/replication/shared/log-node.ts";
-import { decodeRecord } from "../../../src/replication/shared/record.ts";
+import type { LogNode } from "../../../src/replication/shared-log/log-node.ts";
+import { decodeRecord } from "../../../src/replication/shared-log/record.ts";
 import { epochMs, type Tables } from "../../framework/memory-log-store.ts";
 import { MembersCheck } from "../check/members-check.ts";
 import { jumpRevisions, Truth } from "../check/truth.ts";

@@ -7,10 +7,10 @@ import type { SharedServer } from "../../../src/embed/shared-log/shared-server.t
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { LogNode, type LogNodeConfig, type LogReady } from "../../../src/replication/shared/log-node.ts";
-import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
-import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
-import { settleMove } from "../../../src/replication/shared/restore.ts";
+import { LogNode, type LogNodeConfig, type LogReady } from "../../../src/replication/shared-log/log-node.ts";
+import { LogStoreError } from "../../../src/replication/shared-log/log-store.ts";
+import { DivergedError, RestartError } from "../../../src/replication/shared-log/restart-error.ts";
+import { settleMove } from "../../../src/replication/shared-log/restore.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { epochMs } from "../../framework/memory-log-store.ts";
 import { Violation } from "../check/violation.ts";

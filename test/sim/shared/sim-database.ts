@@ -3,7 +3,7 @@
  * members' connections to it.
  */
 import type { Prng } from "../../../src/lib/prng.ts";
-import type { LogStore, LogSummary } from "../../../src/replication/shared/log-store.ts";
+import type { LogStore, LogSummary } from "../../../src/replication/shared-log/log-store.ts";
 import {
   type AppendStep,
   MemoryDatabase,

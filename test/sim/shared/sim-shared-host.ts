@@ -3,13 +3,13 @@
 import { createSharedServer, type SharedServer } from "../../../src/embed/shared-log/shared-server.ts";
 import type { ClusterId, MemberId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
-import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
-import type { LogNode, LogNodeConfig } from "../../../src/replication/shared/log-node.ts";
+import { findCluster, prepareMember } from "../../../src/replication/shared-log/bootstrap.ts";
+import type { LogNode, LogNodeConfig } from "../../../src/replication/shared-log/log-node.ts";
 import {
   DivergedError,
   type LostPosition,
   type RestartError,
-} from "../../../src/replication/shared/restart-error.ts";
+} from "../../../src/replication/shared-log/restart-error.ts";
 import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
 import { DatabaseFile } from "../../../src/storage/bbolt/database-file.ts";
 import type { TemporaryDatabase } from "../../../src/storage/bbolt/receive-database.ts";

@@ -1,8 +1,8 @@
 /** Reads kine's PostgreSQL database over the shared log's connection code. */
 import { formatPostgresHost, type PostgresUrl, parseSharedLogUrl } from "../../../config/shared-log-url.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { LogStoreError } from "../../../replication/shared/log-store.ts";
-import { PrimaryConnection } from "../../../replication/shared/postgres/primary-connection.ts";
+import { LogStoreError } from "../../../replication/shared-log/log-store.ts";
+import { PrimaryConnection } from "../../../replication/shared-log/postgres/primary-connection.ts";
 import type { KineSource } from "./kine-table.ts";
 
 /** Limit for connecting. A statement may take ten times as long. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
+import { originStatements } from "../../../../src/replication/shared-log/postgres/statements.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { retried, Watch } from "./client.ts";
 import {

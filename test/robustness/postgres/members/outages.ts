@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import { originStatements } from "../../../../src/replication/shared/postgres/statements.ts";
+import { originStatements } from "../../../../src/replication/shared-log/postgres/statements.ts";
 import type { Settings } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { httpPost } from "../../../framework/http.ts";

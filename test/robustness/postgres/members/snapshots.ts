@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import { firstRecord } from "../../../../src/replication/shared/record.ts";
+import { firstRecord } from "../../../../src/replication/shared-log/record.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { postgresUrl } from "../../../framework/postgres.ts";
 import { PostgresLink } from "../../../framework/postgres-link.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { errors } from "../../../../src/codec/errors/table.ts";
 import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
-import { firstRecord } from "../../../../src/replication/shared/record.ts";
+import { firstRecord } from "../../../../src/replication/shared-log/record.ts";
 import { healthyNetwork } from "../../world/network.ts";
 import { bugs } from "../bugs.ts";
 import type { Scenario } from "../sim-shared-log-cluster.ts";

@@ -21,7 +21,7 @@ import { type LostPosition, RestartError } from "./restart-error.ts";
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
 const exitDelayMs = 1000;
 
-export interface SharedLogAdmissionOptions {
+export interface SharedLogJoinOptions {
   readonly plan: JoinPlan;
   readonly lostPosition: LostPosition | undefined;
   /** Called once the cluster has moved past `lostPosition`. */
@@ -32,8 +32,8 @@ export interface SharedLogAdmissionOptions {
   readonly listener: Pick<LogListener, "replayed" | "memberRemoved" | "failed">;
 }
 
-export class SharedLogAdmission {
-  readonly #options: SharedLogAdmissionOptions;
+export class SharedLogJoin {
+  readonly #options: SharedLogJoinOptions;
   #hasJoined = false;
   #lostPosition: LostPosition | undefined;
   #isJumpPending = false;
@@ -41,7 +41,7 @@ export class SharedLogAdmission {
   /** Set once this member has proposed its own removal. */
   isLeaving = false;
 
-  constructor(options: SharedLogAdmissionOptions) {
+  constructor(options: SharedLogJoinOptions) {
     this.#options = options;
     this.#lostPosition = options.lostPosition;
   }

@@ -46,9 +46,9 @@ import {
 } from "../log.ts";
 import { PeerSet, type PeerSetOptions } from "../peer-set.ts";
 import { ProposalQueue } from "../proposal-queue.ts";
-import { SharedLogAdmission, type SharedLogAdmissionOptions } from "./admission.ts";
 import { ConfirmedReads } from "./confirmed-reads.ts";
 import { problemOf } from "./forwarded-entries.ts";
+import { SharedLogJoin, type SharedLogJoinOptions } from "./joining.ts";
 import type { LogNode, Mismatch } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
 import { CorruptLogError, type LogStore } from "./log-store.ts";
@@ -76,7 +76,7 @@ interface SharedLogSettings extends Timing {
 export type SharedPeers = PeerSetOptions["peers"] & { send(messages: readonly Message[]): void };
 
 export interface SharedLogOptions
-  extends Pick<SharedLogAdmissionOptions, "plan" | "lostPosition" | "onRecovered" | "node"> {
+  extends Pick<SharedLogJoinOptions, "plan" | "lostPosition" | "onRecovered" | "node"> {
   /** Used only for the node's calls. The log closes both stores. */
   readonly store: LogStore;
   /** Used for snapshots, trimming and backups. */
@@ -106,7 +106,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   /** Linearizable reads, each of which waits for the next call to the store. */
   readonly #reads: ConfirmedReads;
   /** Adds this process to the member list. No client's proposal is submitted until that is complete. */
-  readonly #admission: SharedLogAdmission;
+  readonly #joining: SharedLogJoin;
   readonly #snapshots: SnapshotPublisher;
   readonly #peerSet: PeerSet;
   /**
@@ -153,7 +153,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       onPace: () => this.#run(),
     });
     this.#reads = new ConfirmedReads(machine, clock);
-    this.#admission = new SharedLogAdmission({ ...options, proposals, listener });
+    this.#joining = new SharedLogJoin({ ...options, proposals, listener });
 
     const { displayName } = bulkStore;
     const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), displayName);
@@ -285,8 +285,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
    * `silentMemberMs`.
    */
   async leave(): Promise<void> {
-    if (!this.#admission.isComplete || !this.#node.isConnected) return;
-    this.#admission.isLeaving = true;
+    if (!this.#joining.isComplete || !this.#node.isConnected) return;
+    this.#joining.isLeaving = true;
 
     // If the database has just failed over, this read records that nothing was lost. A later member without
     // data could not tell, and would have to assume a restore.
@@ -413,7 +413,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     if (!("nodeId" in change)) throw new Error("a shared log cannot contain a joint configuration change");
-    this.#admission.changeApplied(change, this.#machine.storage.store.revision);
+    this.#joining.changeApplied(change, this.#machine.storage.store.revision);
     return { ...emptyConfState, voters: idsAfter(this.#machine.cluster, change) };
   }
 
@@ -463,7 +463,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   /** Takes a batch from the queue. Returns false if it must stay there. */
   #submitQueued(batch: readonly Entry[]): boolean {
-    if (!this.#admission.isComplete) return false;
+    if (!this.#joining.isComplete) return false;
 
     if (this.#isCutOff) {
       this.#machine.proposals.failEntries(batch, errors.noLeader);
@@ -539,13 +539,13 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #fail(error: unknown): void {
     // A restart gets past a corrupt record, because it loads a snapshot.
     const mayRestart = error instanceof CorruptLogError;
-    const { lostPosition } = this.#admission;
+    const { lostPosition } = this.#joining;
     this.#listener.failed(mayRestart ? new RestartError(error.message, lostPosition) : toError(error));
   }
 
   #handleReady(): void {
     this.#reportStatus();
-    this.#admission.advance();
+    this.#joining.advance();
     this.#queue.flush();
 
     const { call, messages, entries, confirmed, mismatch } = this.#node.ready();
@@ -579,7 +579,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
    */
   #errorFor(mismatch: Mismatch): RestartError {
     const { index, term } = this.#node.last;
-    const { lostPosition } = this.#admission;
+    const { lostPosition } = this.#joining;
     if (mismatch === "trimmed") {
       return new RestartError(`the shared log has been trimmed past entry ${index}`, lostPosition);
     }
