@@ -6,7 +6,7 @@ import { errors } from "../codec/errors/table.ts";
 import { AlarmType } from "../codec/gen/services.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import { type DataDisk, DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import { type DataDisk, DiskSpaceMonitor } from "../state/persistence/disk-space-monitor.ts";
 import type { SealedMemtable } from "../storage/backend/backend.ts";
 import { BackendIoError } from "../storage/backend/errors.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";

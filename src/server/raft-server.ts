@@ -8,8 +8,8 @@ import {
   type Recovery,
 } from "../replication/raft/start/bootstrap.ts";
 import { formatId } from "../state/membership/member.ts";
+import { DiskSpaceMonitor } from "../state/persistence/disk-space-monitor.ts";
 import type { BackendPair } from "../state/snapshot/backend-pair.ts";
-import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { lastWrittenRevision, unknownStart } from "./audit/search/segments.ts";
 import { EtcdServer } from "./etcd-server.ts";

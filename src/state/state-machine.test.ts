@@ -14,13 +14,13 @@ import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { openState } from "./load-state.ts";
 import type { Member } from "./membership/member.ts";
 import { createServerMetrics } from "./metrics/server-metrics.ts";
+import { DiskSpaceMonitor } from "./persistence/disk-space-monitor.ts";
+import type { StoreWriterLimits } from "./persistence/store-writer.ts";
 import { compaction } from "./requests/kv/compaction.ts";
 import { put } from "./requests/kv/put.ts";
 import { txn } from "./requests/kv/txn.ts";
 import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
-import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
-import type { StoreWriterLimits } from "./store/store-writer.ts";
 
 const settings = {
   storeLimits: { memtableBytes: 1000, memtableDelayMs: 50, overlayBytesMax: 10_000 },

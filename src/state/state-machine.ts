@@ -26,17 +26,21 @@ import type { Cluster } from "./membership/cluster.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import { MvccStore } from "./mvcc/store.ts";
 import { WatchHub } from "./mvcc/watch/watch-hub.ts";
+import type { DiskSpaceMonitor } from "./persistence/disk-space-monitor.ts";
+import {
+  PersistentStore,
+  type PersistentStoreOptions,
+  type PersistentStoreSettings,
+} from "./persistent-store.ts";
 import type { Alarms } from "./requests/alarm/alarms.ts";
 import type { ApplyState } from "./requests/apply-state.ts";
 import type { ProposedRequest } from "./requests/request-kind.ts";
 import type { BackendPair } from "./snapshot/backend-pair.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";
-import { Storage, type StorageOptions, type StorageSettings } from "./storage.ts";
-import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 import { WatchDriver } from "./watch-driver.ts";
 
-export interface StateMachineSettings extends StorageSettings {
+export interface StateMachineSettings extends PersistentStoreSettings {
   /** Size limit of the store's cache of hot values. */
   readonly cacheBytes: number;
   /** Size limit of the store's row cache for large ranges. */
@@ -75,8 +79,8 @@ export interface StateObserver {
   storeOpened?(backend: Backend, store: MvccStore): void;
   /** Called when a snapshot has replaced the entire state. */
   stateReplaced?(): void;
-  /** See `StorageOptions.onCorruptWrite`. Default: `failed`. */
-  corruptWrite?: StorageOptions["onCorruptWrite"];
+  /** See `PersistentStoreOptions.onCorruptWrite`. Default: `failed`. */
+  corruptWrite?: PersistentStoreOptions["onCorruptWrite"];
   /** Called when a local proposal completes, before its caller is notified. */
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
   /** @see ApplyState.leaseClockMs */
@@ -134,7 +138,7 @@ export class StateMachine {
   #isDefragmentOwed = false;
   readonly #startedEmpty: boolean;
   #source: EntrySource | undefined;
-  #storage: Storage;
+  #storage: PersistentStore;
   #isStopped = false;
   /** Whether the last `admit` held back a proposal for the disk's space or the overlay's. */
   #isProposalWaiting = false;
@@ -212,10 +216,10 @@ export class StateMachine {
     };
   }
 
-  #openStorage(backend: Backend, store: MvccStore): Storage {
+  #openStorage(backend: Backend, store: MvccStore): PersistentStore {
     const observer = this.#observer;
     observer.storeOpened?.(backend, store);
-    return new Storage({
+    return new PersistentStore({
       ...this.#options,
       backend,
       store,
@@ -249,7 +253,7 @@ export class StateMachine {
   }
 
   /** The current store and its background work. Installing a snapshot replaces it, so do not cache it. */
-  get storage(): Storage {
+  get storage(): PersistentStore {
     return this.#storage;
   }
 
@@ -394,7 +398,7 @@ export class StateMachine {
     this.#retire(old);
   }
 
-  #retire(old: Storage): void {
+  #retire(old: PersistentStore): void {
     const { stores, logger } = this.#options;
     const retired = old
       .retire()

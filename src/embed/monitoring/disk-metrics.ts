@@ -1,6 +1,6 @@
 /** Metrics for the size and free space of the data disks. */
 import type { Metrics } from "../../lib/metrics.ts";
-import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 
 export function registerDiskMetrics(metrics: Metrics, monitor: DiskSpaceMonitor): void {
   metrics.observed(

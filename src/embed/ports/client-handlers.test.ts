@@ -10,7 +10,7 @@ import { configFromObject } from "../../config/from-object.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { callHandler } from "../../transport/testing/standard-fetch.ts";
 import { createClientHandlers } from "./client-handlers.ts";

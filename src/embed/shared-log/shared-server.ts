@@ -5,7 +5,7 @@ import { unknownStart } from "../../server/audit/search/segments.ts";
 import { EtcdServer } from "../../server/etcd-server.ts";
 import type { RaftServerOptions } from "../../server/raft-server.ts";
 import type { EtcdServerOptions } from "../../server/server-options.ts";
-import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 
 export type SharedServer = EtcdServer<SharedLog>;
 

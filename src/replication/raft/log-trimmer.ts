@@ -10,7 +10,7 @@ import { toError } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import type { RaftSettings } from "./options.ts";

@@ -7,7 +7,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
-import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import type { Timing } from "../log.ts";
 import type {
   AutoSettings,

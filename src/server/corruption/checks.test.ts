@@ -6,7 +6,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import type { RevisionHash } from "../../state/mvcc/types.ts";
-import { type CompactionHash, CompactionHashes } from "../../state/store/compaction-hashes.ts";
+import { type CompactionHash, CompactionHashes } from "../../state/persistence/compaction-hashes.ts";
 import type { PeerHash } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { compareWithPeers } from "./compare-with-peer.ts";

@@ -6,7 +6,7 @@
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { compareIds, formatId } from "../../state/membership/member.ts";
-import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
+import type { CompactionHash } from "../../state/persistence/compaction-hashes.ts";
 import { type ComparedHashes, groupByHash } from "./compare-hashes.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 

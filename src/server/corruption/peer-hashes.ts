@@ -8,7 +8,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 import type { RevisionHash } from "../../state/mvcc/types.ts";
-import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
+import type { CompactionHash } from "../../state/persistence/compaction-hashes.ts";
 import type { PeerHash, Peers } from "../peers.ts";
 
 /** The result of requesting one peer's hash. */

@@ -9,7 +9,7 @@ import { rename, rm, truncate } from "../../lib/runtime/disk/claimed-files.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
-import type { DataDisk } from "../../state/store/disk-space-monitor.ts";
+import type { DataDisk } from "../../state/persistence/disk-space-monitor.ts";
 import type { DataPaths } from "./layout.ts";
 import { names } from "./layout.ts";
 

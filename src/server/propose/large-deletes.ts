@@ -7,9 +7,9 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { DeleteRangeRequest } from "../../codec/kv.ts";
 import { emptyRangeRequest } from "../../codec/range.ts";
+import type { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
-import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import { headroomBytesMin } from "../../storage/backend/backend.ts";
 import type { Proposer } from "./proposer.ts";
 

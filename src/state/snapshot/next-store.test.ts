@@ -6,7 +6,7 @@ import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { indexes, putRequest, term } from "../mvcc/testing/requests.ts";
-import { RevisionTimes } from "../store/revision-times.ts";
+import { RevisionTimes } from "../persistence/revision-times.ts";
 import { MemoryBackendPair } from "./backend-pair.ts";
 import { fillNextStore } from "./next-store.ts";
 import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";

@@ -8,7 +8,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { Cluster } from "../membership/cluster.ts";
 import { confStateRow } from "../membership/conf-state-row.ts";
-import { copyTimes } from "../store/revision-times.ts";
+import { copyTimes } from "../persistence/revision-times.ts";
 import type { BackendPair } from "./backend-pair.ts";
 import { memberBuckets } from "./etcd-buckets.ts";
 import { type ImportOptions, importDatabase } from "./import-database.ts";

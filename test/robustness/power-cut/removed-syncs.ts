@@ -110,7 +110,7 @@ export const syncSites: readonly SyncSite[] = [
     below: "const beforeReuse",
     code: "«this.sync()»",
   },
-  { name: "after-compaction", file: "state/store/compaction-runner.ts", code: "«backend.sync()»" },
+  { name: "after-compaction", file: "state/persistence/compaction-runner.ts", code: "«backend.sync()»" },
 
   // A snapshot from the leader
   {

@@ -5,7 +5,7 @@ import { Metrics } from "../../../lib/metrics.ts";
 import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { createServerMetrics } from "../../../state/metrics/server-metrics.ts";
-import { DiskSpaceMonitor } from "../../../state/store/disk-space-monitor.ts";
+import { DiskSpaceMonitor } from "../../../state/persistence/disk-space-monitor.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 
 const MB = 1e6;

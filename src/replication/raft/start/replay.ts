@@ -17,9 +17,9 @@ import { openState } from "../../../state/load-state.ts";
 import type { Cluster } from "../../../state/membership/cluster.ts";
 import { createServerMetrics } from "../../../state/metrics/server-metrics.ts";
 import type { MvccStore } from "../../../state/mvcc/store.ts";
+import { DiskSpaceMonitor } from "../../../state/persistence/disk-space-monitor.ts";
 import { MemoryBackendPair } from "../../../state/snapshot/backend-pair.ts";
 import { type EntrySource, StateMachine, type StateMachineSettings } from "../../../state/state-machine.ts";
-import { DiskSpaceMonitor } from "../../../state/store/disk-space-monitor.ts";
 import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
 
 /** An entry can be decoded, but is not valid after the entries before it. */

@@ -1,6 +1,6 @@
 /**
  * A store together with its writer, compaction runner and snapshot factory. Installing a
- * leader's snapshot replaces the entire `Storage`.
+ * leader's snapshot replaces the entire `PersistentStore`.
  */
 
 import { hasReason } from "../codec/errors/etcd-error.ts";
@@ -14,16 +14,16 @@ import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import { HashSpans } from "./mvcc/read/hash-spans.ts";
 import type { MvccStore } from "./mvcc/store.ts";
+import { CompactionHashes } from "./persistence/compaction-hashes.ts";
+import { type CompactionPaceSettings, CompactionRunner } from "./persistence/compaction-runner.ts";
+import { DiskAdmission, type DiskAdmissionOptions } from "./persistence/disk-admission.ts";
+import type { DiskSpaceMonitor } from "./persistence/disk-space-monitor.ts";
+import { RevisionTimes } from "./persistence/revision-times.ts";
+import { StoreWriter, type StoreWriterLimits } from "./persistence/store-writer.ts";
 import type { BackendPair } from "./snapshot/backend-pair.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
-import { CompactionHashes } from "./store/compaction-hashes.ts";
-import { type CompactionPaceSettings, CompactionRunner } from "./store/compaction-runner.ts";
-import { DiskAdmission, type DiskAdmissionOptions } from "./store/disk-admission.ts";
-import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
-import { RevisionTimes } from "./store/revision-times.ts";
-import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
 
-export interface StorageSettings {
+export interface PersistentStoreSettings {
   readonly storeLimits: StoreWriterLimits;
   /** `--snapshot-count`: the maximum number of entries in one memtable. */
   readonly snapshotCount: number;
@@ -38,10 +38,10 @@ export interface StorageSettings {
   readonly isOffline?: boolean;
 }
 
-export interface StorageOptions {
+export interface PersistentStoreOptions {
   readonly backend: Backend;
   readonly store: MvccStore;
-  readonly settings: StorageSettings;
+  readonly settings: PersistentStoreSettings;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: ServerMetrics;
@@ -71,7 +71,7 @@ const rowsUnusedMs = 15_000;
 const retireGraceMs = 5_000;
 const retirePollIntervalMs = 100;
 
-export class Storage {
+export class PersistentStore {
   readonly backend: Backend;
   readonly store: MvccStore;
   readonly writer: StoreWriter;
@@ -85,7 +85,7 @@ export class Storage {
   #rowsTimer: Timer | undefined;
   #isHalted = false;
 
-  constructor(options: StorageOptions) {
+  constructor(options: PersistentStoreOptions) {
     const { backend, store, settings, clock, logger, metrics, scheduler, diskSpace, stores, onFatal } =
       options;
     const whenFull = (error: Error) =>
@@ -219,7 +219,7 @@ export class Storage {
   }
 }
 
-function hashesOf({ store, logger, scheduler, settings }: StorageOptions): CompactionHashes {
+function hashesOf({ store, logger, scheduler, settings }: PersistentStoreOptions): CompactionHashes {
   const spans = settings.compactionReadsAll ? undefined : new HashSpans();
   return new CompactionHashes({
     logger: logger.at("mvcc"),
