@@ -154,7 +154,7 @@ function campaign(raft: Raft, kind: CampaignKind): void {
 
 /** Records a vote for this member's campaign and acts on the result. */
 export function countVote(raft: Raft, from: Message["from"], granted: boolean, isConditional = false): void {
-  const isOwnConditional = from === raft.id && raft.recovery !== undefined;
+  const isOwnConditional = from === raft.id && raft.lostTail !== undefined;
   const result = raft.tracker.recordVote(from, granted, isConditional || isOwnConditional);
   if (result === "pending") return;
 
@@ -235,7 +235,7 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   const type = pre ? MessageType.preVoteResp : MessageType.voteResp;
   // A granted pre-vote carries the requested term, not this member's, because the candidate would ignore a
   // response from an older term.
-  const condition = raft.recovery && { reject: true, context: conditionalContext };
+  const condition = raft.lostTail && { reject: true, context: conditionalContext };
   raft.send({ type, to: message.from, term: message.term, ...condition });
 }
 

@@ -41,8 +41,8 @@ function supersedes(next: Message, last: Message): boolean {
   return next.to === last.to && next.term === last.term && next.index >= last.index;
 }
 
-/** See recovery.ts. */
-export class Recovery {
+/** See lost-tail.ts. */
+export class LostTail {
   /** The voters that have reported their term. */
   readonly responded = new Set<MemberId>();
   /**
@@ -71,7 +71,7 @@ export class Raft {
   readonly etcdDetector = new EtcdDetector();
 
   /** Set while this member may lack entries or a vote that it has acknowledged. */
-  recovery: Recovery | undefined;
+  lostTail: LostTail | undefined;
   /** The latest committed entry that a vote rejection has named. No log that ends before it may lead. */
   peerCommit: LogPosition | undefined;
 
@@ -146,7 +146,7 @@ export class Raft {
     );
     this.term = Math.max(hardState?.term ?? 0, this.log.lastTerm) as Term;
     this.vote = this.term === hardState?.term ? hardState.vote : noMember;
-    this.recovery = hardState?.isRecovering ? new Recovery() : undefined;
+    this.lostTail = hardState?.isRecovering ? new LostTail() : undefined;
     this.tracker = new Tracker({
       maxMessages: config.maxInflightMessages,
       maxBytes: config.maxInflightBytes,

@@ -21,11 +21,11 @@ import { appendProposals, checkConfChange, type ProposalRejection } from "./lead
 import { requestRead } from "./leader/read-index.ts";
 import type { LogRead, LogReadResult } from "./log/raft-log.ts";
 import type { RaftStart } from "./log/start.ts";
+import { awaitedVoters } from "./lost-tail.ts";
 import { isForwardable, isLocal, isResponse } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";
 import { type Ready, ReadyBuilder } from "./ready.ts";
 import { applyConfChange, maybeLeaveJoint } from "./reconfigure.ts";
-import { awaitedVoters } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
@@ -66,9 +66,9 @@ export class RawNode {
   get hasPendingReads(): boolean {
     return this.raft.readOnly.pending > 0;
   }
-  /** Whether this member may lack entries or a vote that it has acknowledged (recovery.ts). */
+  /** Whether this member may lack entries or a vote that it has acknowledged (lost-tail.ts). */
   get isRecovering(): boolean {
-    return this.raft.recovery !== undefined;
+    return this.raft.lostTail !== undefined;
   }
   /** Whether this member leads a term that the witness has granted, and so is a quorum by itself. */
   get isSolo(): boolean {

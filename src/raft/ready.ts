@@ -156,15 +156,15 @@ export class ReadyBuilder {
 
   /** Whether the hard state has changed in more than its commit index. */
   #promisesChanged(): boolean {
-    const { term, vote, recovery } = this.#raft;
+    const { term, vote, lostTail } = this.#raft;
     const last = this.#hardState;
     return (
-      term !== last.term || vote !== last.vote || (recovery === undefined) === (last.isRecovering === true)
+      term !== last.term || vote !== last.vote || (lostTail === undefined) === (last.isRecovering === true)
     );
   }
 }
 
 function hardStateOf(raft: Raft): HardState {
   const state = { term: raft.term, vote: raft.vote, commit: raft.log.committed };
-  return raft.recovery === undefined ? state : { ...state, isRecovering: true };
+  return raft.lostTail === undefined ? state : { ...state, isRecovering: true };
 }

@@ -19,8 +19,8 @@ import {
 } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
 import { stepLeader } from "./leader/leader.ts";
+import { recordTerm } from "./lost-tail.ts";
 import type { Raft } from "./raft.ts";
-import { recordTerm } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
 import { stepWitness } from "./witness.ts";

@@ -3,8 +3,8 @@ import { noMember } from "../lib/ids.ts";
 import { campaignTicks, hup } from "./election.ts";
 import { broadcastHeartbeat } from "./leader/replicate.ts";
 import { bestSuccessor, sendTimeoutNow } from "./leader/transfer.ts";
+import { tickLostTail } from "./lost-tail.ts";
 import type { Raft } from "./raft.ts";
-import { tickRecovery } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
 import { tickWitness } from "./witness.ts";
@@ -12,7 +12,7 @@ import { tickWitness } from "./witness.ts";
 export function tick(raft: Raft): void {
   raft.ticks++;
   raft.writeTicks = raft.log.inFlight.empty ? 0 : raft.writeTicks + 1;
-  if (raft.recovery !== undefined) tickRecovery(raft, raft.recovery);
+  if (raft.lostTail !== undefined) tickLostTail(raft, raft.lostTail);
   if (raft.role === "leader") tickLeader(raft);
   else tickElection(raft);
   if (raft.tracker.witness !== undefined) tickWitness(raft);

@@ -81,7 +81,7 @@ const mayCampaign = (raft: Raft): boolean =>
  */
 function mayGoSolo(raft: Raft): boolean {
   const { log, id } = raft;
-  if (!mayCampaign(raft) || raft.recovery !== undefined || raft.isStopping) return false;
+  if (!mayCampaign(raft) || raft.lostTail !== undefined || raft.isStopping) return false;
 
   const uncommitted = log.entriesFrom(log.committed + 1, Number.POSITIVE_INFINITY)?.entries ?? [];
   return !uncommitted.some((entry) =>

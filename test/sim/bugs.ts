@@ -89,7 +89,7 @@ class BelievesItsLog extends RawNode {
 class IgnoresItsLoss extends RawNode {
   constructor(...args: ConstructorParameters<typeof RawNode>) {
     super(...args);
-    this.raft.recovery = undefined;
+    this.raft.lostTail = undefined;
   }
 }
 

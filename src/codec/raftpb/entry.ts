@@ -41,7 +41,7 @@ export interface HardState {
   readonly commit: RaftIndex;
   /**
    * etclite extension, field 100: the disk has lost state that this member had acknowledged
-   * (raft/recovery.ts).
+   * (raft/lost-tail.ts).
    */
   readonly isRecovering?: true;
 }

@@ -3,8 +3,8 @@
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import { mayHaveLostTerm } from "../lost-tail.ts";
 import type { Raft } from "../raft.ts";
-import { mayHaveLostTerm } from "../recovery.ts";
 
 export function handleAppend(raft: Raft, message: Message): void {
   const { log } = raft;

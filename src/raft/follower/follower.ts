@@ -7,8 +7,8 @@ import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
+import { handleLostTail, mayHaveLostTerm } from "../lost-tail.ts";
 import type { Raft } from "../raft.ts";
-import { mayHaveLostTerm, startRecovery } from "../recovery.ts";
 import { handleAppend } from "./append.ts";
 import { handleSnapshot } from "./snapshot.ts";
 
@@ -80,7 +80,7 @@ function handleHeartbeat(raft: Raft, message: Message): void {
   const canCompare = commit > log.committed && logTerm > 0;
   const hasLostEntries = commit > log.last || (canCompare && !log.matches(commit, logTerm));
   if (hasLostEntries) {
-    startRecovery(raft, message);
+    handleLostTail(raft, message);
     return;
   }
   log.commitTo(commit);

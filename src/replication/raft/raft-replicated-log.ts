@@ -34,11 +34,11 @@ import { LeaderTransfer } from "./leader-transfer.ts";
 import { RaftLeadership } from "./leadership.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
+import { LostTailStatus } from "./lost-tail-status.ts";
 import { Departure } from "./members/departure.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import type { RaftEnvironment, RaftPeers } from "./options.ts";
 import { RaftLoop } from "./raft-loop.ts";
-import { RecoveryStatus } from "./recovery-status.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./snapshot/receive-snapshot.ts";
 import { SnapshotSender } from "./snapshot/send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot/snapshot-space.ts";
@@ -79,7 +79,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly #departure: Departure;
   readonly #peerSet: PeerSet;
   readonly #walStall: WalStallMonitor;
-  readonly #recovery: RecoveryStatus;
+  readonly #lostTail: LostTailStatus;
   readonly #reconciler: MembershipReconciler | undefined;
   /** Replaced together with the store when a snapshot is installed. */
   #trimmer: LogTrimmer;
@@ -113,7 +113,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
     this.snapshotSpace = new SnapshotSpace(options);
     const revision = () => machine.storage.store.revision;
-    this.#recovery = new RecoveryStatus({ ...options, revision });
+    this.#lostTail = new LostTailStatus({ ...options, revision });
     this.#transfer = new LeaderTransfer({ ...shared, loop });
     this.#departure = new Departure({
       ...shared,
@@ -240,7 +240,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   get problem(): string | undefined {
-    return this.snapshotSpace.problem ?? this.#recovery.problem ?? this.witness.problem;
+    return this.snapshotSpace.problem ?? this.#lostTail.problem ?? this.witness.problem;
   }
 
   get connectedPeers(): readonly Member[] {
@@ -269,7 +269,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return (
       isFull ||
       this.witness.claims.hasYielded ||
-      this.#recovery.isBlocked ||
+      this.#lostTail.isBlocked ||
       this.snapshotSpace.problem !== undefined
     );
   }
@@ -553,7 +553,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#reconciler?.tick();
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
-    this.#recovery.tick(nowMs);
+    this.#lostTail.tick(nowMs);
     this.witness.tick(nowMs);
   }
 

@@ -74,7 +74,7 @@ export interface LocalState extends LocalCluster {
    * Whether the data was restored and no server has run on it since, so that it holds no writes of its own.
    */
   readonly isUnusedRestore: boolean;
-  /** Durably records that the log lacks acknowledged entries (raft/recovery.ts). */
+  /** Durably records that the log lacks acknowledged entries (raft/lost-tail.ts). */
   readonly markRecovering: () => Promise<void>;
 }
 

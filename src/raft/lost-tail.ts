@@ -5,7 +5,7 @@
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember, type Term } from "../lib/ids.ts";
-import { type Raft, Recovery } from "./raft.ts";
+import { LostTail, type Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
 /**
@@ -15,49 +15,49 @@ import { becomeFollower } from "./roles.ts";
 const probeTerm = 1 as Term;
 
 /** Whether this member may have promised to follow a later leader than its current one. */
-export const mayHaveLostTerm = ({ recovery }: Raft): boolean =>
-  recovery !== undefined && recovery.safeTerm === undefined;
+export const mayHaveLostTerm = ({ lostTail }: Raft): boolean =>
+  lostTail !== undefined && lostTail.safeTerm === undefined;
 
 /** The voters whose terms a recovering member still needs. */
-export const awaitedVoters = ({ id: self, tracker, recovery }: Raft): MemberId[] =>
-  recovery ? tracker.voterIds().filter((id) => id !== self && !recovery.responded.has(id)) : [];
+export const awaitedVoters = ({ id: self, tracker, lostTail }: Raft): MemberId[] =>
+  lostTail ? tracker.voterIds().filter((id) => id !== self && !lostTail.responded.has(id)) : [];
 
 /**
  * Call for every pre-vote response. A grant carries the requested term, so it bounds the voter's term only if
  * that is the lowest.
  */
-export function recordTerm({ recovery }: Raft, { from, reject, term }: Message): void {
-  if (reject || term === probeTerm) recovery?.responded.add(from);
+export function recordTerm({ lostTail }: Raft, { from, reject, term }: Message): void {
+  if (reject || term === probeTerm) lostTail?.responded.add(from);
 }
 
 /**
  * Call when the leader's heartbeat shows that acknowledged entries are missing. A leader never lowers a match
  * index, and could commit on the strength of the lost acknowledgment, so a higher term makes it step down.
  */
-export function startRecovery(raft: Raft, { from, commit }: Message): void {
+export function handleLostTail(raft: Raft, { from, commit }: Message): void {
   raft.config.logger.warn(`${raft.name} has acknowledged entry ${commit}, but its disk has lost it`);
-  raft.recovery = new Recovery();
+  raft.lostTail = new LostTail();
   becomeFollower(raft, (raft.term + 1) as Term, noMember);
   raft.send({ type: MessageType.appResp, to: from });
 }
 
-export function tickRecovery(raft: Raft, recovery: Recovery): void {
+export function tickLostTail(raft: Raft, lostTail: LostTail): void {
   const { tracker, log, config } = raft;
   const silent = awaitedVoters(raft);
   const isInConfiguration = tracker.progress.has(raft.id);
 
   if (silent.length > 0 || !isInConfiguration) {
-    recovery.safeTerm = undefined;
+    lostTail.safeTerm = undefined;
 
-    const isProbeDue = recovery.ticks % config.electionTicks === 0;
-    recovery.ticks++;
+    const isProbeDue = lostTail.ticks % config.electionTicks === 0;
+    lostTail.ticks++;
     if (!isProbeDue) return;
     for (const to of silent) raft.send({ type: MessageType.preVote, to, term: probeTerm });
-  } else if (recovery.safeTerm === undefined) {
+  } else if (lostTail.safeTerm === undefined) {
     // If this member is the leader, it was elected after the loss.
     if (raft.role !== "leader") becomeFollower(raft, (raft.term + 1) as Term, noMember);
-    recovery.safeTerm = raft.term;
-  } else if ((log.term(log.applied) ?? 0) >= recovery.safeTerm) {
-    raft.recovery = undefined;
+    lostTail.safeTerm = raft.term;
+  } else if ((log.term(log.applied) ?? 0) >= lostTail.safeTerm) {
+    raft.lostTail = undefined;
   }
 }

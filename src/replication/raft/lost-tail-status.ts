@@ -1,6 +1,6 @@
 /**
- * Reports a member's recovery from a lost WAL tail (raft/recovery.ts): in the server log, in metrics and as a
- * health problem.
+ * Reports a member's recovery from a lost WAL tail (raft/lost-tail.ts): in the server log, in metrics and as
+ * a health problem.
  */
 
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -10,20 +10,20 @@ import type { RaftEnvironment } from "./options.ts";
 
 const logIntervalMs = 60_000;
 
-export interface RecoveryStatusOptions extends Pick<RaftEnvironment, "logger" | "metrics" | "settings"> {
+export interface LostTailStatusOptions extends Pick<RaftEnvironment, "logger" | "metrics" | "settings"> {
   readonly node: Pick<RawNode, "isRecovering" | "awaitedVoters">;
   readonly revision: () => number;
 }
 
-export class RecoveryStatus {
-  readonly #options: RecoveryStatusOptions;
+export class LostTailStatus {
+  readonly #options: LostTailStatusOptions;
   /** When the recovery started, on the monotonic clock. Undefined if there is none. */
   #sinceMs: number | undefined;
   #logAtMs = 0;
   /** Whether the recovery has waited for a voter for longer than a request would. */
   isBlocked = false;
 
-  constructor(options: RecoveryStatusOptions) {
+  constructor(options: LostTailStatusOptions) {
     this.#options = options;
   }
 
