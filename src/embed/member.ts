@@ -97,7 +97,7 @@ export interface MemberOptions {
   readonly restored?: AutomaticRestore | undefined;
   /** Replaces `--witness` in a local cluster. */
   readonly witnessStore?: WitnessStore | undefined;
-  /** Set only for a member of a local cluster with fault injection. See cluster/DESIGN.md. */
+  /** Set only for a member of a local cluster with fault injection. See local-cluster/DESIGN.md. */
   readonly faults?: FaultHooks | undefined;
 }
 

@@ -7,7 +7,7 @@
 import { addConsole } from "../../api/http/console/console.ts";
 import { createApp, handlerOf } from "../../api/http/routing.ts";
 import { ConfigError } from "../../config/config.ts";
-import type { EtcdCluster } from "../../embed/cluster/cluster.ts";
+import type { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { FetchHandler, HttpRequest } from "../../transport/http.ts";
 import { RpcServer } from "../../transport/rpc-server.ts";
 import { runControl } from "./controls.ts";

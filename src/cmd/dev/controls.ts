@@ -3,8 +3,8 @@
  * them.
  */
 import { ConfigError } from "../../config/config.ts";
-import type { EtcdCluster } from "../../embed/cluster/cluster.ts";
-import type { MemberStatus } from "../../embed/cluster/options.ts";
+import type { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
+import type { MemberStatus } from "../../embed/local-cluster/options.ts";
 import { formatGoDuration, parseGoDuration } from "../../lib/go-duration.ts";
 
 export interface Control {

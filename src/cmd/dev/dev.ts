@@ -1,7 +1,7 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
 import { existsSync } from "node:fs";
-import { EtcdCluster } from "../../embed/cluster/cluster.ts";
-import type { EtcdClusterOptions } from "../../embed/cluster/options.ts";
+import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
+import type { EtcdClusterOptions } from "../../embed/local-cluster/options.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { contextPath } from "../etcdctl/context-file.ts";
 import { processIo } from "../etcdctl/io.ts";

@@ -1,6 +1,6 @@
 /** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
 
-import { EtcdCluster } from "../../embed/cluster/cluster.ts";
+import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { clusterOptions, describeError } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";

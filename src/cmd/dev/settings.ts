@@ -10,7 +10,7 @@ import {
   type EtcdClusterOptions,
   type Grant,
   localMembersMax,
-} from "../../embed/cluster/options.ts";
+} from "../../embed/local-cluster/options.ts";
 import { createLogger, logLevels, parseLogLevel } from "../../lib/logger.ts";
 import { localZone, preciseWallMs } from "../../lib/runtime/wall-clock.ts";
 import { type Flag, FlagError, type FlagValues } from "../flags/flags.ts";

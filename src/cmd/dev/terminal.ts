@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface, type Interface } from "node:readline";
 import { isatty } from "node:tty";
-import type { EtcdCluster } from "../../embed/cluster/cluster.ts";
+import type { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { CommandOutput } from "../flags/command.ts";
 import { controls, memberHelp, runControl } from "./controls.ts";
 

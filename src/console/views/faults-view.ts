@@ -5,7 +5,7 @@
 import { action, h, notify, replace } from "../dom.ts";
 import type { View } from "../view.ts";
 
-/** `MemberStatus` in embed/cluster/options.ts. */
+/** `MemberStatus` in embed/local-cluster/options.ts. */
 interface Member {
   readonly name: string;
   readonly endpoint: string;

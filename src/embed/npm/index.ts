@@ -2,11 +2,11 @@
 import { restoreNames } from "../../client/api/class-names.ts";
 import * as api from "../../client/api/exports.ts";
 import { ConfigError } from "../../config/config.ts";
-import { EtcdCluster } from "../cluster/cluster.ts";
+import { EtcdCluster } from "../local-cluster/cluster.ts";
 import { Etcd } from "./etcd.ts";
 
 export * from "../../client/api/exports.ts";
-export type { ClusterUser, EtcdClusterOptions, Grant, MemberStatus } from "../cluster/options.ts";
+export type { ClusterUser, EtcdClusterOptions, Grant, MemberStatus } from "../local-cluster/options.ts";
 export type { EtcdOptions } from "./etcd.ts";
 export { ConfigError, Etcd, EtcdCluster };
 

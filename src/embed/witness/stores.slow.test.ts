@@ -8,7 +8,7 @@ import { setS3Variables } from "../../backup/testing/aws-environment.ts";
 import { errorResponse, SmallS3 } from "../../backup/testing/small-s3.ts";
 import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
 import type { WitnessStore } from "../../replication/raft/witness/store.ts";
-import { EtcdCluster } from "../cluster/cluster.ts";
+import { EtcdCluster } from "../local-cluster/cluster.ts";
 import { openWitnessStore } from "./witness.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-witness-"));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { EtcdCluster } from "../../../src/embed/cluster/cluster.ts";
+import { EtcdCluster } from "../../../src/embed/local-cluster/cluster.ts";
 import { connect } from "../../../src/embed/npm/client.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { TestClient } from "../../framework/test-client.ts";

@@ -8,7 +8,7 @@ import { ClientConnection } from "../../../src/client/http2/connection.ts";
 import { dial } from "../../../src/client/http2/dial.ts";
 import { memberList } from "../../../src/client/methods/cluster.ts";
 import { tlsFrom } from "../../../src/cmd/etcdctl/connect.ts";
-import { EtcdCluster } from "../../../src/embed/cluster/cluster.ts";
+import { EtcdCluster } from "../../../src/embed/local-cluster/cluster.ts";
 import { connect, type TlsOptions } from "../../../src/embed/npm/client.ts";
 import { testCertificates } from "../../../src/transport/testing/certificates.ts";
 
