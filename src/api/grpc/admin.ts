@@ -15,7 +15,7 @@ import { audited, callerOf } from "./caller.ts";
 import { memberMessage } from "./cluster.ts";
 import { responseHeader, unaryMessages } from "./handler.ts";
 import type { RpcMethod, ServiceDependencies } from "./method.ts";
-import type { MaintenanceSource, RpcServer } from "./rpc-server.ts";
+import type { MaintenanceSource, ServerView } from "./server-view.ts";
 
 /**
  * Admin.ClusterState: reports the leader and the state of each member. It needs neither consensus nor a
@@ -116,7 +116,7 @@ const backupStateMethod: RpcMethod<MaintenanceSource> = {
   handler: backupStateHandler,
 };
 
-function backupStateHandler(server: RpcServer, { backups }: ServiceDependencies): SingleRequestHandler {
+function backupStateHandler(server: ServerView, { backups }: ServiceDependencies): SingleRequestHandler {
   return unaryMessages("BackupStateRequest", "BackupStateResponse", async () => {
     const progress = backups?.progress();
     return {

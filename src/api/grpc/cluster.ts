@@ -11,7 +11,7 @@ import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, audited, tokenOf } from "./caller.ts";
 import { linearized, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
-import type { ClusterSource, RpcServer } from "./rpc-server.ts";
+import type { ClusterSource, ServerView } from "./server-view.ts";
 
 /** Cluster.MemberAdd: adds a voter or a learner. */
 export const memberAddMethod: RpcMethod = {
@@ -22,7 +22,7 @@ export const memberAddMethod: RpcMethod = {
   handler: memberAddHandler,
 };
 
-function memberAddHandler(server: RpcServer): SingleRequestHandler {
+function memberAddHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages(
     "MemberAddRequest",
     "MemberAddResponse",
@@ -43,7 +43,7 @@ export const memberRemoveMethod: RpcMethod = {
   handler: memberRemoveHandler,
 };
 
-function memberRemoveHandler(server: RpcServer): SingleRequestHandler {
+function memberRemoveHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages(
     "MemberRemoveRequest",
     "MemberRemoveResponse",
@@ -63,7 +63,7 @@ export const memberUpdateMethod: RpcMethod = {
   handler: memberUpdateHandler,
 };
 
-function memberUpdateHandler(server: RpcServer): SingleRequestHandler {
+function memberUpdateHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages(
     "MemberUpdateRequest",
     "MemberUpdateResponse",
@@ -81,7 +81,7 @@ function memberUpdateHandler(server: RpcServer): SingleRequestHandler {
  * Validates the URLs. etcd accepts unparsable URLs, which are rejected here. As in etcd, an unknown member
  * takes precedence.
  */
-function urlsFor(server: RpcServer, id: MemberId, texts: readonly string[]): string[] {
+function urlsFor(server: ServerView, id: MemberId, texts: readonly string[]): string[] {
   try {
     return checkedUrls(texts);
   } catch (error) {
@@ -98,7 +98,7 @@ export const memberListMethod: RpcMethod = {
   handler: memberListHandler,
 };
 
-function memberListHandler(server: RpcServer): SingleRequestHandler {
+function memberListHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages("MemberListRequest", "MemberListResponse", async (request, call) => {
     if (request.linearizable) await linearized(server);
     await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
@@ -115,7 +115,7 @@ export const memberPromoteMethod: RpcMethod = {
   handler: memberPromoteHandler,
 };
 
-function memberPromoteHandler(server: RpcServer): SingleRequestHandler {
+function memberPromoteHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages(
     "MemberPromoteRequest",
     "MemberPromoteResponse",
@@ -128,7 +128,7 @@ function memberPromoteHandler(server: RpcServer): SingleRequestHandler {
 }
 
 /** @throws EtcdError Unimplemented if the log has a fixed membership. */
-function reconfigurationOf({ log }: RpcServer): Reconfiguration {
+function reconfigurationOf({ log }: ServerView): Reconfiguration {
   if (log.reconfiguration) return log.reconfiguration;
   throw new EtcdError(GrpcCode.unimplemented, "etclite: the members of this cluster cannot be changed");
 }

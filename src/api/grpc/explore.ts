@@ -11,7 +11,7 @@ import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
-import type { MaintenanceSource, RpcServer } from "./rpc-server.ts";
+import type { MaintenanceSource, ServerView } from "./server-view.ts";
 
 /** Maximum number of entries per response. */
 const entriesMax = 10_000;
@@ -24,7 +24,7 @@ const listLevelMethod: RpcMethod = {
   handler: listLevelHandler,
 };
 
-function listLevelHandler(server: RpcServer): SingleRequestHandler {
+function listLevelHandler(server: ServerView): SingleRequestHandler {
   return unaryList(server, "ListLevelRequest", "ListLevelResponse", async (request, call) => {
     const { key, rangeEnd, separator, limit, count, prefixLength, revision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -72,7 +72,7 @@ const findKeysMethod: RpcMethod = {
   handler: findKeysHandler,
 };
 
-function findKeysHandler(server: RpcServer): SingleRequestHandler {
+function findKeysHandler(server: ServerView): SingleRequestHandler {
   return unaryList(server, "FindKeysRequest", "FindKeysResponse", async (request, call) => {
     const { part, key, rangeEnd, limit, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -109,7 +109,7 @@ const revisionAtMethod: RpcMethod = {
   handler: revisionAtHandler,
 };
 
-function revisionAtHandler(server: RpcServer): SingleRequestHandler {
+function revisionAtHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages("RevisionAtRequest", "RevisionAtResponse", async ({ timeMs }) => {
     await linearized(server);
     const { revision, latestRevision, isUncertain } = server.machine.storage.times.at(Number(timeMs));
@@ -132,7 +132,7 @@ const timesOfMethod: RpcMethod = {
   handler: timesOfHandler,
 };
 
-function timesOfHandler(server: RpcServer): SingleRequestHandler {
+function timesOfHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages("TimesOfRequest", "TimesOfResponse", async (request, call) => {
     const { revisions, serializable } = request;
     if (revisions.length > revisionsMax) {

@@ -6,7 +6,7 @@ import { fromBinary, toBinary, toBinaryChunks } from "../../codec/messages.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import type { ClusterSource, RpcServer } from "./rpc-server.ts";
+import type { ClusterSource, ServerView } from "./server-view.ts";
 import { statusOf, statusOfStream } from "./status-of.ts";
 
 export { statusOf, statusOfStream } from "./status-of.ts";
@@ -61,7 +61,7 @@ export function unaryMessages<Input extends MessageName, Output extends MessageN
 
 /** Like `unaryMessages`, for a response with a list that grows with the data: it is encoded in steps. */
 export function unaryList<Input extends MessageName, Output extends MessageName>(
-  server: RpcServer,
+  server: ServerView,
   input: Input,
   output: Output,
   handle: Handle<Input, Output>,
@@ -88,7 +88,7 @@ export function parse<Input extends MessageName>(input: Input, bytes: Uint8Array
  * Sends a response that is encoded in steps. Most finish in the first step and so do not queue behind long
  * reads.
  */
-export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<Uint8Array[]>): void {
+export function respondInSteps(server: ServerView, call: GrpcCall, parts: Steps<Uint8Array[]>): void {
   const first = parts.next();
   if (first.done) {
     call.respondParts(first.value);
@@ -104,7 +104,7 @@ export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<U
 
 /** Promise version of `server.propose`. */
 export function proposed<Request, Result>(
-  server: RpcServer,
+  server: ServerView,
   request: ProposedRequest<Request, Result>,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
@@ -113,7 +113,7 @@ export function proposed<Request, Result>(
 }
 
 /** Resolves once this member has applied every entry that was committed at the time of the call. */
-export function linearized(server: RpcServer): Promise<void> {
+export function linearized(server: ServerView): Promise<void> {
   return new Promise((resolve, reject) => {
     server.linearizable(resolve, reject);
   });
@@ -121,7 +121,7 @@ export function linearized(server: RpcServer): Promise<void> {
 
 /** Promise version of `server.runSteps`. The promise stays pending if the call is cancelled. */
 export function stepped<T>(
-  server: RpcServer,
+  server: ServerView,
   call: Pick<GrpcCall, "cancelled">,
   steps: DiskSteps<T>,
 ): Promise<T> {

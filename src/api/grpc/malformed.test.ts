@@ -7,7 +7,7 @@ import { rangeMethod } from "./kv/range.ts";
 import { rangeStreamMethod } from "./kv/range-stream.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
 import type { RpcMethod, ServiceDependencies } from "./method.ts";
-import type { MaintenanceSource } from "./rpc-server.ts";
+import type { MaintenanceSource } from "./server-view.ts";
 
 /** A field whose length prefix is truncated. */
 const malformed = Uint8Array.of(0x0a, 0xff);

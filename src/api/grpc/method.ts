@@ -4,7 +4,7 @@ import type { MessageInit } from "../../codec/messages.ts";
 import type { AdmissionTraits, SingleRequestHandler, StreamRequestHandler } from "../../transport/grpc.ts";
 import type { Access } from "./access.ts";
 import type { HealthStatus } from "./health/health-status.ts";
-import type { RpcServer } from "./rpc-server.ts";
+import type { ServerView } from "./server-view.ts";
 import type { WaiterQueue } from "./waiters/waiter-queue.ts";
 
 /**
@@ -33,7 +33,7 @@ export interface ServiceDependencies {
 }
 
 /** A method with a single request. `Server` is the server interface that it needs. */
-export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
+export interface RpcMethod<Server = ServerView> extends AdmissionTraits {
   /** `/package.Service/Method`. */
   readonly path: string;
   /** Required, so that no method is open to everyone by omission. */
@@ -50,7 +50,7 @@ export interface RpcMethod<Server = RpcServer> extends AdmissionTraits {
 /**
  * A client-streaming method. The access guard does not cover these, so the handler must authorize the caller.
  */
-export interface RpcStreamMethod<Server = RpcServer> extends AdmissionTraits {
+export interface RpcStreamMethod<Server = ServerView> extends AdmissionTraits {
   readonly path: string;
   readonly access: "anyone" | "in the handler";
   readonly learnerServes: Extract<LearnerServes, string>;

@@ -56,7 +56,7 @@ import { snapshotMethod } from "./maintenance/snapshot.ts";
 import { alarmMethod, statusMethod } from "./maintenance/status.ts";
 import type { RpcMethod, RpcStreamMethod, ServiceDependencies } from "./method.ts";
 import { reflectionMethods, reflectionServices } from "./reflection/reflection.ts";
-import type { LeaseSource, MaintenanceSource, WatchService } from "./rpc-server.ts";
+import type { LeaseSource, MaintenanceSource, WatchService } from "./server-view.ts";
 import { WaiterQueue } from "./waiters/waiter-queue.ts";
 import { watchMethod } from "./watch/watch.ts";
 

@@ -13,7 +13,7 @@ import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts"
 import { asCaller, passwordJobContext, proposedFor } from "../caller.ts";
 import { linearized, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 /** etcd uses the name as a bbolt key, and this is bbolt's maximum key size. */
 const nameBytesMax = 32_768;
@@ -30,7 +30,7 @@ export function checkName(what: "user" | "role", name: string, bytesMax = nameBy
  * Returns the base64-encoded password hash. Hashing is expensive, so the caller's permission is checked
  * first.
  */
-async function hashPasswordAsAdmin(server: RpcServer, call: GrpcCall, password: string): Promise<string> {
+async function hashPasswordAsAdmin(server: ServerView, call: GrpcCall, password: string): Promise<string> {
   if (server.auth.enabled) {
     await linearized(server);
     await asCaller(server, call, async (caller) => checkAdmin(server.auth.state, caller));
@@ -47,7 +47,7 @@ export const userAddMethod: RpcMethod = {
   handler: userAddHandler,
 };
 
-function userAddHandler(server: RpcServer): SingleRequestHandler {
+function userAddHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages("AuthUserAddRequest", "AuthUserAddResponse", async (request, call) => {
     const { name, password, options } = request;
     checkName("user", name);
@@ -67,7 +67,7 @@ export const userChangePasswordMethod: RpcMethod = {
   handler: userChangePasswordHandler,
 };
 
-function userChangePasswordHandler(server: RpcServer): SingleRequestHandler {
+function userChangePasswordHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages(
     "AuthUserChangePasswordRequest",
     "AuthUserChangePasswordResponse",

@@ -11,7 +11,7 @@ import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts"
 import { auditDenial, passwordJobContext } from "../caller.ts";
 import { linearized, proposed, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 /** Maximum number of attempts when users or roles change while the call is in progress. */
 const attemptsMax = 10;
@@ -25,7 +25,7 @@ export const authenticateMethod: RpcMethod = {
   handler: authenticateHandler,
 };
 
-function authenticateHandler(server: RpcServer): SingleRequestHandler {
+function authenticateHandler(server: ServerView): SingleRequestHandler {
   return unaryMessages("AuthenticateRequest", "AuthenticateResponse", async ({ name, password }, call) => {
     await linearized(server);
     const { auth } = server;
@@ -58,7 +58,7 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
 
 /** Uses this member's current state. @throws EtcdError `authFailed`, or as `hashOf` does. */
 export async function checkPassword(
-  server: RpcServer,
+  server: ServerView,
   call: GrpcCall,
   name: string,
   password: string,
@@ -72,7 +72,7 @@ export async function checkPassword(
  * Returns the user's current password hash.
  * @throws EtcdError if authentication is disabled, or the user does not exist or has no password.
  */
-function hashOf(server: RpcServer, call: GrpcCall, name: string): string {
+function hashOf(server: ServerView, call: GrpcCall, name: string): string {
   const { auth } = server;
   if (!auth.enabled) throw errors.authNotEnabled();
   const user = auth.state.user(name);
@@ -81,7 +81,7 @@ function hashOf(server: RpcServer, call: GrpcCall, name: string): string {
   return String.fromCharCode(...user.password);
 }
 
-function deny(server: RpcServer, call: GrpcCall, name: string, error: EtcdError): never {
+function deny(server: ServerView, call: GrpcCall, name: string, error: EtcdError): never {
   auditDenial(server, call, name, error);
   server.auth.logger.warn("invalid authentication was requested", {
     user: name.slice(0, 256),

@@ -11,12 +11,12 @@ import type { GrpcCall } from "../../../transport/grpc.ts";
 import { proposedFor } from "../caller.ts";
 import { linearized, unaryList, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 const rejection = (text: string) => new EtcdError(GrpcCode.failedPrecondition, `etclite: ${text}`);
 
 /** @throws EtcdError unless the trust state may be changed through this member. */
-function requireTrust({ auth, cluster }: RpcServer): LocalTrust {
+function requireTrust({ auth, cluster }: ServerView): LocalTrust {
   const { trust } = auth;
   if (trust === undefined)
     throw rejection("this member has no cluster-secret-file: with your own CA, use --client-crl-file");
@@ -35,7 +35,7 @@ function requireTrust({ auth, cluster }: RpcServer): LocalTrust {
  * @throws EtcdError, also those of `factsIn`.
  */
 async function merge(
-  server: RpcServer,
+  server: ServerView,
   call: GrpcCall,
   factsIn: (state: TrustState, secretId: string) => TrustFacts,
 ): Promise<void> {

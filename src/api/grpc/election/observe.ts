@@ -7,7 +7,7 @@ import type { StoreEvent } from "../../../state/mvcc/types.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { serverStreaming } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { ClusterSource } from "../rpc-server.ts";
+import type { ClusterSource } from "../server-view.ts";
 import type { InternalClient } from "../waiters/internal-client.ts";
 import type { KeyWatch } from "../waiters/key-watch.ts";
 import { firstOf } from "../waiters/waiter.ts";

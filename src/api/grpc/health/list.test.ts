@@ -7,13 +7,13 @@ import {
 } from "../../../codec/gen/grpc/health/v1/health_pb.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import type { ServiceDependencies } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 import { HealthStatus } from "./health-status.ts";
 import { healthListMethod } from "./list.ts";
 
 it("lists the overall serving status", () => {
   const health = new HealthStatus();
-  const handler = healthListMethod.handler({} as RpcServer, { health } as ServiceDependencies);
+  const handler = healthListMethod.handler({} as ServerView, { health } as ServiceDependencies);
   const list = () => {
     let response: Uint8Array | undefined;
     const call = { respond: (bytes: Uint8Array) => (response = bytes) } as unknown as GrpcCall;

@@ -5,7 +5,7 @@ import { compaction } from "../../../state/requests/kv/compaction.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 export const compactMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Compact",
@@ -15,7 +15,7 @@ export const compactMethod: RpcMethod = {
   handler: compactHandler,
 };
 
-function compactHandler(server: RpcServer): SingleRequestHandler {
+function compactHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeCompactionRequest(message);
     const startMs = server.readTimes.now();

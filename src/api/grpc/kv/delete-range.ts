@@ -7,7 +7,7 @@ import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { proposeFor } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
 
 export const deleteRangeMethod: RpcMethod = {
@@ -17,7 +17,7 @@ export const deleteRangeMethod: RpcMethod = {
   handler: deleteRangeHandler,
 };
 
-function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
+function deleteRangeHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeDeleteRangeRequest(message);
     checkDeleteRange(request);

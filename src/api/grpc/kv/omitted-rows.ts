@@ -10,7 +10,7 @@ import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import { defaultBatches } from "../../../state/mvcc/read/range.ts";
 import type { GrpcCall, ResponseSource } from "../../../transport/grpc.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 /** Narrows the type of the chunks of a response that has all its rows. */
 export function withoutOmittedRows(steps: Steps<ResponseChunk[]>): Steps<Uint8Array[]> {
@@ -19,7 +19,7 @@ export function withoutOmittedRows(steps: Steps<ResponseChunk[]>): Steps<Uint8Ar
 
 /** Call this directly after the write was applied, before a compaction can follow it. */
 export function respondWithOmittedRows(
-  server: RpcServer,
+  server: ServerView,
   call: GrpcCall,
   steps: Steps<ResponseChunk[]>,
 ): void {

@@ -6,7 +6,7 @@ import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { proposeFor } from "../caller.ts";
 import { unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 export const putMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Put",
@@ -15,7 +15,7 @@ export const putMethod: RpcMethod = {
   handler: putHandler,
 };
 
-function putHandler(server: RpcServer): SingleRequestHandler {
+function putHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodePutRequest(message);
     checkPutRequest(request);

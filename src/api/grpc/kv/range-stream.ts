@@ -21,7 +21,7 @@ import { withCaller } from "../caller.ts";
 import { serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 /** Return value of an aborted read. */
 const abortedResult = { count: 0, more: false, revision: 0 as Revision };
@@ -38,7 +38,7 @@ export const rangeStreamMethod: RpcMethod = {
   handler: rangeStreamHandler,
 };
 
-function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
+function rangeStreamHandler(server: ServerView): SingleRequestHandler {
   return serverStreaming((call, message) => {
     const request = decodeRangeRequest(message);
     checkRangeStream(request);
@@ -54,7 +54,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
   });
 }
 
-function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
+function streamRows(server: ServerView, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
   const reservation = new ReadReservation(call, request.key.length + request.rangeEnd.length);
   // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other

@@ -30,7 +30,7 @@ import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
@@ -62,7 +62,7 @@ function isSerializable(message: Uint8Array): boolean {
   }
 }
 
-function rangeHandler(server: RpcServer): SingleRequestHandler {
+function rangeHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeRangeRequest(message);
     checkRange(request);
@@ -71,14 +71,14 @@ function rangeHandler(server: RpcServer): SingleRequestHandler {
 }
 
 class RangeCall {
-  readonly #server: RpcServer;
+  readonly #server: ServerView;
   readonly #call: GrpcCall;
   readonly #request: RangeRequest;
   readonly #startMs: number;
   /** Start time of the store read. */
   #readMs: number | undefined;
 
-  constructor(server: RpcServer, call: GrpcCall, request: RangeRequest) {
+  constructor(server: ServerView, call: GrpcCall, request: RangeRequest) {
     this.#server = server;
     this.#call = call;
     this.#request = request;
@@ -222,7 +222,7 @@ interface EncodedResponse {
  * @throws ResponseTooLargeError if there is no `keptBytesMax`, and the rows do not fit into memory.
  */
 function* encodeRows(
-  server: RpcServer,
+  server: ServerView,
   request: RangeRequest,
   caller: Caller | undefined,
   {
@@ -260,7 +260,7 @@ function* encodeRows(
   };
 }
 
-function* rowsWithin(server: RpcServer, request: RangeRequest, options: BatchOptions, bytesMax: number) {
+function* rowsWithin(server: ServerView, request: RangeRequest, options: BatchOptions, bytesMax: number) {
   const range = yield* server.store.range(request, options, bytesMax);
   if (!range.isTruncated) return range;
   options.meter?.(-range.bytes);
@@ -269,7 +269,7 @@ function* rowsWithin(server: RpcServer, request: RangeRequest, options: BatchOpt
 
 /** Produces `response` again, in small batches. The result does not keep the response's rows alive. */
 function rereadOf(
-  server: RpcServer,
+  server: ServerView,
   request: RangeRequest,
   { head, tail, revision, pins }: Pick<EncodedResponse, "head" | "tail" | "revision" | "pins">,
 ): Reread {

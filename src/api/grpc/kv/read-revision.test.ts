@@ -18,7 +18,7 @@ import { addUser, grantRole } from "../../../state/auth/users.ts";
 import { storeFixture } from "../../../state/mvcc/testing/fixture.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import type { RpcMethod, ServiceDependencies } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 import { rangeMethod } from "./range.ts";
 import { rangeStreamMethod } from "./range-stream.ts";
 
@@ -78,7 +78,7 @@ function delayedReadResponse(
     onDrain: () => {},
     onCancel: () => {},
   };
-  const handler = method.handler(server as unknown as RpcServer, {} as ServiceDependencies);
+  const handler = method.handler(server as unknown as ServerView, {} as ServiceDependencies);
   handler.onRequest(call as unknown as GrpcCall, everything);
   put("c");
   meanwhile();

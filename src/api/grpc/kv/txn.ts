@@ -22,7 +22,7 @@ import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts"
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { RpcServer } from "../rpc-server.ts";
+import type { ServerView } from "../server-view.ts";
 import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
 
 export const txnMethod: RpcMethod = {
@@ -33,7 +33,7 @@ export const txnMethod: RpcMethod = {
   handler: txnHandler,
 };
 
-function txnHandler(server: RpcServer): SingleRequestHandler {
+function txnHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeTxnRequest(message, server.settings.maxTxnOps);
     const check = checkTxnInSteps(request, server.settings.maxTxnOps);
@@ -49,7 +49,7 @@ function txnHandler(server: RpcServer): SingleRequestHandler {
   });
 }
 
-function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, message: Uint8Array): void {
+function executeTxn(server: ServerView, call: GrpcCall, request: TxnRequest, message: Uint8Array): void {
   if (everyOp(request, isRead)) {
     const startMs = server.readTimes.now();
     const failed = (error: EtcdError) => {
@@ -84,7 +84,7 @@ interface TxnWrite {
   readonly reservation?: ReadReservation | undefined;
 }
 
-function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
+function proposeTxn(server: ServerView, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
   proposeFor(server, call, { kind: txn, request, bytes, origin: call }, (error, response) => {
     if (error || isSmallTxnResponse(response!)) {
       reservation?.end();
@@ -113,7 +113,7 @@ function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reserva
  * order.
  */
 function checkResponseSize(
-  server: RpcServer,
+  server: ServerView,
   call: GrpcCall,
   { request, bytes }: TxnWrite,
   propose: (reservation?: ReadReservation) => void,
@@ -151,7 +151,7 @@ interface TxnRead {
   readonly failed: (error: EtcdError) => void;
 }
 
-function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
+function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
   const { request, caller, startMs, failed } = read;
   checkTxnPermission(server.auth.state, caller, request);
   runUnaryRead(server, {
@@ -172,7 +172,7 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
 }
 
 function* readAllowed(
-  server: RpcServer,
+  server: ServerView,
   request: TxnRequest,
   caller: Caller | undefined,
   reservation: ReadReservation,
@@ -182,7 +182,7 @@ function* readAllowed(
   return response;
 }
 
-function readOptions({ settings }: RpcServer, reservation: ReadReservation): TxnReadOptions {
+function readOptions({ settings }: ServerView, reservation: ReadReservation): TxnReadOptions {
   return { meter: (bytes) => reservation.add(bytes), heldBytesMax: settings.heldResponseBytesMax };
 }
 

@@ -10,7 +10,7 @@ import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange, checkUser, checkWrite, isAdmin } from "../../../state/auth/permission.ts";
 import { asCaller, type CallerCall } from "../caller.ts";
 import { stepped } from "../handler.ts";
-import type { LeaseSource, RpcServer } from "../rpc-server.ts";
+import type { LeaseSource, ServerView } from "../server-view.ts";
 
 const oneKey = new Uint8Array(0);
 const keysPerStep = 256;
@@ -38,7 +38,7 @@ export function checkLeases(
 }
 
 export function* checkReadable(
-  { auth }: RpcServer,
+  { auth }: ServerView,
   caller: Caller,
   keys: readonly Uint8Array[],
 ): Steps<void> {
@@ -49,7 +49,7 @@ export function* checkReadable(
 }
 
 export function* checkLeasesReadable(
-  server: RpcServer,
+  server: ServerView,
   caller: Caller,
   leases: readonly LeaseId[],
 ): Steps<void> {
@@ -60,6 +60,6 @@ export function* checkLeasesReadable(
 }
 
 /** Renewing a lease extends the life of its keys, so it requires write permission on them. */
-export function* checkWritable({ auth, store }: RpcServer, caller: Caller, lease: LeaseId): Steps<void> {
+export function* checkWritable({ auth, store }: ServerView, caller: Caller, lease: LeaseId): Steps<void> {
   yield* store.visitKeysOfLease(lease, (key) => checkWrite(auth.state, caller, key));
 }

@@ -12,7 +12,7 @@ import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { withCaller } from "../caller.ts";
 import { unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { LeaseSource } from "../rpc-server.ts";
+import type { LeaseSource } from "../server-view.ts";
 
 export const grantMethod: RpcMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseGrant",

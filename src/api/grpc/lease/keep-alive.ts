@@ -16,7 +16,7 @@ import { pinStreamStart } from "../caller.ts";
 import { statusOf, statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
-import type { LeaseSource } from "../rpc-server.ts";
+import type { LeaseSource } from "../server-view.ts";
 import { checkLeases, checkWritable } from "./check-keys.ts";
 
 /**

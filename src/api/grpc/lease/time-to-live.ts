@@ -7,7 +7,7 @@ import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { asCaller } from "../caller.ts";
 import { responseHeader, stepped, unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { LeaseSource } from "../rpc-server.ts";
+import type { LeaseSource } from "../server-view.ts";
 import { checkLeases, checkLeasesReadable, checkReadable } from "./check-keys.ts";
 
 /** Lease.LeaseTimeToLive. For an unknown lease it returns a TTL of -1 instead of an error. */

@@ -5,7 +5,7 @@ import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { audited } from "../caller.ts";
 import { responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { MaintenanceSource } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../server-view.ts";
 
 export const downgradeMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Downgrade",

@@ -2,7 +2,7 @@
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { responseHeader, stepped, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { MaintenanceSource } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../server-view.ts";
 
 /** Maintenance.Hash. */
 export const hashMethod: RpcMethod<MaintenanceSource> = {

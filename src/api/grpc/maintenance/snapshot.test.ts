@@ -13,7 +13,7 @@ import { AuthState } from "../../../state/auth/auth-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../../state/snapshot/database-snapshot.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import type { ServiceDependencies } from "../method.ts";
-import type { MaintenanceSource } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../server-view.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
 const noDependencies = {} as ServiceDependencies;

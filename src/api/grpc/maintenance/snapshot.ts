@@ -18,7 +18,7 @@ import { withCaller } from "../caller.ts";
 import { parse, serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
-import type { MaintenanceSource } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../server-view.ts";
 
 export const snapshotMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Snapshot",

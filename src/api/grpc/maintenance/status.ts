@@ -7,7 +7,7 @@ import { alarm } from "../../../state/requests/alarm/alarm.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 import { proposed, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { MaintenanceSource } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../server-view.ts";
 
 /** Maintenance.Status: returns all member status fields of etcd 3.7. */
 export const statusMethod: RpcMethod<MaintenanceSource> = {

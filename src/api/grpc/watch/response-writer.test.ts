@@ -12,7 +12,7 @@ import type { WatcherInfo } from "../../../state/mvcc/watch/types.ts";
 import { ServerSendBudget } from "../../../transport/admission/send-budget.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { noConnection } from "../../../transport/testing/no-connection.ts";
-import type { WatchService } from "../rpc-server.ts";
+import type { WatchService } from "../server-view.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 
 const maxRequestBytes = 1000;

@@ -20,7 +20,7 @@ import {
 } from "../../../state/mvcc/watch/types.ts";
 import { StreamBudget } from "../../../transport/admission/backpressure.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../../transport/grpc.ts";
-import type { WatchService } from "../rpc-server.ts";
+import type { WatchService } from "../server-view.ts";
 import { type WriteSteps, writeLargeResponse } from "./large-response.ts";
 
 /** A smaller response would use much more memory in the send queue than it is charged for. */

@@ -17,7 +17,7 @@ import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
 import { statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
-import type { WatchService } from "../rpc-server.ts";
+import type { WatchService } from "../server-view.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 
 export const watchMethod: RpcStreamMethod<WatchService> = {

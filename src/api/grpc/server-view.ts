@@ -37,7 +37,7 @@ export interface ClusterSource {
   >;
 }
 
-export interface RpcServer extends ClusterSource {
+export interface ServerView extends ClusterSource {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
   readonly machine: Pick<StateMachine, "storage" | "defragment" | "alarms">;
@@ -77,7 +77,7 @@ export interface RpcServer extends ClusterSource {
 }
 
 /** Additional dependencies of the Maintenance service. */
-export interface MaintenanceSource extends RpcServer {
+export interface MaintenanceSource extends ServerView {
   readonly isLeader: boolean;
   readonly status: MemberStatus;
   readonly memberStates: MemberStates;
@@ -89,14 +89,14 @@ export interface MaintenanceSource extends RpcServer {
 }
 
 /** Additional dependencies of the Lease service. */
-export interface LeaseSource extends RpcServer {
+export interface LeaseSource extends ServerView {
   readonly lessor: Lessor;
   readonly leases: Pick<LeaseManager, "keepAlive" | "newId">;
   readonly leaseCalls: Pick<LeaseCalls, "times" | "catchUp">;
 }
 
 /** Additional dependencies of the Watch service. */
-export interface WatchService extends RpcServer {
+export interface WatchService extends ServerView {
   readonly watchHub: WatchHub;
   /** Returns a random number between 0 and 1. */
   jitter(): number;
