@@ -5,7 +5,7 @@ import { reworded } from "../client/api/keyspace.ts";
 import { ClientError } from "../client/client-error.ts";
 import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
-import { WatchMultiplexer } from "../client/watcher.ts";
+import { WatchMultiplexer } from "../client/watch-multiplexer.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { PlainInit } from "../codec/services.ts";

@@ -13,7 +13,7 @@ import type { Method } from "../methods/method.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { childController, pause } from "../waiting.ts";
-import { WatchMultiplexer } from "../watcher.ts";
+import { WatchMultiplexer } from "../watch-multiplexer.ts";
 import { bytesOf, type Rules, rule } from "./arguments.ts";
 import { KeyValue } from "./key-value.ts";
 

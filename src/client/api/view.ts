@@ -6,7 +6,7 @@ import { CompactedError } from "../client-error.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { type Bytes, toByteString } from "../text.ts";
 import { childController, repeat } from "../waiting.ts";
-import type { Watch } from "../watcher.ts";
+import type { Watch } from "../watch-multiplexer.ts";
 import { bytesOf, checkOptions, numberOf } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import {

@@ -5,7 +5,7 @@ import { ClientError } from "../client-error.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { childController, pause, remainingMs } from "../waiting.ts";
-import type { Watch } from "../watcher.ts";
+import type { Watch } from "../watch-multiplexer.ts";
 import { checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import { callRules, closedError, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";

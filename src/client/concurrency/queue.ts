@@ -12,7 +12,7 @@ import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "../rpc-client.ts";
 import { toText } from "../text.ts";
-import { WatchMultiplexer, type WatchRange } from "../watcher.ts";
+import { WatchMultiplexer, type WatchRange } from "../watch-multiplexer.ts";
 import type { Session } from "./session.ts";
 import { before, createdAt, keyOf, oldest, prefixOf } from "./waiter-keys.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type OnMessage, proxyTo, scripted } from "../../client/testing/faulty-network.ts";
-import { WatchMultiplexer } from "../../client/watcher.ts";
+import { WatchMultiplexer } from "../../client/watch-multiplexer.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { decode, encode } from "../../codec/messages.ts";

@@ -1,7 +1,7 @@
 /** Records a cluster's keys at every revision, using a watch from the first revision. */
 import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
-import { WatchMultiplexer } from "../../../src/client/watcher.ts";
+import { WatchMultiplexer } from "../../../src/client/watch-multiplexer.ts";
 import type { KeyValue } from "../../../src/codec/gen/plain.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 

@@ -8,7 +8,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
 import { auditLines } from "../../../client/methods/explore.ts";
 import { range } from "../../../client/methods/kv.ts";
-import { WatchMultiplexer } from "../../../client/watcher.ts";
+import { WatchMultiplexer } from "../../../client/watch-multiplexer.ts";
 import type { Event, RevisionTime } from "../../../codec/gen/plain.ts";
 import { changesOf, type KeyChange, queryChanges } from "../../../server/audit/search/by-key.ts";
 import type { CtlCall } from "../call.ts";

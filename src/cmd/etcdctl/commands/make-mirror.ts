@@ -2,7 +2,7 @@
 import { setInterval as every } from "node:timers";
 import type { Client, ClientOptions } from "../../../client/client.ts";
 import { put, range, txn } from "../../../client/methods/kv.ts";
-import { type WatchEvent, WatchMultiplexer } from "../../../client/watcher.ts";
+import { type WatchEvent, WatchMultiplexer } from "../../../client/watch-multiplexer.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import type { RequestOp } from "../../../codec/gen/plain.ts";
 import type { PlainInit } from "../../../codec/services.ts";

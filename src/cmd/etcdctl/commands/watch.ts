@@ -1,5 +1,10 @@
 /** `watch`: prints events or passes them to a command. With -i, reads watch requests from stdin. */
-import { isProgress, type Watch, type WatchEvent, WatchMultiplexer } from "../../../client/watcher.ts";
+import {
+  isProgress,
+  type Watch,
+  type WatchEvent,
+  WatchMultiplexer,
+} from "../../../client/watch-multiplexer.ts";
 import { goQuote, goQuoteList } from "../../../lib/go-quote.ts";
 import { FlagError, type FlagValues, parseArgv } from "../../flags/flags.ts";
 import type { CtlCall } from "../call.ts";

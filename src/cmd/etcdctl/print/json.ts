@@ -1,6 +1,6 @@
 /** `-w json`: responses as Go's encoding/json marshals them. */
 
-import type { WatchEvent } from "../../../client/watcher.ts";
+import type { WatchEvent } from "../../../client/watch-multiplexer.ts";
 import type { Member, PlainMessages, ResponseHeader, TxnResponse } from "../../../codec/gen/plain.ts";
 import type { PlainName } from "../../../codec/services.ts";
 import { authResponses } from "./auth-responses.ts";

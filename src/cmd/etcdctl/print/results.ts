@@ -1,5 +1,5 @@
 /** The kinds of result that commands print. */
-import type { WatchEvent } from "../../../client/watcher.ts";
+import type { WatchEvent } from "../../../client/watch-multiplexer.ts";
 import type * as wire from "../../../codec/gen/plain.ts";
 import type { formats } from "../global-flags.ts";
 

@@ -6,7 +6,7 @@ import { createApp, handlerOf } from "../../../../api/http/routing.ts";
 import { textResponse } from "../../../../api/http/text-response.ts";
 import type { Client } from "../../../../client/client.ts";
 import { range } from "../../../../client/methods/kv.ts";
-import { WatchMultiplexer } from "../../../../client/watcher.ts";
+import { WatchMultiplexer } from "../../../../client/watch-multiplexer.ts";
 import { hasReason } from "../../../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../../lib/logger.ts";

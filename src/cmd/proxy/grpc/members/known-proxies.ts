@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../../client/client.ts";
 import { range } from "../../../../client/methods/kv.ts";
-import { WatchMultiplexer } from "../../../../client/watcher.ts";
+import { WatchMultiplexer } from "../../../../client/watch-multiplexer.ts";
 import { encode } from "../../../../codec/messages.ts";
 import { prefixEnd } from "../../../../lib/bytes.ts";
 import type { Logger } from "../../../../lib/logger.ts";

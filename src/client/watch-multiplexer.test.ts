@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { errors, goStatusText } from "../codec/errors/table.ts";
 import { decode, encode } from "../codec/messages.ts";
 import { withTokenServer } from "./testing/token-server.ts";
-import { WatchMultiplexer } from "./watcher.ts";
+import { WatchMultiplexer } from "./watch-multiplexer.ts";
 
 const rejected = { watch_id: -1n, created: true, canceled: true };
 
