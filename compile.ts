@@ -70,12 +70,12 @@ const git = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, en
 
 buildConsole();
 const build = hardened ? "hardened" : aot ? "aot" : "jit";
-const flags = [
-  `--root=${join(root, "src")}`,
-  ...(metafile === undefined ? [] : [`--metafile=${resolve(metafile)}`]),
-  ...(git.status === 0 ? [`--define=ETCLITE_GIT_SHA=${JSON.stringify(git.stdout.trim())}`] : []),
-];
-await buildExecutable(build, "src/cmd/main.ts", outfile, flags, target).catch(({ message }: Error) =>
+const options = {
+  target,
+  metafile: metafile && resolve(metafile),
+  define: git.status === 0 ? { ETCLITE_GIT_SHA: JSON.stringify(git.stdout.trim()) } : {},
+};
+await buildExecutable(build, "src/cmd/main.ts", outfile, options).catch(({ message }: Error) =>
   fail(aot ? `${message}; --no-aot needs less memory, no type check and no emulator` : message, 1),
 );
 if (target.includes("linux-x64")) writeFileSync(outfile, withCpuCheck(readFileSync(outfile)));

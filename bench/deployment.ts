@@ -1,7 +1,7 @@
 /** Starts the servers for one measurement, and runs load generators against them. */
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { TestCa } from "../src/transport/testing/test-ca.ts";
+import { issueCertificate } from "../test/framework/cluster/certificate.ts";
 import { Cluster } from "../test/framework/cluster/cluster.ts";
 import { PeerNetwork } from "../test/framework/cluster/peer-network.ts";
 import { exec, mustExec } from "../test/framework/exec.ts";
@@ -145,25 +145,4 @@ export async function measure(
     if (status !== 0) throw new Error(`${workload} failed: ${timedOut ? "timed out" : stderr}`);
     return JSON.parse(stdout) as Measurement;
   });
-}
-
-/** Writes a CA and a P-256 certificate that all members use for clients and peers. */
-async function issueCertificate(dir: string) {
-  const ca = await TestCa.create();
-  const { cert, key } = await ca.issue({ ips: ["127.0.0.1"] });
-  const write = (name: string, pem: string) => {
-    writeFileSync(join(dir, name), pem);
-    return join(dir, name);
-  };
-  const caFile = write("ca.crt", ca.cert);
-  const certFile = write("member.crt", cert);
-  const keyFile = write("member.key", key);
-  const serverFlags = [
-    `--cert-file=${certFile}`,
-    `--key-file=${keyFile}`,
-    `--peer-cert-file=${certFile}`,
-    `--peer-key-file=${keyFile}`,
-    `--peer-trusted-ca-file=${caFile}`,
-  ];
-  return { caFile, serverFlags };
 }

@@ -1,11 +1,12 @@
-/** Runs Bun's compiler. The server and the compiled fuzzer are built with the same flags. */
+/** Runs Bun's compiler. The server and the compiled fuzzer are built with the same options. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { workerPaths } from "../src/lib/runtime/start-worker.ts";
 import { arm64Bun, emulatedTarget } from "./release/emulation.ts";
-import { root, withoutAddOns, withoutBuildPath } from "./release/paths.ts";
+import { commonDefinitions, root } from "./release/paths.ts";
+import { removedFeatures, removedFromAot } from "./removed-features.ts";
 
 /** The platforms on which machine code has been tested, and is therefore the default. */
 export const aotTargets: readonly string[] = ["bun-linux-x64", "bun-linux-arm64"];
@@ -21,55 +22,90 @@ export function canCompileAot(target: string): boolean {
   return target === hostTarget || (target === emulatedTarget && process.platform === "linux");
 }
 
-const aotFlags = ["--aot", "--define=ETCLITE_AOT=true", "--no-compile-function-source"];
-
-const flagsByBuild = {
-  /** Machine code. Bun generates it only for the platform that it runs on. */
-  aot: aotFlags,
-  /** Machine code that checks the compiler's assumptions at run time, and aborts if one is wrong. */
-  hardened: [...aotFlags, "--aot-harden=proof-checks,bounds-checks"],
-  jit: [
-    "--minify",
-    // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
-    ...["--bytecode", "--format=esm"],
-    // Without splitting, all subcommands form one module and every start loads code that it does not need.
-    "--splitting",
-  ],
+/**
+ * The lists of the functions that a member runs. The compiler places those together, so that fewer pages of
+ * the executable are resident. An outdated list only costs memory. `npm run order` renews them.
+ */
+export const orderFiles = {
+  leader: join(root, "scripts", "order", "leader.order"),
+  follower: join(root, "scripts", "order", "follower.order"),
 };
-export type Build = keyof typeof flagsByBuild;
+const aotOrder = Object.values(orderFiles);
 
-const commonFlags = [
-  "--trim",
-  "--trim-locales=en",
-  "--disallow-code-generation-from-strings",
+const anyBuild = {
+  trim: { locales: ["en"], remove: Object.keys(removedFeatures) },
+  disallowCodeGenerationFromStrings: true,
   // The server must not pick up .env or bunfig.toml from its working directory.
-  "--no-compile-autoload-dotenv",
-  "--no-compile-autoload-bunfig",
-  ...withoutBuildPath,
-  ...withoutAddOns,
-];
+  autoloadDotenv: false,
+  autoloadBunfig: false,
+};
+
+const machineCode = {
+  ...anyBuild,
+  trim: { ...anyBuild.trim, remove: Object.keys({ ...removedFeatures, ...removedFromAot }) },
+  aot: true,
+  functionSource: false,
+};
+
+/** The options of `Bun.build`. The command `bun build` has no flag for `trim.remove`. */
+const configByBuild = {
+  /** Machine code. Bun generates it only for the platform that it runs on. */
+  aot: { compile: { ...machineCode, aotOrder } },
+  /** Machine code that checks the compiler's assumptions at run time, and aborts if one is wrong. */
+  hardened: { compile: { ...machineCode, aotOrder, aotHarden: ["proof-checks", "bounds-checks"] } },
+  /** Machine code that writes an order file to the path in `BUN_AOT_ORDER_OUT`. */
+  recording: { compile: { ...machineCode, aotRecordOrder: true } },
+  jit: {
+    compile: anyBuild,
+    minify: true,
+    bytecode: true,
+    // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
+    format: "esm",
+    // Without splitting, all subcommands form one module and every start loads code that it does not need.
+    splitting: true,
+  },
+};
+export type Build = keyof typeof configByBuild;
+
+export interface BuildOptions {
+  /** Bun's name of the platform. Machine code requires `canCompileAot(target)`. Default: this host's. */
+  readonly target?: string;
+  /** The path of a JSON file to write, which lists the bundled files. */
+  readonly metafile?: string | undefined;
+  /** Further expressions for the bundler to replace. */
+  readonly define?: Readonly<Record<string, string>>;
+}
+
+/** The compiler has a process of its own, because it may have to run under emulation. */
+const buildScript = `
+const { metafile, ...config } = JSON.parse(process.argv[1]);
+const result = await Bun.build({ ...config, metafile: metafile !== undefined });
+if (metafile !== undefined) await Bun.write(metafile, JSON.stringify(result.metafile));`;
 
 /**
  * Compiles `entry`, a path in the repository, and the workers into `outfile`. Shows progress on stderr. Must
  * run on Bun.
- * @param target Bun's name of the platform. Machine code requires `canCompileAot(target)`.
  * @throws Error with the compiler's output if it fails.
  */
 export async function buildExecutable(
   build: Build,
   entry: string,
   outfile: string,
-  flags: readonly string[] = [],
-  target = hostTarget,
+  { target = hostTarget, metafile, define }: BuildOptions = {},
 ): Promise<void> {
   const isForeign = target !== hostTarget;
   const isEmulated = isForeign && build !== "jit";
   const [command, ...prefix] = isEmulated ? await arm64Bun() : [process.execPath];
 
   mkdirSync(dirname(outfile), { recursive: true });
-  const entries = [entry, ...workerPaths.map((path) => join("src", path))].map((path) => join(root, path));
-  const args = [...flagsByBuild[build], ...commonFlags, ...flags, `--outfile=${outfile}`, ...entries];
-  if (isForeign && !isEmulated) args.unshift(`--target=${target}`);
+  const isCrossBuild = isForeign && !isEmulated;
+  const config = {
+    ...configByBuild[build],
+    entrypoints: [join(root, entry), ...workerPaths.map((path) => join(root, "src", path))],
+    define: { ...commonDefinitions, ETCLITE_AOT: String(build !== "jit"), ...define },
+    metafile,
+    compile: { ...configByBuild[build].compile, outfile, ...(isCrossBuild && { target }) },
+  };
 
   const startMs = performance.now();
   const duration = isEmulated ? "a quarter of an hour under emulation" : "a few minutes";
@@ -77,7 +113,7 @@ export async function buildExecutable(
     build === "jit" ? "Compiling the JIT build " : `Compiling to machine code, which can take ${duration} `,
   );
   const progress = setInterval(() => process.stderr.write("."), 3000);
-  const compiler = spawn(command!, [...prefix, "build", "--compile", ...args], { cwd: root });
+  const compiler = spawn(command!, [...prefix, "--eval", buildScript, JSON.stringify(config)], { cwd: root });
   let output = "";
   for (const stream of [compiler.stdout, compiler.stderr]) stream.on("data", (chunk) => (output += chunk));
   const [status, signal] = await once(compiler, "close").finally(() => clearInterval(progress));

@@ -23,7 +23,7 @@ import { readDocument, unlinkOmitted } from "./docs/links.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
-import { root, withoutAddOns, withoutBuildPath } from "./release/paths.ts";
+import { commonDefinitions, root } from "./release/paths.ts";
 
 const out = join(root, "dist", "npm");
 
@@ -156,8 +156,7 @@ run(
   "--chunk-naming=chunks/[name]-[hash].js",
   // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
-  ...withoutBuildPath,
-  ...withoutAddOns,
+  ...Object.entries(commonDefinitions).map(([name, value]) => `--define=${name}=${value}`),
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
   "src/cmd/package-main.ts",
   "src/embed/npm/index.ts",

@@ -1,7 +1,7 @@
 /** The server as a JIT binary, which builds in seconds, for the tiers that do not need the release binary. */
 import { basename, join } from "node:path";
 import { buildExecutable } from "../../scripts/executable.ts";
-import { compiledBinary, repository } from "../framework/paths.ts";
+import { compiledBinary } from "../framework/paths.ts";
 
 /** Returns the path at which `buildJitBinary(dir)` writes the binary. */
 export function jitBinaryIn(dir: string): string {
@@ -14,6 +14,6 @@ export function jitBinaryIn(dir: string): string {
  */
 export async function buildJitBinary(dir: string): Promise<string> {
   const binary = jitBinaryIn(dir);
-  await buildExecutable("jit", "src/cmd/main.ts", binary, [`--root=${join(repository, "src")}`]);
+  await buildExecutable("jit", "src/cmd/main.ts", binary);
   return binary;
 }
