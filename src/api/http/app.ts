@@ -3,7 +3,6 @@
  * Hono routes the requests. The checks that apply to all of them run before it as plain functions, because
  * middleware would cost every request several promises.
  */
-import type { Hono } from "hono";
 import { methodsOf, type Service } from "../../codec/services.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { isLoopbackInBrowser } from "../../lib/loopback.ts";
@@ -19,7 +18,7 @@ import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
 import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
 import { createHostCheck } from "./host-whitelist.ts";
-import { createApp, handlerOf, routedPath } from "./routing.ts";
+import { type App, createApp, handlerOf, routedPath } from "./routing.ts";
 import { addScrape } from "./scrape.ts";
 import { addServices } from "./services.ts";
 import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
@@ -85,7 +84,7 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   return Object.assign(handler, { webSockets: createWebSocketGuard(accessControl, cors) });
 }
 
-function createClientApp(options: HttpOptions): Hono {
+function createClientApp(options: HttpOptions): App {
   const app = createLoggingApp(options.logger);
   app.get("/version", () =>
     textResponse(versionPage(options.versions()), 200, { "Content-Type": "application/json" }),
@@ -256,7 +255,7 @@ function commonNameError(): Response {
   return httpError(text, 400);
 }
 
-function createLoggingApp(logger: Logger): Hono {
+function createLoggingApp(logger: Logger): App {
   return createApp().onError((error, context) => {
     logger.warn("failed to serve HTTP request", { path: context.req.path, error: error.message });
     return httpError("Internal Server Error\n", 500);

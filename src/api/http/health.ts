@@ -1,8 +1,9 @@
 /** etcd's /health, /livez and /readyz endpoints. */
-import type { Context, Hono } from "hono";
+import type { Context } from "hono";
 import { messageOf } from "../../lib/caught.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
+import type { App } from "./routing.ts";
 import { httpError, textResponse } from "./text-response.ts";
 
 /** The server state that the health checks need. */
@@ -33,7 +34,7 @@ export interface HealthSource {
 type Check = () => Promise<void>;
 
 /** Adds the health endpoints to `app`. */
-export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, logger: Logger): void {
+export function addHealth(app: App, source: HealthSource, metrics: Metrics, logger: Logger): void {
   const success = metrics.counter(
     "etcd_server_health_success",
     "The total number of successful health checks",
@@ -103,7 +104,7 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
   }
 }
 
-function addChecks(app: Hono, type: string, checks: Record<string, Check>, metrics: Metrics): void {
+function addChecks(app: App, type: string, checks: Record<string, Check>, metrics: Metrics): void {
   const run = async (context: Context, names: string[]): Promise<Response> => {
     let lines = "";
     let failed = false;
@@ -143,6 +144,6 @@ function recordCheck(metrics: Metrics, type: string, name: string, ok: boolean):
 }
 
 /** Responds with 405 to the methods that have no handler at `path`, in the format of Go's `http.Error`. */
-export function rejectOtherMethods(app: Hono, path: string): void {
+export function rejectOtherMethods(app: App, path: string): void {
   app.all(path, () => httpError("Method Not Allowed\n", 405, { Allow: "GET" }));
 }

@@ -1,9 +1,8 @@
 /** /metrics, including the metrics that Go's Prometheus handler reports about itself. */
-import type { Hono } from "hono";
 import type { Metrics } from "../../lib/metrics.ts";
 import { zlib } from "../../lib/runtime/lazy-builtins.ts";
 import { CompleteResponse, PreparedHead } from "../../transport/http.ts";
-import { addRoute } from "./routing.ts";
+import { type App, addRoute } from "./routing.ts";
 
 const contentType = { "Content-Type": "text/plain; version=0.0.4; charset=utf-8" };
 const plainHead = new PreparedHead(200, contentType);
@@ -70,7 +69,7 @@ function sharedRendering(metrics: Metrics): () => Promise<Rendering> {
   return renderers.get(metrics)!;
 }
 
-export function addScrape(app: Hono, metrics: Metrics): void {
+export function addScrape(app: App, metrics: Metrics): void {
   const total = (code: string) =>
     metrics.counter(
       "promhttp_metric_handler_requests_total",

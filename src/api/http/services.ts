@@ -2,20 +2,19 @@
  * Serves the API over JSON, gRPC-web and Connect. Many servers only ever receive gRPC, so the code for these
  * protocols is loaded on first use.
  */
-import type { Hono } from "hono";
 import { loadLibrary } from "../../codec/messages.ts";
 import { methodsOf, type Service } from "../../codec/services.ts";
 import { CompleteResponse, type FetchHandler, PreparedHead } from "../../transport/http.ts";
 import type { ConnectOptions } from "./connect/connect.ts";
 import { rejectOtherMethods } from "./health.ts";
-import { addRoute } from "./routing.ts";
+import { type App, addRoute } from "./routing.ts";
 
 export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly Service[];
 }
 
 /** Adds the services' paths to `app`, and the OpenAPI document that describes the JSON gateway. */
-export function addServices(app: Hono, options: ServicesOptions): void {
+export function addServices(app: App, options: ServicesOptions): void {
   for (const method of options.services.flatMap(methodsOf)) {
     const load = async (): Promise<FetchHandler> => {
       const { serveConnect } = await import("./connect/connect.ts");

@@ -3,9 +3,10 @@
  * client, with the permissions of the logged-in user, so it needs no endpoints of its own.
  */
 import { createHash } from "node:crypto";
-import type { Context, Hono } from "hono";
+import type { Context } from "hono";
 import { zlib } from "../../../lib/runtime/lazy-builtins.ts";
 import { rejectOtherMethods } from "../health.ts";
+import type { App } from "../routing.ts";
 import { acceptsGzip } from "../scrape.ts";
 
 /** Allows scripts, styles, images and API calls from this origin only, and nothing inline. */
@@ -55,7 +56,7 @@ function redirectFromRoot(context: Context): Response {
  * @param controlUrl In `etclite dev`, the origin of the control server, which enables the fault panel. The
  *   control server itself passes "", and its page has only that panel.
  */
-export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string): void {
+export function addConsole(app: App, hasGateway: boolean, controlUrl?: string): void {
   // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
   // relative because a reverse proxy may add a path prefix.
   app.get("/", (context, next) => (acceptsHtml(context) ? redirectFromRoot(context) : next()));

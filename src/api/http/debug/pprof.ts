@@ -2,8 +2,9 @@
  * `--enable-pprof`: serves the JavaScript runtime's profiles at Go's /debug/pprof/ paths, in formats that
  * Chromium DevTools and VS Code can open. Go-only profiles return 404 with an explanation.
  */
-import type { Context, Hono } from "hono";
+import type { Context } from "hono";
 import { html } from "hono/html";
+import type { App } from "../routing.ts";
 
 /** The runtime's profiler. */
 export interface Profiles {
@@ -29,7 +30,7 @@ const unsupportedProfiles: Readonly<Record<string, string>> = {
   trace: "the runtime has no execution tracer: take a CPU profile instead",
 };
 
-export function addPprof(app: Hono, load: () => Promise<Profiles>): void {
+export function addPprof(app: App, load: () => Promise<Profiles>): void {
   app.get(prefix, (context) => context.redirect(`${prefix}/`));
   app.get(`${prefix}/`, (context) => context.html(index()));
   app.get(`${prefix}/profile`, async (context) => profile(context, await load()));

@@ -1,11 +1,12 @@
 /** /debug/vars: a JSON object of diagnostic variables, in the format of Go's expvar package. */
-import type { Hono } from "hono";
+
 import { rejectOtherMethods } from "../health.ts";
+import type { App } from "../routing.ts";
 
 /** Each function is evaluated per request. Names and values follow etcd where they apply. */
 export type Variables = Readonly<Record<string, () => unknown>>;
 
-export function addVariables(app: Hono, variables: Variables): void {
+export function addVariables(app: App, variables: Variables): void {
   app.get("/debug/vars", (context) => {
     const lines = Object.keys(variables)
       .sort()
