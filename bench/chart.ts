@@ -1,5 +1,5 @@
 /** Draws the README's chart: a pair of bars per metric, each on its own scale. */
-import { format, type RecordedMetric } from "./results.ts";
+import { format, isTie, type RecordedMetric } from "./results.ts";
 
 export interface Recording {
   /** Sentences that name the builds, the host and the date. */
@@ -63,16 +63,15 @@ function drawRow(
       text(barsX + length + 6, top + 11, fill, 12, `${name} ${figure}`),
     ];
   };
-  const leadOfEtcd = (metric: RecordedMetric) =>
-    (metric.ours.median! / metric.etcd!.median!) ** (isHigherBetter ? -1 : 1);
-  const losses = workloads
-    .filter((metric) => leadOfEtcd(metric) > 1)
-    .sort((a, b) => leadOfEtcd(b) - leadOfEtcd(a));
+  const ratioOf = (metric: RecordedMetric) => metric.ours.median! / metric.etcd!.median!;
+  const leadOfEtcd = (metric: RecordedMetric) => ratioOf(metric) ** (isHigherBetter ? -1 : 1);
+  const isLoss = (metric: RecordedMetric) => leadOfEtcd(metric) > 1 && !isTie(ratioOf(metric));
+  const losses = workloads.filter(isLoss).sort((a, b) => leadOfEtcd(b) - leadOfEtcd(a));
   const notes: string[] = [];
   if (losses[0] !== undefined) {
     notes.push(`etcd wins ${losses.length} of ${workloads.length} workloads,`);
     notes.push(`by up to ${leadOfEtcd(losses[0]).toFixed(2)}× (${nameOf(losses[0])})`);
-  } else if (leadOfEtcd(shown) > 1) {
+  } else if (isLoss(shown)) {
     notes.push("etcd wins");
   }
 

@@ -2,8 +2,8 @@
  * Measures several workloads on each subject, and reports them in one table with ratios and geometric means.
  */
 import { table } from "../test/framework/table.ts";
-import { type Context, orderForRound, type Subject } from "./context.ts";
-import { format, type Metric, type Results } from "./results.ts";
+import { type Context, orderForRound, type RoundContext, type Subject } from "./context.ts";
+import { format, isTie, type Metric, type Results } from "./results.ts";
 
 export interface Column<Field extends string> extends Metric {
   readonly field: Field;
@@ -38,7 +38,7 @@ const meanRow = "geometric mean";
  * @throws Error after all of them if a workload failed. Its section names it, and the means exclude it.
  */
 export async function compare<Field extends string>(
-  context: Context,
+  context: RoundContext,
   comparisons: readonly Comparison<Field>[],
 ): Promise<void> {
   const failures: Failure[] = [];
@@ -47,7 +47,7 @@ export async function compare<Field extends string>(
 }
 
 async function measureAndReport<Field extends string>(
-  context: Context,
+  context: RoundContext,
   comparison: Comparison<Field>,
 ): Promise<Failure[]> {
   const { results, subjects } = context;
@@ -70,7 +70,7 @@ async function measureAndReport<Field extends string>(
 
 /** Stops at the first measurement that fails, and returns that failure. */
 async function measureRounds<Field extends string>(
-  context: Context,
+  context: RoundContext,
   comparison: Comparison<Field>,
   workload: string,
 ): Promise<Failure | undefined> {
@@ -115,7 +115,7 @@ function geometricMean(values: readonly number[]): number {
 }
 
 /** Describes the range, over the rounds, of the geometric mean of the metrics' ratios. */
-function spreadOf({ results, rounds }: Context, metrics: readonly Metric[]): string {
+function spreadOf({ results, rounds }: RoundContext, metrics: readonly Metric[]): string {
   const ratioIn = (round: number, { title }: Metric) =>
     results.samples(title, "etclite")[round]! / results.samples(title, results.baseline)[round]!;
   const ratios = Array.from({ length: rounds }, (_, round) =>
@@ -125,7 +125,7 @@ function spreadOf({ results, rounds }: Context, metrics: readonly Metric[]): str
 }
 
 function report(
-  context: Context,
+  context: RoundContext,
   comparison: Table,
   completed: readonly string[],
   failures: readonly Failure[],
@@ -166,17 +166,27 @@ function report(
     .join("\n\n");
 }
 
-/** Lists, for each column, the workloads on which the baseline is better, starting with its largest lead. */
+/**
+ * Lists, for each column, the workloads on which the baseline is better, starting with its largest lead, and
+ * then the ties.
+ */
 function listLosses(results: Results, comparison: Table, workloads: readonly string[]): string {
   const lines = comparison.columns.map((column) => {
-    const losses = workloads
-      .map((workload) => {
-        const ratio = results.ratio(metricOf(comparison, workload, column)) ?? 1;
-        return { text: `${workload} (${ratio.toFixed(2)})`, lead: column.isHigherBetter ? 1 / ratio : ratio };
-      })
-      .filter(({ lead }) => lead > 1)
+    const outcomes = workloads.flatMap((workload) => {
+      const ratio = results.ratio(metricOf(comparison, workload, column));
+      if (ratio === undefined) return [];
+      return { workload, ratio, lead: column.isHigherBetter ? 1 / ratio : ratio };
+    });
+    const list = (chosen: typeof outcomes) =>
+      chosen.map(({ workload, ratio }) => `${workload} (${ratio.toFixed(2)})`).join(", ");
+
+    const ties = outcomes.filter(({ ratio }) => isTie(ratio));
+    const losses = outcomes
+      .filter(({ ratio, lead }) => lead > 1 && !isTie(ratio))
       .toSorted((a, b) => b.lead - a.lead);
-    return `- ${column.title}: ${losses.map(({ text }) => text).join(", ") || "none"}`;
+
+    const line = `- ${column.title}: ${list(losses) || "none"}`;
+    return ties.length === 0 ? line : `${line}; tied: ${list(ties)}`;
   });
   return `Where ${results.baseline} wins:\n\n${lines.join("\n")}`;
 }

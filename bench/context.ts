@@ -31,6 +31,9 @@ export interface Context {
   readonly applications: ApplicationOptions;
 }
 
+/** What it takes to measure the subjects in alternating rounds. */
+export type RoundContext = Pick<Context, "subjects" | "results" | "rounds">;
+
 /** A deployment on which application workloads run. */
 export interface Shape {
   readonly title: string;
@@ -74,7 +77,7 @@ export const extraFlagsOf = ({ applications }: Context, { name, flags = [] }: Su
 ];
 
 /** Returns the subjects in an order that alternates between rounds, so that neither always runs first. */
-export function orderForRound(context: Context, round: number): readonly Subject[] {
+export function orderForRound(context: RoundContext, round: number): readonly Subject[] {
   return round % 2 === 0 ? context.subjects : context.subjects.toReversed();
 }
 

@@ -1,6 +1,6 @@
 /** The README's figures: the table on its first screen, and the range among its limitations. */
 import type { Recording } from "./chart.ts";
-import { format } from "./results.ts";
+import { format, isTie } from "./results.ts";
 
 interface Figure {
   readonly label: string;
@@ -46,13 +46,14 @@ function comparisonOf(title: string, { metrics }: Recording) {
   return { metric, etcd, own };
 }
 
-/** The better value is bold, whichever server has it. */
+/** The better value is bold, whichever server has it. In a tie, neither is. */
 function rowOf({ label, title, isRelative }: Figure, recording: Recording): string {
   const { metric, etcd, own } = comparisonOf(title, recording);
   const show = (value: number) =>
     isRelative ? `${Math.round((100 * value) / etcd)}%` : `${format(value, metric)} ${metric.unit}`;
-  const cell = (value: number, other: number) => (value < other ? `**${show(value)}**` : show(value));
-  return `| ${label} | ${cell(etcd, own)} | ${cell(own, etcd)} |\n`;
+  const winning = isTie(own / etcd) ? undefined : Math.min(own, etcd);
+  const cell = (value: number) => (value === winning ? `**${show(value)}**` : show(value));
+  return `| ${label} | ${cell(etcd)} | ${cell(own)} |\n`;
 }
 
 function scanRangeOf(recording: Recording): string {

@@ -104,13 +104,13 @@ export class Results {
       against: SubjectName,
       metrics: readonly Metric[],
     ) => {
-      const head = ["metric", ...subjects, `etclite / ${against}`, "goal", "met"];
+      const head = ["metric", ...subjects, `etclite / ${against}`];
       const rows = metrics.map((metric): Cell[] => {
         const medians = subjects.map((subject) => this.median(metric.title, subject));
         return [
           `${metric.title}, ${metric.unit}`,
           ...medians.map((median) => (median === undefined ? "" : format(median, metric))),
-          ...this.#verdict(metric),
+          this.#ratioText(metric),
         ];
       });
       return rows.length === 0 ? [] : [`### ${title}`, table(head, rows)];
@@ -150,8 +150,12 @@ export class Results {
   /** Returns the table cells for the ratio, the goal, and whether the goal was met. */
   #verdict(metric: Metric): [string, string, string] {
     const value = this.median(metric.title, "etclite");
+    return [this.#ratioText(metric), goalText(metric), met(metric, value, this.ratio(metric))];
+  }
+
+  #ratioText(metric: Metric): string {
     const ratio = this.ratio(metric);
-    return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, value, ratio)];
+    return ratio === undefined ? "" : `${ratio.toFixed(2)}x`;
   }
 
   json(): RecordedMetric[] {
@@ -172,6 +176,12 @@ export class Results {
 export function format(value: number, metric: Metric): string {
   const digits = metric.digits ?? 0;
   return value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
+}
+
+/** Whether neither server wins. The ratio, etclite's value divided by the baseline's, counts as printed. */
+export function isTie(ratio: number): boolean {
+  const printed = Number(ratio.toFixed(2));
+  return printed >= 0.95 && printed <= 1.05;
 }
 
 function goalText({ goal, unit }: Metric): string {

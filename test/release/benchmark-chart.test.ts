@@ -27,6 +27,13 @@ it("the benchmark chart names etcd's wins by the direction of each metric", () =
   assert.ok(text.includes("etclite 25 ms etcd 100 ms Memory"), text);
 });
 
+it("the benchmark chart names no winner of a tie", () => {
+  for (const value of [95, 105]) {
+    const tied = metrics.map(({ title }) => metric(title, value));
+    assert.doesNotMatch(chartOf({ source: [], metrics: tied }), /wins/);
+  }
+});
+
 it("the benchmark chart omits no metric", () => {
   assert.throws(() => chartOf({ source: [], metrics: metrics.slice(1) }), /no comparison for "Failover/);
 });

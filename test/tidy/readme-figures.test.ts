@@ -27,6 +27,14 @@ it("updates the README's range and its winners from another recording", () => {
   assert.notEqual(isEtcliteBold(after!), isEtcliteBold(before!));
 });
 
+it("marks neither server in the README as the winner of a tie", () => {
+  for (const median of [95, 105]) {
+    const tie = { ours: { median, figures: [] }, etcd: { median: 100, figures: [] } };
+    const metrics = recording.metrics.map((metric) => ({ ...metric, ...tie }));
+    assert.match(withHeadline(read("README.md"), { ...recording, metrics }), /^\| Memory \(RSS\)[^*\n]*$/m);
+  }
+});
+
 it("has the recorded benchmarks in the chart and on the performance page", () => {
   assert.ok(read("docs/reference/performance.svg") === chartOf(recording), "run bun bench/publish.ts");
   const hasSource = read("docs/reference/performance.md").includes(recording.source.join("\n"));
