@@ -2,7 +2,7 @@
 
 /**
  * The directories in src/. Each may import only from those after it, and that includes its tests. A test
- * compares this list with the file system and with docs/internals/architecture.md.
+ * compares this list with the file system.
  */
 export const directories: readonly string[] = [
   "cmd",
