@@ -3,6 +3,7 @@
  * run.
  */
 import { readFileSync, writeFileSync } from "node:fs";
+import { cpus } from "node:os";
 import { join } from "node:path";
 import { repository } from "../test/framework/paths.ts";
 import { chartOf, type Recording } from "./chart.ts";
@@ -10,16 +11,33 @@ import { withHeadline } from "./headline.ts";
 
 const recordingPath = "bench/recorded.json";
 const chartPath = "docs/reference/performance.svg";
+const pagePath = "docs/reference/performance.md";
+const resultsHeading = "## Results\n";
 
 const read = (path: string) => readFileSync(join(repository, path), "utf8");
 const write = (path: string, text: string) => writeFileSync(join(repository, path), text);
 
+/** Returns the end of a sentence that names this host and today's date. */
+export function describeHost(): string {
+  const host = `${cpus().length} cores (${cpus()[0]?.model ?? "unknown"})`;
+  return `on ${host} that also generated the load, on ${new Date().toISOString().slice(0, 10)}`;
+}
+
 /** Saves the samples, and replaces the results on the performance page with `tables`. */
 export function record(recording: Recording, tables: string): void {
   write(recordingPath, `${JSON.stringify(recording, null, 2)}\n`);
-  const [page, heading] = ["docs/reference/performance.md", "## Results\n"];
-  const [introduction] = read(page).split(heading);
-  write(page, `${introduction}${heading}\n${recording.source.join("\n")}\n\n${tables}\n`);
+  const [introduction] = read(pagePath).split(resultsHeading);
+  write(pagePath, `${introduction}${resultsHeading}\n${recording.source.join("\n")}\n\n${tables}\n`);
+}
+
+/** Adds or replaces a section of the performance page. It precedes the results, so `record` keeps it. */
+export function recordSection(title: string, text: string): void {
+  const heading = `## ${title}\n`;
+  const sections = read(pagePath)
+    .split(/^(?=## )/m)
+    .filter((section) => !section.startsWith(heading));
+  const resultsAt = sections.findIndex((section) => section.startsWith(resultsHeading));
+  write(pagePath, sections.toSpliced(resultsAt, 0, `${heading}\n${text}\n\n`).join(""));
 }
 
 /** Draws the README's chart, and updates its figures. */

@@ -4,7 +4,6 @@
  */
 
 import { writeFileSync } from "node:fs";
-import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { mustExec } from "../test/framework/exec.ts";
@@ -16,7 +15,7 @@ import { coldNames } from "./cold.ts";
 import type { Context, Subject } from "./context.ts";
 import { shapes } from "./deployment.ts";
 import { growthNames } from "./growth.ts";
-import { drawChart, record } from "./publish.ts";
+import { describeHost, drawChart, record } from "./publish.ts";
 import { Results } from "./results.ts";
 import { fastetcdNames, publishedNames, workloads } from "./workloads.ts";
 
@@ -177,8 +176,7 @@ const againstFastetcd =
 const tables = [context.results.markdown(), againstFastetcd?.markdown ?? []].flat().join("\n\n");
 
 const compared = options.reference === undefined ? "etcd 3.7.5" : `reference ${options.reference}`;
-const host = `${cpus().length} cores (${cpus()[0]?.model ?? "unknown"})`;
-const source = `Medians against ${compared}, on ${host} that also generated the load, on ${new Date().toISOString().slice(0, 10)}.`;
+const source = `Medians against ${compared}, ${describeHost()}.`;
 console.log(`\n${source}\n`);
 const goals = context.results.goals();
 console.log(options.goals ? goals.text : tables);

@@ -32,14 +32,19 @@ const firstCycles = {
   goal: { ratioMax: 2 },
 };
 
-/** A cycle is a Txn and a Compact, as kube-apiserver's compactor sends them. */
-async function firstRequests({ results }: Context, subject: Subject, dir: string): Promise<void> {
-  const server = await ServerProcess.start({ binary: subject.binary, dir });
+/** Resolves when a server that has just been spawned has acknowledged a put. */
+export async function firstPut(server: ServerProcess): Promise<void> {
   // Polling /health would add its own CPU time.
   await server.logged(/ready to serve client/);
   await eventually("the first put succeeds", () =>
     new TestClient(server.url).put("key", "1").then(Boolean, () => false),
   );
+}
+
+/** A cycle is a Txn and a Compact, as kube-apiserver's compactor sends them. */
+async function firstRequests({ results }: Context, subject: Subject, dir: string): Promise<void> {
+  const server = await ServerProcess.start({ binary: subject.binary, dir });
+  await firstPut(server);
   results.add(untilFirstPut, subject.name, 1000 * server.cpuSeconds());
 
   const client = new TestClient(new GrpcClient(server.url));
