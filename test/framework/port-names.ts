@@ -4,18 +4,25 @@
  */
 import { createConnection } from "node:net";
 
-/** Four-digit replacements for `2379` and `2380` that are also free when prefixed with 1, 2, 3 or 4. */
+/** Four-digit replacements for `2379` and `2380` that are also free for each of four members. */
 export interface PortNames {
   readonly client: string;
   readonly peer: string;
 }
+
+/**
+ * With the prefix 4, a port would be in Linux's ephemeral range, which starts at 32768. Any outgoing
+ * connection could take it before the member starts.
+ */
+const fourthMemberOffset = 11_000;
+const offsets = [0, 10_000, 20_000, 30_000, fourthMemberOffset];
 
 let next = 2400 + 2 * (process.pid % 150);
 
 /** Returns a different pair on each call. */
 export async function freePortNames(): Promise<PortNames> {
   for (; next < 2760; next += 2) {
-    const all = [0, 1, 2, 3, 4].flatMap((member) => [member * 10_000 + next, member * 10_000 + next + 1]);
+    const all = offsets.flatMap((offset) => [offset + next, offset + next + 1]);
     const taken = await Promise.all(all.map(isTaken));
     if (taken.includes(true)) continue;
     const client = next;
@@ -34,6 +41,8 @@ export function withPorts(script: string, { client, peer }: PortNames): string {
     `--listen-client-urls ${clientUrl} --advertise-client-urls ${clientUrl} --listen-peer-urls ${peerUrl} ` +
     `--initial-advertise-peer-urls ${peerUrl} --initial-cluster default=${peerUrl}`;
   return script
+    .replaceAll("42379", String(fourthMemberOffset + Number(client)))
+    .replaceAll("42380", String(fourthMemberOffset + Number(peer)))
     .replaceAll("2379", client)
     .replaceAll("2380", peer)
     .replaceAll(/^etclite (?=2> |--quota|--backup|--data-dir)/gm, `etclite ${flags} `);
