@@ -27,6 +27,10 @@ export interface Document {
   readonly expected: Readonly<Record<string, RegExp>>;
 }
 
+/** Overwrites one key until a write fails. The maintenance guide recovers from that state. */
+const fillQuota = `head -c 1000000 /dev/zero | tr '\\0' x > value
+while etclite ctl put big < value; do :; done`;
+
 /** The README comes first, because it builds the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
@@ -93,9 +97,13 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
   {
     path: "docs/operations/maintenance.md",
     workDir: "empty",
+    script: (page) => `${page.take("put color red", "--rev=2", "-w fields")}
+${fillQuota}
+${page.take("alarm list", "alarm disarm", "endpoint hashkv", "utl hashkv", "utl check")}`,
     expected: {
       "compaction removes the old version and keeps the current one":
         /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
+      "the size and the space in use are reported": /^"DBSize" : \d+\n"DBSizeInUse" : \d+$/m,
       "the member is defragmented": /^Finished defragmenting etcd member/m,
       "the quota is exceeded":
         /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
@@ -106,7 +114,16 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "the data directory is intact": /^no problems found$/m,
     },
   },
-
+  {
+    path: "docs/operations/monitoring.md",
+    workDir: "empty",
+    hasServer: true,
+    script: (page) => page.take("ctl status\n", "--wait", "/readyz"),
+    expected: {
+      "the status has no problems": /^No problems\./m,
+      "the member is ready": /^\[\+\]linearizable_read ok$/m,
+    },
+  },
   {
     path: "docs/operations/memory.md",
     workDir: "empty",
