@@ -9,7 +9,7 @@ const critical = (remedy: string) => ({ isCritical: true, remedy });
 const warning = (remedy: string) => ({ isCritical: false, remedy });
 
 /**
- * A critical problem fails requests or endangers writes now. docs/operations/monitoring.md lists the kinds.
+ * A critical problem fails requests or endangers writes now. docs/reference/problems.md lists the kinds.
  */
 export const problemKinds = {
   "no-response": critical("start the member; if it is running, check its log and the network, or restart it"),

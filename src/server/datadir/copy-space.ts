@@ -1,6 +1,6 @@
 /**
  * The disk space for a new database: in a restore, a repair, an import and a rejoin. See
- * docs/operations/sizing.md.
+ * docs/reference/limits.md.
  */
 
 import { stat } from "node:fs/promises";

@@ -1,6 +1,6 @@
 /**
  * Runs members on small ext4 loop devices, and checks the formula for disk space in
- * docs/operations/sizing.md. Requires root on Linux.
+ * docs/reference/limits.md. Requires root on Linux.
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";

@@ -271,7 +271,7 @@ export const RenewConnectionsResponseSchema: GenMessage<RenewConnectionsResponse
  */
 export type Problem = Message<"etclitepb.Problem"> & {
   /**
-   * One of the kinds in docs/operations/monitoring.md.
+   * One of the kinds in docs/reference/problems.md.
    *
    * @generated from field: string kind = 1;
    */
