@@ -67,3 +67,17 @@ describe("a slow member", () => {
     assert.match(await run(routes, "--command-timeout=1m"), /^1 of 2 members responding/);
   });
 });
+
+describe("a problem that a member reports about its peer", () => {
+  it("names that peer", async () => {
+    const members = [
+      { member: { ID: 1n, name: "m1" }, problems: [{ text: "its disk is slow" }] },
+      { member: { ID: 2n, name: "m2" }, problems: [{ text: "has closed its client ports" }] },
+    ];
+    const state = encode("ClusterStateResponse", { header: { member_id: 1n }, members });
+    const routes = routesFor(1n, []);
+    routes.set("/etclitepb.Admin/ClusterState", { kind: "single", onRequest: (call) => call.respond(state) });
+
+    assert.match(await run(routes), /^m1: its disk is slow; m2 has closed its client ports$/m);
+  });
+});

@@ -5,7 +5,7 @@ import { type Endpoint, isDowngrade } from "../../../client/endpoint.ts";
 import { clusterState } from "../../../client/methods/admin.ts";
 import { memberList } from "../../../client/methods/cluster.ts";
 import { status } from "../../../client/methods/maintenance.ts";
-import type { Member } from "../../../codec/gen/plain.ts";
+import type { ClusterStateResponse, Member } from "../../../codec/gen/plain.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
 import { downgradeProblem } from "../each-endpoint.ts";
@@ -181,8 +181,7 @@ class WatchedMember {
       const state = await this.#client
         .unary(clusterState, { alone: true }, { timeoutMs, signal })
         .catch(() => undefined);
-      const texts =
-        state?.members.flatMap(({ problems }) => problems.map(({ text }) => text)) ?? response.errors;
+      const texts = state ? problemTextsOf(state) : response.errors;
       return { ...base, status: response, problem: texts.join("; "), tookMs };
     } catch (error) {
       const failure = this.#failure;
@@ -192,4 +191,12 @@ class WatchedMember {
       return { ...base, status: undefined, problem, tookMs: 0 };
     }
   }
+}
+
+/** The problems that a member knows of. Those of a peer, which has told it of its absence, name the peer. */
+function problemTextsOf({ header, members }: ClusterStateResponse): string[] {
+  return members.flatMap(({ member, problems }) => {
+    const subject = member!.ID === header!.member_id ? "" : `${member!.name} `;
+    return problems.map(({ text }) => subject + text);
+  });
 }
