@@ -18,6 +18,12 @@ describe("a transaction with thousands of nested puts", () => {
     assert.ok([...checkTxnInSteps(then(...branches), 128)].length >= 60);
     reject(then(nest(branches), ops.put("59/59")), "duplicate key given in txn request");
   });
+
+  it("is not traversed in the first step, which follows its decoding", () => {
+    const steps = checkTxnInSteps(then(nest([ops.put("")])), 128);
+    assert.equal(steps.next().done, false);
+    assert.throws(() => [...steps], /key is not provided/);
+  });
 });
 
 describe("single request validation", () => {

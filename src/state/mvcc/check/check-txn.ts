@@ -25,23 +25,28 @@ export function checkTxn(request: TxnRequest, maxOps: number): void {
  * nesting it takes one step.
  */
 export function* checkTxnInSteps(request: TxnRequest, maxOps: number): Steps<void> {
-  checkShape(request, maxOps);
+  yield* checkShape(request, maxOps);
   // The duplicate check runs only after the size is known to be bounded.
   yield* writesOf(request.success);
   yield* writesOf(request.failure);
 }
 
-function checkShape(request: TxnRequest, maxOps: number): void {
+function* checkShape(request: TxnRequest, maxOps: number): Steps<void> {
   const longest = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (longest > maxOps) throw errors.tooManyOps();
   for (const { key } of request.compare) {
     if (key.length === 0) throw errors.emptyKey();
   }
-  for (const op of request.success) checkOp(op, maxOps - longest);
-  for (const op of request.failure) checkOp(op, maxOps - longest);
+
+  for (const op of request.success.concat(request.failure)) {
+    if (op.kind === "txn") {
+      yield;
+      yield* checkShape(op.txn, maxOps - longest);
+    } else checkOp(op);
+  }
 }
 
-function checkOp(op: RequestOp, maxOps: number): void {
+function checkOp(op: Exclude<RequestOp, { kind: "txn" }>): void {
   switch (op.kind) {
     case "range":
       checkRange(op.range);
@@ -51,9 +56,6 @@ function checkOp(op: RequestOp, maxOps: number): void {
       break;
     case "deleteRange":
       checkDeleteRange(op.deleteRange);
-      break;
-    case "txn":
-      checkShape(op.txn, maxOps);
       break;
     default:
       throw errors.keyNotFound();
