@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { Random } from "../framework/random.ts";
 import { BlockCoverage } from "./block-coverage.ts";
 import { Fuzzer } from "./fuzzer.ts";
+import { hostSlowdown } from "./host-speed.ts";
 
 describe("the fuzzer", () => {
   it("finds an injected bug through coverage guidance and minimizes the input", async () => {
@@ -24,10 +25,10 @@ describe("the fuzzer", () => {
   it("reports an input that is reproducibly slow", async () => {
     const coverage = await BlockCoverage.start(() => false);
     const run = (input: Uint8Array) => {
-      const start = process.cpuUsage();
-      while (input.length > 0 && process.cpuUsage(start).user < 30_000);
+      // This work takes longer on a slow host, as that of a real input does.
+      if (input.length > 0) hostSlowdown();
     };
-    const target = { seeds: [new Uint8Array(1)], slowMs: 20, run };
+    const target = { seeds: [new Uint8Array(1)], slowMs: 1, run };
     const fuzzer = new Fuzzer({ target, coverage, random: new Random(1) });
     await fuzzer.run(() => true);
     coverage.stop();

@@ -4,6 +4,7 @@
  */
 import type { Random } from "../framework/random.ts";
 import type { Coverage, CoverageSample } from "./block-coverage.ts";
+import { hostSlowdown } from "./host-speed.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 
@@ -196,7 +197,9 @@ export class Fuzzer {
     if (leastMs > 1.2 * this.slowestMs) this.#corpus.push(input);
     this.slowestMs = Math.max(this.slowestMs, leastMs);
     const { slowMs = 250 } = target;
-    if (leastMs > slowMs) await this.#failed(input, new Error(`took ${Math.round(leastMs)} ms`));
+    // Measuring the host takes time, which only a suspect is worth.
+    const isSlow = leastMs > slowMs && leastMs > slowMs * hostSlowdown();
+    if (isSlow) await this.#failed(input, new Error(`took ${Math.round(leastMs)} ms`));
     if (leastBytes > inputMemoryBytesMax) {
       await this.#failed(input, new Error(`took ${Math.round(leastBytes / 2 ** 20)} MiB of memory`));
     }

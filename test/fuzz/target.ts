@@ -6,7 +6,10 @@ export interface Target {
   readonly dictionary?: readonly (string | Uint8Array)[];
   /** Maximum size of a mutated input. Default 4 KiB. */
   readonly inputBytesMax?: number;
-  /** An input that reproducibly takes more CPU time than this is a failure. Default 250 ms. */
+  /**
+   * An input that reproducibly takes more CPU time than this is a failure. A slow host gets more in
+   * proportion: see host-speed.ts. Default 250 ms.
+   */
   readonly slowMs?: number;
   /** Throws or rejects if the code under test mishandles the input. */
   run(input: Uint8Array): void | Promise<void>;

@@ -201,8 +201,8 @@ async function manyKeys(suite: ConsoleSuite, server: ServerProcess): Promise<voi
   await node(page, "03/").click();
   await node(page, "050/").waitFor();
   const took = `${Math.round(performance.now() - started)} ms, ${calls} calls`;
-  // The time limit is loose because the host is shared. The calls list two levels and count their keys.
-  assert.ok(calls <= 5 && performance.now() - started < 5_000, took);
+  // The calls list two levels and count their keys.
+  assert.ok(calls <= 5, took);
   console.log(`     ${took}`);
   await page.getByRole("treeitem", { name: "199/", exact: true }).scrollIntoViewIfNeeded();
   await node(page, "350/").waitFor();

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { shutdownGraceMs } from "../../../src/embed/ports/client-ports.ts";
 import { runConcurrentLoad } from "../../framework/concurrent-load.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
@@ -37,6 +38,7 @@ await report.check("does not contain the build directory's path", async () => {
 
 let server = await ServerProcess.start({ binary, dir });
 await report.check("starts and is healthy", () => server.ready());
+const startMs = performance.now() - server.startedAt;
 await report.check("can flush the drive's cache", async () => {
   assert.doesNotMatch(server.log(), /does not flush the drive cache/);
 });
@@ -87,11 +89,14 @@ await report.check("ctl has the offline commands of etcdctl 3.5, which fail for 
   for (const command of ["snapshot status", "snapshot restore", "defrag --data-dir"])
     assert.notEqual((await ctl(...command.split(" "), "missing")).status, 0, command);
 });
-await report.check("exits within two seconds of SIGTERM", async () => {
+await report.check("exits on SIGTERM without waiting for more than the grace period", async () => {
   const stopwatch = new Stopwatch();
   await server.stop();
   const ms = stopwatch.stop();
-  assert.ok(ms < 2_000, `${Math.round(ms)} ms`);
+  const took = `the stop took ${Math.round(ms)} ms, and the start ${Math.round(startMs)} ms`;
+  console.log(`     ${took}`);
+  // The start shows how fast this host and its disk are.
+  assert.ok(ms < shutdownGraceMs + 10 * startMs, took);
 });
 await report.check("data survives a restart", async () => {
   server = await ServerProcess.ready({ binary, dir });

@@ -39,6 +39,13 @@ const cube = (op: (index: number) => object) =>
   nested(42, (i) => nested(42, (j) => times(42, (k) => op((i * 42 + j) * 42 + k))));
 const tooLarge = /transaction response would exceed/;
 
+/** run.ts also uses this request to measure the speed of the host. */
+export const largestTxn: Case = {
+  name: "KV/Txn of 74,088 puts",
+  request: () => ({ success: cube((i) => ({ request_put: { key: bytes(`t${i}`) } })) }),
+  bytesMin: 74_088,
+};
+
 const kv: Case[] = [
   { name: "KV/Range of large values", ...large },
   { name: "KV/Range of small values", ...small },
@@ -80,11 +87,7 @@ const kv: Case[] = [
     request: () => ({ success: cube(() => range({ key: bytes("small/1") })) }),
     bytesMin: 74_088 * 100,
   },
-  {
-    name: "KV/Txn of 74,088 puts",
-    request: () => ({ success: cube((i) => ({ request_put: { key: bytes(`t${i}`) } })) }),
-    bytesMin: 74_088,
-  },
+  largestTxn,
   {
     name: "KV/Txn with too many operations",
     request: () => ({ success: times(700_000, () => ({})) }),

@@ -13,10 +13,15 @@ import { setTimeout as delay } from "node:timers/promises";
 export interface Sample {
   delayMs: number;
   rssBytes: number;
+  /** The CPU time of the server's main thread since the previous report. */
+  busyMs: number;
 }
 
 const [pid, port] = process.argv.slice(2);
-const runQueueMs = (id: unknown) => Number(readFileSync(`/proc/${id}/schedstat`, "utf8").split(" ")[1]) / 1e6;
+const schedulerMs = (id: unknown, field: number) =>
+  Number(readFileSync(`/proc/${id}/schedstat`, "utf8").split(" ")[field]) / 1e6;
+const serverCpuMs = () => schedulerMs(pid, 0);
+const runQueueMs = (id: unknown) => schedulerMs(id, 1);
 const runnableClockMs = () => performance.now() - runQueueMs(pid) - runQueueMs(process.pid);
 const rssBytes = () => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) * 1024;
 
@@ -27,7 +32,8 @@ process.on("message", () => {
 process.on("disconnect", () => process.exit());
 
 const socket = connect({ port: Number(port), host: "127.0.0.1", noDelay: true });
-let sample: Sample = { delayMs: 0, rssBytes: 0 };
+let sample = { delayMs: 0, rssBytes: 0 };
+let reportedCpuMs = serverCpuMs();
 for (;;) {
   const isLast = isReportDue;
   const startMs = runnableClockMs();
@@ -37,7 +43,9 @@ for (;;) {
   sample.rssBytes = Math.max(sample.rssBytes, rssBytes());
   if (isLast) {
     isReportDue = false;
-    process.send!(sample);
+    const cpuMs = serverCpuMs();
+    process.send!({ ...sample, busyMs: cpuMs - reportedCpuMs } satisfies Sample);
+    reportedCpuMs = cpuMs;
     sample = { delayMs: 0, rssBytes: 0 };
   }
   await delay(2);

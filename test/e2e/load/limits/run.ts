@@ -11,7 +11,7 @@ import { Report } from "../../../framework/report.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { printTable } from "../../../framework/table.ts";
-import { type Case, cases } from "./cases.ts";
+import { type Case, cases, largestTxn } from "./cases.ts";
 import { Fixture, methods } from "./fixture.ts";
 import type { Sample } from "./probe.ts";
 import { type Protocol, protocols } from "./protocols.ts";
@@ -25,8 +25,11 @@ const { options, binary, dir } = setUpSuite(
 const mebibyte = 1024 * 1024;
 /** A delay that the request causes occurs in every attempt; one that the host causes does not. */
 const attemptsMax = 3;
-/** The latency of a concurrent request, which takes up to three event-loop iterations. */
-const delayMsMax = 50;
+/**
+ * How long any request may delay another client, as a share of the event loop's work for the largest
+ * transaction. A slow host takes longer for both, so its speed does not decide the verdict.
+ */
+const delayShareMax = 0.2;
 const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const methodOf = ({ name }: Case) => name.split(" ")[0]!;
@@ -43,6 +46,12 @@ console.log(`populated after ${Math.round(performance.now() - server.startedAt)}
 const probe = fork(join(import.meta.dirname, "probe.ts"), [`${server.pid}`, `${server.clientPort}`]);
 killOnExit(probe);
 
+const referenceMs = await leastBusyMs(largestTxn, protocols[0]!);
+const delayMsMax = Math.round(delayShareMax * referenceMs);
+console.log(
+  `${largestTxn.name} takes ${Math.round(referenceMs)} ms here, so a delay may last ${delayMsMax} ms`,
+);
+
 const rows: string[][] = [];
 for (const testCase of cases) {
   const cells = new Map<Protocol, string>();
@@ -52,7 +61,7 @@ for (const testCase of cases) {
       const [ms, mib] = [Math.round(delayMs), Math.round(rssBytes / mebibyte)];
       cells.set(protocol, `${ms} / ${mib}`);
       console.log(`  ${ms} ms, ${mib} MiB`);
-      assert.ok(ms <= delayMsMax, `another client waited ${ms} ms`);
+      assert.ok(ms <= delayMsMax, `another client waited ${ms} ms; this host is allowed ${delayMsMax} ms`);
       assert.ok(mib <= rssMiBMax, `the server's RSS reached ${mib} MiB`);
     };
     await report.check(`${testCase.name} over ${protocol.name}`, check, 300_000);
@@ -63,8 +72,15 @@ printTable(["delay in ms / RSS in MiB", ...protocols.map(({ name }) => name)], r
 report.finish();
 process.exit();
 
+/** The lowest CPU time that the server's main thread needs for a request, in several attempts. */
+async function leastBusyMs(testCase: Case, protocol: Protocol): Promise<number> {
+  const samples: Sample[] = [];
+  while (samples.length < attemptsMax) samples.push(await measure(testCase, protocol));
+  return Math.min(...samples.map(({ busyMs }) => busyMs));
+}
+
 /** The lowest delay and the highest RSS of the attempts. */
-async function bestAttempt(testCase: Case, protocol: Protocol): Promise<Sample> {
+async function bestAttempt(testCase: Case, protocol: Protocol): Promise<Omit<Sample, "busyMs">> {
   const best = { delayMs: Number.POSITIVE_INFINITY, rssBytes: 0 };
   for (let attempt = 0; attempt < attemptsMax && best.delayMs > delayMsMax; attempt++) {
     const { delayMs, rssBytes } = await measure(testCase, protocol);
