@@ -62,6 +62,8 @@ export interface Status {
   readonly isLearner: boolean;
 }
 
+type ReadOptions = CallOptions & { readonly serializable?: boolean };
+
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 export const bytesOf = (text: string): Uint8Array => encoder.encode(text);
 export const textOf = (bytes: Uint8Array): string => decoder.decode(bytes);
@@ -139,12 +141,15 @@ export class TestClient {
     return Number((await this.call(KV.method.put, request, options)).header!.revision);
   }
 
-  async getRow(key: string, { serializable = false } = {}): Promise<Row | undefined> {
-    const { kvs } = await this.call(KV.method.range, { key: bytesOf(key), serializable });
+  async getRow(
+    key: string,
+    { serializable = false, ...options }: ReadOptions = {},
+  ): Promise<Row | undefined> {
+    const { kvs } = await this.call(KV.method.range, { key: bytesOf(key), serializable }, options);
     return kvs[0] && rowOf(kvs[0]);
   }
 
-  async get(key: string, options?: { serializable: boolean }): Promise<string | undefined> {
+  async get(key: string, options?: ReadOptions): Promise<string | undefined> {
     return (await this.getRow(key, options))?.value;
   }
 

@@ -104,9 +104,10 @@ export class WitnessedCluster {
 
   /** Asserts that `member` completes neither a write nor a linearizable read in four election timeouts. */
   async assertUnavailable({ client }: ClusterMember): Promise<void> {
+    const deadline = { timeoutMs: 4_000 };
     await Promise.all([
-      assert.rejects(client.put("rejected", "", { timeoutMs: 4_000 })),
-      assert.rejects(client.get("key1")),
+      assert.rejects(client.put("rejected", "", deadline)),
+      assert.rejects(client.get("key1", deadline)),
     ]);
   }
 
