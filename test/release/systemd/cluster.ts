@@ -34,7 +34,7 @@ WantedBy=multi-user.target
 const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
   async "the first member starts without its peers, and reports what it waits for"([first, ...others]) {
     const token = await first.must(production.take("etclite init"));
-    for (const host of others) await host.must(production.take("etclite join"), token);
+    for (const host of others) await host.must(production.take("etclite join\n"), token);
 
     await first.must("systemctl start etclite");
     assert.match(await first.property("StatusText"), /^waiting to join a cluster/);
@@ -57,7 +57,7 @@ const checks: Record<string, (hosts: Hosts) => Promise<void>> = {
       await host.eventually("etclite ctl status || true", /quorum is not at risk|Any one member may stop/);
       await host.must("systemctl restart etclite");
     }
-    await first.must(production.take("systemctl restart"));
+    await first.must(production.take("&& systemctl restart"));
     await first.must(healthy);
     await first.eventually(`${onShare(production.take("utl drill")).trim()} 2>&1`, /files are intact/);
     assert.equal(await first.must("curl --fail 10.0.0.3:2381/readyz"), "ok\n");

@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the
+ * `npm run suite -- witness`: executes the failure table of docs/reference/witness.md, and measures the
  * witness's traffic.
  */
 
@@ -110,8 +110,8 @@ const scenarios = {
   "Wrong credentials are reported": wrongCredentials,
 };
 
-it("every row of the guide has a scenario", () =>
-  assert.deepEqual(Object.keys(failures), documentedFailures("docs/operations/witness.md")));
+it("every row of the failure table has a scenario", () =>
+  assert.deepEqual(Object.keys(failures), documentedFailures("docs/reference/witness.md")));
 
 // The suite builds etcd and SeaweedFS, but takes MinIO from the PATH.
 const hasMinio = await exec("minio", ["--version"]).then(

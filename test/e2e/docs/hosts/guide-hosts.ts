@@ -31,7 +31,7 @@ export class GuideHosts {
   async configure(flags = ""): Promise<[Host, Host, Host]> {
     for (const number of [1, 2, 3]) this.hosts.push(await this.host(number));
     const token = await this.hosts[0]!.must(`${production.take("etclite init").trim()} ${flags}`);
-    for (const host of this.hosts.slice(1)) await host.must(production.take("etclite join"), token);
+    for (const host of this.hosts.slice(1)) await host.must(production.take("etclite join\n"), token);
     return this.hosts as [Host, Host, Host];
   }
 

@@ -21,7 +21,7 @@ export async function startPair(site: GuideHosts): Promise<[Host, Host, Host]> {
   site.hosts.push(first, second);
   await hub.must(witness.take("etclite init hub", "ctl cert issue site-7"));
   copy(hub, first, "site-7");
-  await second.must(witness.take("etclite join"), await first.must(witness.take("--witness-dir")));
+  await second.must(witness.take("etclite join\n"), await first.must(witness.take("--witness-dir")));
   await first.must(witness.take("put greeting hello"));
   return [first, second, hub];
 }
@@ -45,7 +45,7 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     const app = `etcdctl ${endpoints("https")} ${files("app")}`;
     assert.match((await client.run(`${app} put /other v`)).stderr, /permission denied/);
     await site.each(`cat >> ${configFile}`, onShare(production.take("backup-to")));
-    await site.each(production.take(".aws/config", "systemctl restart"));
+    await site.each(production.take(".aws/config", "&& systemctl restart"));
     await first.must(ready);
     assert.match((await first.run(onShare(production.take("utl drill")))).stderr, /files are intact/);
     assert.equal(await client.must("curl -f 10.0.0.3:2381/readyz"), "ok\n");
@@ -103,10 +103,29 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
       0,
     );
     await second.must("systemctl kill etclite");
-    assert.match(await first.must(witness.take("still here")), /^still here$/m);
+    assert.match(await first.must(witness.take('"still here"')), /^still here$/m);
     await second.must(`systemctl start etclite; ${ready}`);
     assert.match(await first.must(witness.take("witness remove")), /Witness removed/);
     assert.notEqual((await first.run("etclite ctl status")).status, 0);
+  },
+
+  async "a pair loses its solo leader"(site) {
+    const [first, second] = await startPair(site);
+    const token = await first.must("etclite utl join-token");
+    await second.must("systemctl kill etclite");
+    await first.must(witness.take('"still here"'));
+    await first[Symbol.asyncDispose]();
+
+    await second.must(restart);
+    const status = witness.take("ctl witness status");
+    const isRejected = async () => (await second.run(status)).stdout.includes("led alone in term");
+    await eventually("the witness rejects the survivor", isRejected, { timeoutMs: 30_000 });
+
+    await second.must(witness.take("force-new-cluster: true", "ctl member list"));
+    const replacement = await site.host(1);
+    await replacement.must(witness.take("join --name node1"), token);
+    await replacement.must(ready);
+    assert.equal(await replacement.must("etclite ctl get greeting --print-value-only"), "hello\n");
   },
 
   async "a site cannot fill the hub, and another site still fails over"(site) {
@@ -123,7 +142,7 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
 
     await first.must(ready);
     await second.must("systemctl kill etclite");
-    assert.match(await first.must(witness.take("still here")), /^still here$/m);
+    assert.match(await first.must(witness.take('"still here"')), /^still here$/m);
   },
 
   async "a pair with one clock at 1970, and with both five years ahead"(site) {
