@@ -6,7 +6,7 @@ import { repository } from "./paths.ts";
 /**
  * Returns the script for a document, or for its section `## SECTION`. `sh` blocks are included verbatim. Any
  * other block must name a file in a first-line comment (`# hello.py`) and is written to that file. `ts`
- * blocks are left to the package suite.
+ * blocks are left to the package suite, and `text` blocks are output or diagrams.
  * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
@@ -24,7 +24,7 @@ export function sessionOf(path: string, section?: string): string {
 }
 
 function commandsFor(path: string, language: string, lines: string): string {
-  if (language === "ts") return "";
+  if (language === "ts" || language === "text") return "";
   if (language === "sh") {
     // Interactive zsh, the default shell on macOS, passes a pasted comment to the command as arguments.
     const comment = /^.*(?:^|\s)#\s.*$/m.exec(lines);
