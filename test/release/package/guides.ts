@@ -10,6 +10,7 @@ import { repository } from "../../framework/paths.ts";
 import type { Report } from "../../framework/report.ts";
 import { fetchBinary, node } from "../../framework/runtimes.ts";
 import { Service } from "./examples.ts";
+import { readmeFiles } from "./readme.ts";
 
 /** The first has only declarations, and test/tidy checks the sample of the second. */
 const otherPages = ["docs/reference/api.md", "docs/clients/http-api.md"];
@@ -58,7 +59,8 @@ export async function checkGuides(project: string, report: Report): Promise<void
     .filter((page) => page.endsWith(".md") && !otherPages.includes(page))
     .flatMap((page) =>
       new CodeBlocks(page).unused("ts").map((text, at) => ({ name: `${page}, block ${at + 1}`, text })),
-    );
+    )
+    .filter(({ text }) => !readmeFiles.some((file) => text.startsWith(`// ${file}\n`)));
   const nodeBinary = await fetchBinary(node);
   for (const [at, { name, text }] of blocks.entries()) {
     await report.check(`guides: ${name}`, () => runBlock(text, `${at}.ts`, cwd, nodeBinary));

@@ -20,6 +20,7 @@ import { librarySample, typedSample } from "./library.ts";
 import { lintPackage } from "./lint.ts";
 import { checkLoaders } from "./loaders.ts";
 import { checkMounted } from "./mounted.ts";
+import { checkReadme } from "./readme.ts";
 import { checkDevelopmentTools, checkRuntimeFlags } from "./reload.ts";
 import { checkService } from "./service.ts";
 
@@ -219,6 +220,7 @@ await checkCpus(dir, report);
 await checkExamples(dir, report);
 await checkGuides(dir, report);
 await checkLoaders(dir, report);
+await checkReadme(report);
 await checkService(report);
 await checkMounted(report);
 await checkDevelopmentTools(report);

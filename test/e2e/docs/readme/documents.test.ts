@@ -9,8 +9,6 @@ import { documents } from "./documents.ts";
 
 /** Pages whose commands this suite does not run, each with the reason. */
 const otherPages: Readonly<Record<string, string>> = {
-  "docs/operations/installation.md":
-    "the newcomer suite runs the archive commands, and the systemd suite those for disks; the rest needs Docker or a registry",
   "docs/operations/docker.md": "the docker suite runs it",
   "docs/operations/production-deployment.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",

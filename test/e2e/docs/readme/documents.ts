@@ -36,11 +36,11 @@ export const documents: readonly Document[] = [
   {
     path: "README.md",
     workDir: "clone",
-    script: (page) => `${page.take("npm start", "v3/kv/put", "ctl get greeting", "--target")}
+    script: (page) => `${page.take("npm start", "v3/kv/put", "ctl get greeting")}
 ${page.write("etclite.yml", "# etclite.yml")}${page.take("--config-file")}
 echo 'kill leader' | ${page.take("etclite dev").trimEnd()} --port 0 > dev.log &
 until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
-    notRun: { "etclite init": "the hosts suite runs it" },
+    notRun: { "etclite init": "the hosts suite runs it", "npm run pack": "the package suite runs it" },
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
@@ -60,11 +60,26 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "a watch reports past and new events": /^PUT\ngreeting\nhello\n(?:OK\n)?PUT\ngreeting\ngood morning$/m,
       "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
       "Python writes and reads the key": /^b'hello from Python'$/m,
-      "three members respond": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
+      "three members respond": /(?:^n\d +(?:leader|follower) .*\n){3}\nNo problems\./m,
+      "two members accept a write": /^OK\nMEMBER .*\nn1 .*\nn2 .*\nn3 +no response /m,
       "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
       "a user is limited to the granted permissions":
         /^Error: etcdserver: permission denied\ndenied, as expected$/m,
     },
+  },
+  {
+    // Getting started leaves a JIT build. This page restores the default build for the remaining documents.
+    path: "docs/operations/installation.md",
+    workDir: "clone",
+    script: (page) => page.take("dist/etclite --version", "--target"),
+    notRun: {
+      "tar -xzf": "the newcomer suite runs it",
+      "apt install": "needs a release, whose package the systemd suite installs",
+      ReadWritePaths: "the systemd suite runs it",
+      "skopeo copy": "needs a registry",
+      "docker load": "needs Docker",
+    },
+    expected: { "the binary names its build": /^etclite Build: /m },
   },
   {
     path: "docs/operations/clustering.md",
