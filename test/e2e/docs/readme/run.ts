@@ -48,6 +48,12 @@ const selected = select(
 
 /** Most of the time is spent in `npm test` and in downloads from npm and PyPI. */
 const minutesMax = 20;
+/** What npm, pip and Go need to reach their registries through a proxy or a mirror. */
+const downloadSettings = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) =>
+    /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|PIP_\w+|GOPROXY|(https|no)_proxy)$/i.test(name),
+  ),
+);
 const scratch = scratchDir("readme", options);
 const clone = join(scratch, "etclite");
 /** The README builds the binary in the copy. With `--only`, the repository's existing binary is used. */
@@ -76,6 +82,7 @@ async function runDocument(document: Document): Promise<void> {
   const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,
     HOME: process.env["HOME"],
+    ...downloadSettings,
     ...(postgres && { PGPORT: String(postgres.port), DATABASE_CA: postgres.caFile }),
     ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
     // etcdctl's default timeout of five seconds is too short for a busy test host.
