@@ -217,12 +217,17 @@ function roleOf({ member }: MemberState, leader: bigint): MemberSummary["role"] 
   return member!.isLearner ? "learner" : "follower";
 }
 
+/** Whether one of `members` advertises `endpoint`, which the user may have given without a scheme. */
+function isEndpointOf(members: Summary["members"], endpoint: string): boolean {
+  const urls = members.flatMap(({ clientURLs }) => clientURLs);
+  return urls.some((url) => url === endpoint || url.endsWith(`://${endpoint}`));
+}
+
 /** A member that is down or has closed its client ports has no further problem for its endpoint. */
 function countProblems(members: Summary["members"], failedEndpoints: Summary["failedEndpoints"]): number {
   const isDown = ({ role, problems }: MemberSummary) => role === "no response" && problems.length > 0;
   const down = members.filter((member) => isDown(member) || isAbsent(member));
-  const downUrls = down.flatMap(({ clientURLs }) => clientURLs);
-  const unexplained = failedEndpoints.filter(({ endpoint }) => !downUrls.includes(endpoint));
+  const unexplained = failedEndpoints.filter(({ endpoint }) => !isEndpointOf(down, endpoint));
 
   return unexplained.length + members.flatMap(({ problems }) => problems).length;
 }
@@ -247,8 +252,8 @@ function describe({ ok, verdict, members, failedEndpoints, notices }: Summary, w
   const paragraphs = problemParagraphs(members);
 
   // The advice for a port on which nothing listens would mislead here.
-  const closedUrls = members.filter(isAbsent).flatMap(({ clientURLs }) => clientURLs);
-  const unexplained = failedEndpoints.filter(({ endpoint }) => !closedUrls.includes(endpoint));
+  const absent = members.filter(isAbsent);
+  const unexplained = failedEndpoints.filter(({ endpoint }) => !isEndpointOf(absent, endpoint));
   paragraphs.push(unexplained.map(({ endpoint, error }) => `${endpoint}: ${error}`));
 
   const allRespond = members.length > 0 && members.every(({ role }) => role !== "no response");

@@ -62,6 +62,7 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
       "Python writes and reads the key": /^b'hello from Python'$/m,
       "three members respond": /(?:^n\d +(?:leader|follower) .*\n){3}\nNo problems\./m,
       "two members accept a write": /^OK\nMEMBER .*\nn1 .*\nn2 .*\nn3 +no response /m,
+      "the stopped member counts once": /^Error: 1 problem\. One more failure/m,
       "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
       "a user is limited to the granted permissions":
         /^Error: etcdserver: permission denied\ndenied, as expected$/m,
