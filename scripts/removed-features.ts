@@ -34,7 +34,7 @@ export const removedFeatures: Readonly<Record<string, Feature>> = {
   s3: { properties: ["s3", "S3Client"] },
   secrets: { properties: ["secrets"] },
   semver: { properties: ["semver"] },
-  // Bun builds the servers of node:http and node:https on `Bun.serve`.
+  // Bun builds the servers of node:http and node:https on this feature.
   serve: {
     properties: ["serve"],
     code: /^(?=.*"(?:node:)?https?"[;)])(?=.*(?:\bcreateServer\b|\bServer\d*\())/s,
