@@ -10,8 +10,11 @@ export interface Hold {
   watch(listener: () => void): () => void;
 }
 
-/** Enough for a TLS ClientHello. */
-const readBytesMax = 4096;
+/**
+ * Enough for an ordinary request. The close of a client that has given up arrives behind its request. If that
+ * close stayed unread, the write would be executed when the hold ends, and could overwrite a later one.
+ */
+const readBytesMax = 64 * 1024;
 
 /**
  * The connections that wait for a hold to end, which can take hours. Their first bytes are read, which also
