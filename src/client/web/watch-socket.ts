@@ -9,7 +9,10 @@ import { statusError, type WebRequest } from "./grpc-web.ts";
  * later.
  */
 const unreadCharactersMax = 4 * 1024 * 1024;
-/** A server that has WebSockets of its own may never respond to a handshake for another path. */
+/**
+ * Applies below a path prefix, where an application with WebSockets of its own may never respond. A member
+ * always responds, and waiting for it is better than watches that take all of the browser's connections.
+ */
 const handshakeTimeoutMs = 3_000;
 
 export class WatchSocket {
@@ -42,7 +45,8 @@ export class WatchSocket {
         call.#close();
         resolve(undefined);
       };
-      const timer = setTimeout(close, handshakeTimeoutMs);
+      const hasPrefix = new URL(url).pathname !== "/";
+      const timer = hasPrefix ? setTimeout(close, handshakeTimeoutMs) : undefined;
       socket.onclose = close;
       socket.onerror = close;
       signal.addEventListener("abort", close);
