@@ -112,12 +112,15 @@ function startWebThread(path: WorkerPath, events: EventEmitter, onData: (data: u
 }
 
 function startNodeThread(path: WorkerPath, events: EventEmitter, onData: (data: unknown) => void): Thread {
-  if ("deno" in process.versions && process.env["NODE_UNIQUE_ID"]) {
+  const isDeno = "deno" in process.versions;
+  if (isDeno && process.env["NODE_UNIQUE_ID"]) {
     throw new Error("Deno cannot start a thread while NODE_UNIQUE_ID is set: unset that variable");
   }
 
+  // Deno would need the permission to read every variable.
+  const inherited = isDeno ? {} : process.env;
   // Node passes `--watch` on in the second variable.
-  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES, ...env } = process.env;
+  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES, ...env } = inherited;
 
   // A data URL would make the thread's start a third slower on Node, and three times as slow on Deno.
   const code = workerCode?.[path];
