@@ -275,7 +275,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   shutdown.defer((graceMs) => ports.stop(graceMs));
   // Clients of a removed member must fail over immediately.
   void server.removed.then(() => ports.stop(removedGraceMs));
-  isListening = () => ports.clientPorts.isOpen;
+  isListening = () => ports.clientPorts.isOpen && config.listenClientUrls.length > 0;
   server.availability.watch(() => ports.clientPorts.setAbsence(server.availability.absence));
   fillInPorts(clientUrls, ports.clientPorts.numbers);
   registerTransportMetrics(metrics, ports.clients, logger.problems);
