@@ -4,7 +4,9 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { Hono } from "hono";
 import { compress } from "hono/compress";
+import { freePort } from "../../../test/framework/ports.ts";
 import { scratchDir } from "../../../test/framework/scratch.ts";
+import { fromBinary } from "../../codec/messages.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import { Etcd, EtcdCluster } from "./index.ts";
 import { auth, cluster } from "./methods.ts";
@@ -65,6 +67,22 @@ describe("the client port of the library", () => {
       // Without a client URL, the member would count as one that has never served.
       const { members } = await etcd.client.raw.unary(cluster.memberList, {});
       assert.deepEqual(members[0]?.clientURLs, ["http://127.0.0.1:0"]);
+    }
+  });
+
+  it("is a condition for telling a sick peer that it may close its own", slow, async () => {
+    for (const listenClientUrls of [["http://127.0.0.1:0"], []]) {
+      const url = `http://127.0.0.1:${await freePort()}`;
+      const peerUrls = {
+        listenPeerUrls: url,
+        initialAdvertisePeerUrls: url,
+        initialCluster: `default=${url}`,
+      };
+      await using etcd = await Etcd.start({ memory: true, listenClientUrls, ...peerUrls });
+      await etcd.client.kv.put("k", "v");
+
+      const report = await (await fetch(`${url}/etclite/report`)).arrayBuffer();
+      assert.equal(fromBinary("MemberState", new Uint8Array(report)).isServing, listenClientUrls.length > 0);
     }
   });
 
@@ -134,6 +152,15 @@ describe("Etcd.fetch", () => {
 
     await using listed = await Etcd.start({ memory: true, cors: "https://page.example" });
     assert.equal(await statusFrom(listed, "https://page.example"), 200);
+
+    await using wildcard = await Etcd.start({ memory: true, cors: "*" });
+    assert.equal(await statusFrom(wildcard, "https://page.example"), 403);
+  });
+
+  it("does not reveal the application's command line", slow, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    const response = await etcd.fetch(new Request("http://app.example/debug/vars"));
+    assert.deepEqual(await response.json(), {});
   });
 
   it("requires etcd's token, beside the application's credentials", slow, async () => {

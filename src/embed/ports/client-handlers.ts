@@ -120,12 +120,18 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   return { served, health };
 }
 
-/** Creates the handler of `Etcd.fetch` at its first request. Host names and TLS are the application's. */
+/**
+ * Creates the handler of `Etcd.fetch` at its first request. Host names and TLS are the application's, and so
+ * is the command line, which the variables would reveal.
+ */
 function mountedHandlerOf(config: Config, http: HttpOptions): FetchHandler {
-  const cors = config.explicit.includes("cors") ? config.cors : [];
+  // A browser adds the application's login to any page's request, so `*` would let every site use that login.
+  const cors = config.cors.filter((origin) => origin !== "*");
+  const options = { ...http, cors, hostWhitelist: [], requiresClientCertificate: false, variables: {} };
+
   let handler: FetchHandler | undefined;
   return (request, peer) => {
-    handler ??= createHttpHandler({ ...http, cors, hostWhitelist: [], requiresClientCertificate: false });
+    handler ??= createHttpHandler(options);
     return handler(request, peer);
   };
 }
