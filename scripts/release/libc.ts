@@ -8,7 +8,8 @@
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, posix } from "node:path";
-import { XzReadableStream } from "xz-decompress";
+// Node and Deno find no named export in this CommonJS bundle.
+import xz from "xz-decompress";
 import { readAr } from "./ar.ts";
 import { root } from "./paths.ts";
 import { type Entry, file, link, readTar } from "./tar.ts";
@@ -62,7 +63,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
 async function tarOf(parts: ReadonlyMap<string, Buffer>, name: string): Promise<Map<string, Entry>> {
   const part = parts.get(name);
   if (part === undefined) throw new Error(`the Debian package is missing ${name}`);
-  const stream = new XzReadableStream(new Blob([new Uint8Array(part)]).stream());
+  const stream = new xz.XzReadableStream(new Blob([new Uint8Array(part)]).stream());
   return readTar(new Uint8Array(await new Response(stream).arrayBuffer()));
 }
 
