@@ -103,6 +103,9 @@ export async function buildExecutable(
     ...configByBuild[build],
     entrypoints: [join(root, entry), ...workerPaths.map((path) => join(root, "src", path))],
     define: { ...commonDefinitions, ETCLITE_AOT: String(build !== "jit"), ...define },
+    // Only Node uses this driver. Its `require.resolve` would make the compiler embed the build directory's
+    // path.
+    external: ["*/sqlite-better.ts"],
     metafile,
     compile: { ...configByBuild[build].compile, outfile, ...(isCrossBuild && { target }) },
   };

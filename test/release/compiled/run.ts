@@ -33,7 +33,9 @@ await report.check("an unknown flag is rejected", async () => {
 });
 
 await report.check("does not contain the build directory's path", async () => {
-  assert.ok(!readFileSync(binary).includes(join(repository, "node_modules")));
+  const bytes = readFileSync(binary);
+  for (const name of ["src", "scripts", "node_modules"])
+    assert.ok(!bytes.includes(join(repository, name)), name);
 });
 
 let server = await ServerProcess.start({ binary, dir });
