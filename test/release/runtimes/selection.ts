@@ -47,14 +47,15 @@ const needsOwnProcess =
 
 /**
  * Groups neighbouring files to run in one process, because loading the modules takes longer than most files'
- * tests. Integration tests take long and wait for their servers, so they run side by side.
+ * tests. Integration tests take long and wait for their servers, so they run side by side. Several
+ * simulations in one process would exceed its time limit.
  */
 export function batchesOf(files: readonly string[]): string[][] {
   const batches: string[][] = [];
   let open: string[] = [];
   for (const file of files) {
     if (
-      /^test\/(integration|smoke)\//.test(file) ||
+      /^test\/(integration|sim|smoke)\//.test(file) ||
       needsOwnProcess.test(readFileSync(join(repository, file), "utf8"))
     ) {
       batches.push([file]);
