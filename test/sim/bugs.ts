@@ -97,7 +97,7 @@ class IgnoresItsLoss extends RawNode {
 const acksBeforeSync: InjectedBug = {
   name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 46,
+  firstSeed: 63,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {

@@ -60,7 +60,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 9,
+  firstSeed: 97,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
@@ -86,7 +86,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 48,
+  firstSeed: 56,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<StoreWatcher>();
