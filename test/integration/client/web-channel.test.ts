@@ -64,7 +64,14 @@ it("uses gRPC-web after an ignored handshake, until the endpoint fails", { timeo
 });
 
 it("waits for a slow handshake with a member's own port", { timeout: 30_000 }, async () => {
-  const open = (url: string) => WatchSocket.open({ url, headers: [], signal: new AbortController().signal });
+  const open = (url: string) =>
+    WatchSocket.open({
+      url,
+      path: watch.path,
+      timeoutMs: undefined,
+      headers: [],
+      signal: new AbortController().signal,
+    });
   const direct = open(app.url);
   const socket = latestSocket;
 
