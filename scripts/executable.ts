@@ -67,6 +67,14 @@ const configByBuild = {
 };
 export type Build = keyof typeof configByBuild;
 
+/**
+ * Only Node uses this driver, and its `require.resolve` would make the compiler embed the build directory's
+ * path. It is emptied instead of made external, which would keep 6 MB for loading code from the disk.
+ */
+const withoutFallbackDriver = {
+  [join(root, "src/lib/runtime/sqlite/sqlite-better.ts")]: "export declare function openDriver(): never;",
+};
+
 export interface BuildOptions {
   /** Bun's name of the platform. Machine code requires `canCompileAot(target)`. Default: this host's. */
   readonly target?: string;
@@ -103,9 +111,7 @@ export async function buildExecutable(
     ...configByBuild[build],
     entrypoints: [join(root, entry), ...workerPaths.map((path) => join(root, "src", path))],
     define: { ...commonDefinitions, ETCLITE_AOT: String(build !== "jit"), ...define },
-    // Only Node uses this driver. Its `require.resolve` would make the compiler embed the build directory's
-    // path.
-    external: ["*/sqlite-better.ts"],
+    files: withoutFallbackDriver,
     metafile,
     compile: { ...configByBuild[build].compile, outfile, ...(isCrossBuild && { target }) },
   };
