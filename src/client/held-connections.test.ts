@@ -70,6 +70,19 @@ describe("a hold", () => {
     await test.stop();
   });
 
+  it("does not serve a large request whose client has closed meanwhile", async () => {
+    const { test, port, untilHeld, release } = await startHeld("http");
+    const client = connect(port, "127.0.0.1").resume();
+    client.write(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 55000\r\n\r\n${"x".repeat(5_000)}`);
+    await untilHeld(1);
+    client.end("x".repeat(50_000));
+    await untilHeld(0);
+
+    release();
+    assert.equal(test.server.counters.connectionsAccepted, 0);
+    await test.stop();
+  });
+
   it("drops a connection that its client closes, and does not delay a stop", async () => {
     const { test, port, untilHeld } = await startHeld("http");
     const clients = [1, 2].map(() =>
