@@ -142,7 +142,7 @@ async function kubectlWatch(context: Context): Promise<void> {
     });
     await api.client.create(path, configMap("two"));
     await api.client.delete(`${path}/one`);
-    await eventually("kubectl shows the deletion", () => (text.match(/configmap\/one/g) ?? []).length === 2);
+    await eventually("kubectl shows the deletion", () => text.match(/configmap\/one\n/g)?.length === 2);
     assert.equal(text, "configmap/one\nconfigmap/two\nconfigmap/one\n");
   } finally {
     child.kill();
