@@ -30,6 +30,10 @@ const attemptsMax = 3;
  * transaction. A slow host takes longer for both, so its speed does not decide the verdict.
  */
 const delayShareMax = 0.2;
+/**
+ * Also the server's memory limit. By default, that limit is the host's memory, and on a large host the
+ * garbage of several earlier checks would count against the current one.
+ */
 const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const methodOf = ({ name }: Case) => name.split(" ")[0]!;
@@ -38,7 +42,12 @@ await report.check("every method has a case", () => {
   assert.deepEqual(new Set(cases.map(methodOf)), new Set(methods.keys()));
 });
 
-const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(dir, "audit.log")}`];
+const flags = [
+  "--bcrypt-cost=4",
+  "--auth-token-ttl=86400",
+  `--audit-log=${join(dir, "audit.log")}`,
+  `--memory-limit=${rssMiBMax}MiB`,
+];
 const server = await ServerProcess.ready({ binary, dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();
