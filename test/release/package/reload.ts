@@ -124,7 +124,9 @@ async function checkVite(nodeBinary: string): Promise<void> {
   const config = `const configureServer = (server) => {
   server.middlewares.use(async (_, response) => response.end(await (await server.ssrLoadModule("/counter.mjs")).visit()));
 };
-export default { plugins: [{ name: "app", configureServer }] };
+// Without this option, Vite's watcher drops a file's second change within 50 ms.
+const watch = { awaitWriteFinish: { stabilityThreshold: 100 } };
+export default { server: { watch }, plugins: [{ name: "app", configureServer }] };
 `;
   write(cwd, { "vite.config.mjs": config });
 
