@@ -31,8 +31,8 @@ const attemptsMax = 3;
  */
 const delayShareMax = 0.2;
 /**
- * Also the server's memory limit. By default, that limit is the host's memory, and on a large host the
- * garbage of several earlier checks would count against the current one.
+ * Also the server's memory limit. By default, the server sizes its caches and collects its garbage according
+ * to the host's memory, so the host would decide the verdict.
  */
 const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
