@@ -70,6 +70,8 @@ export type Build = keyof typeof configByBuild;
 /**
  * Only Node uses this driver, and its `require.resolve` would make the compiler embed the build directory's
  * path. It is emptied instead of made external, which would keep 6 MB for loading code from the disk.
+ *
+ * Only machine code needs this. In the JIT build, the absolute path would change the names of the chunks.
  */
 const withoutFallbackDriver = {
   [join(root, "src/lib/runtime/sqlite/sqlite-better.ts")]: "export declare function openDriver(): never;",
@@ -111,7 +113,7 @@ export async function buildExecutable(
     ...configByBuild[build],
     entrypoints: [join(root, entry), ...workerPaths.map((path) => join(root, "src", path))],
     define: { ...commonDefinitions, ETCLITE_AOT: String(build !== "jit"), ...define },
-    files: withoutFallbackDriver,
+    ...(build !== "jit" && { files: withoutFallbackDriver }),
     metafile,
     compile: { ...configByBuild[build].compile, outfile, ...(isCrossBuild && { target }) },
   };

@@ -44,8 +44,9 @@ function stageArchive(archive: string, dir: string): void {
   mkdirSync(doc);
   extract({ file: archive, cwd: doc, strip: 1, sync: true });
   renameSync(join(doc, "etcd"), join(dir, "etclite"));
-  // Debian requires the name `copyright`, and the README links to LICENSE.
-  cpSync(join(doc, "LICENSE"), join(doc, "copyright"));
+  // Debian requires the name `copyright`, and the README links to LICENSE. In a tree, nfpm keeps each file's
+  // modification time despite SOURCE_DATE_EPOCH.
+  cpSync(join(doc, "LICENSE"), join(doc, "copyright"), { preserveTimestamps: true });
   // The archive's unit starts with notes on manual installation.
   const unit = readFileSync(join(doc, "etclite.service"), "utf8");
   writeFileSync(
