@@ -1,37 +1,77 @@
 import assert from "node:assert/strict";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { eventually } from "../lib/testing/eventually.ts";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
+import {
+  clientPreface,
+  ErrorCode,
+  frameHeaders,
+  frameRstStream,
+  frameSettings,
+  frameWindowUpdate,
+} from "../transport/http2/protocol.ts";
+import { HeldSockets } from "../transport/listen/held-sockets.ts";
 import { testCertificates } from "../transport/testing/certificates.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { Client } from "./client.ts";
 import { status } from "./methods/maintenance.ts";
 
+const requestTimeoutMs = 7_000;
+const bytesMax = 4 * 1024 * 1024;
+
 async function startHeld(scheme: string) {
   const test = await TestServer.start();
+  const clock = new FakeClock();
   let isHeld = true;
   let notify = () => {};
   const hold = {
     applies: (isOperator: boolean) => isHeld && !isOperator,
     watch(listener: () => void) {
       notify = listener;
-      return () => {};
     },
   };
+  const held = new HeldSockets({ hold, requestTimeoutMs, bytesMax, clock });
   const { cert, key } = testCertificates.server1;
-  const [listener] = await test.server.listenAll([`${scheme}://127.0.0.1:0`], { hold, tls: { cert, key } });
+  const [listener] = await test.server.listenAll([`${scheme}://127.0.0.1:0`], { held, tls: { cert, key } });
+  const port = listener!.port!;
 
   return {
     test,
-    port: listener!.port!,
+    port,
+    clock,
     untilHeld: (count: number) => eventually(`${count} are held`, () => listener!.undecided.size === count),
+    /** Connects and sends `bytes`. */
+    send(bytes: string | Uint8Array): Socket {
+      const client = connect(port, "127.0.0.1").on("error", () => {});
+      client.write(bytes);
+      return client.resume();
+    },
+    untilRead: (bytes: number) =>
+      eventually(`${bytes} bytes are read`, () =>
+        [...listener!.undecided].some((held) => held.bytesRead === bytes),
+      ),
     release() {
       isHeld = false;
       notify();
     },
   };
 }
+
+const frame = (type: number, stream: number, ...payload: number[]) =>
+  Buffer.of(0, 0, payload.length, type, 0, 0, 0, 0, stream, ...payload);
+const preface = Buffer.concat([
+  clientPreface,
+  frame(frameSettings, 0),
+  frame(frameWindowUpdate, 0, 0, 0, 1, 1),
+]);
+const post = (bytes: number) =>
+  `POST / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes}\r\n\r\n${"x".repeat(bytes)}`;
+const requests = {
+  "HTTP/1.1": Buffer.from(post(5)),
+  "HTTP/2": Buffer.concat([preface, frame(frameHeaders, 1, 0x83, 0x86, 0x84)]),
+};
 
 describe("a hold", () => {
   for (const scheme of ["http", "https"]) {
@@ -71,15 +111,88 @@ describe("a hold", () => {
   });
 
   it("does not serve a large request whose client has closed meanwhile", async () => {
-    const { test, port, untilHeld, release } = await startHeld("http");
-    const client = connect(port, "127.0.0.1").resume();
-    client.write(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 55000\r\n\r\n${"x".repeat(5_000)}`);
+    const { test, send, untilHeld, release } = await startHeld("http");
+    const request = post(1_500_000);
+    const client = send(request.slice(0, 5_000));
     await untilHeld(1);
-    client.end("x".repeat(50_000));
+    client.end(request.slice(5_000));
     await untilHeld(0);
 
     release();
     assert.equal(test.server.counters.connectionsAccepted, 0);
+    await test.stop();
+  });
+
+  for (const [protocol, request] of Object.entries(requests)) {
+    it(`closes a connection whose ${protocol} request has timed out`, async () => {
+      const { test, clock, send, untilRead, untilHeld } = await startHeld("http");
+      send(request);
+      await untilRead(request.length);
+      await clock.advance(requestTimeoutMs);
+      await untilHeld(0);
+      await test.stop();
+    });
+
+    for (const [ageMs, served] of [
+      [requestTimeoutMs - 1, 1],
+      [requestTimeoutMs, 0],
+    ] as const) {
+      it(`serves ${served} ${protocol} request of ${ageMs} ms after a pause of the process`, async () => {
+        const { test, clock, send, untilRead, untilHeld, release } = await startHeld("http");
+        const client = send(request);
+        await untilRead(request.length);
+        clock.pause(ageMs);
+
+        release();
+        await untilHeld(0);
+        assert.equal(test.server.counters.connectionsAccepted, served);
+        client.destroy();
+        await test.stop();
+      });
+    }
+  }
+
+  it("closes a connection whose client cancels a call", async () => {
+    const { test, send, untilHeld } = await startHeld("http");
+    const client = send(requests["HTTP/2"]);
+    await untilHeld(1);
+    client.write(frame(frameRstStream, 1, 0, 0, 0, ErrorCode.cancel));
+    await untilHeld(0);
+    await test.stop();
+  });
+
+  const greetings = {
+    "a part of the HTTP/2 preface": preface.subarray(0, 2),
+    "the HTTP/2 preface": preface,
+    "the start of a TLS hello": Buffer.of(0x16, 3, 1, 2, 0, 1),
+  };
+  for (const [name, greeting] of Object.entries(greetings)) {
+    it(`keeps a connection that has sent only ${name}`, async () => {
+      const { test, clock, send, untilRead } = await startHeld("https");
+      const client = send(greeting);
+      await untilRead(greeting.length);
+      await clock.advance(1_000 * requestTimeoutMs);
+
+      client.write("I");
+      await untilRead(greeting.length + 1);
+      await test.stop();
+    });
+  }
+
+  it("closes the connection that holds the most when the memory is used up", async () => {
+    const { test, send, untilRead, untilHeld, release } = await startHeld("http");
+    const small = post(1_000);
+    let received = "";
+    const client = send(small).on("data", (chunk) => (received += chunk));
+    await untilRead(small.length);
+
+    const large = send(post(bytesMax - 500));
+    await eventually("the large request is closed", () => large.destroyed);
+    await untilHeld(1);
+
+    release();
+    await eventually("the small request is served", () => received.startsWith("HTTP/1.1"));
+    client.destroy();
     await test.stop();
   });
 

@@ -25,7 +25,7 @@ import { BufferPool, FlushQueue } from "./http2/output.ts";
 import { defaultHeaderTableBytes, ErrorCode, Http2ConnectionError } from "./http2/protocol.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream } from "./http2/stream.ts";
-import type { Hold } from "./listen/held-sockets.ts";
+import type { HeldSockets } from "./listen/held-sockets.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
@@ -102,7 +102,7 @@ export interface ListenSettings {
   /** TLS configuration for the secure URLs. */
   readonly tls?: TlsOptions | TlsGate | undefined;
   readonly reusePort?: boolean | undefined;
-  readonly hold?: Hold | undefined;
+  readonly held?: HeldSockets | undefined;
 }
 
 /** Serves gRPC and other HTTP requests on any number of sockets. See DESIGN.md in this directory. */
@@ -213,14 +213,14 @@ export class RpcServer implements AdmittingServer {
   /** Listens on several URLs: see `Listener.openAll`. May be called again once `shutdown` has resolved. */
   async listenAll(
     urls: readonly string[],
-    { tls, reusePort, hold }: ListenSettings = {},
+    { tls, reusePort, held }: ListenSettings = {},
   ): Promise<Listener[]> {
     const { timers } = this.#environment;
     this.#isStopping = false;
     this.#http1.resume();
 
     const sink = this.#createSink();
-    const options = { tls, reusePort, hold, sink, timers, admission: this.admission };
+    const options = { tls, reusePort, held, sink, timers, admission: this.admission };
     const opened = await Listener.openAll(urls, options);
     for (const listener of opened) this.#listeners.add(listener);
     return opened;

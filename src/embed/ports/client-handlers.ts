@@ -31,7 +31,7 @@ import { formatId } from "../../state/membership/member.ts";
 import { registerGauges } from "../../state/metrics/server-metrics.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../../transport/http.ts";
-import type { Hold } from "../../transport/listen/held-sockets.ts";
+import { HeldSockets, type Hold } from "../../transport/listen/held-sockets.ts";
 import { requiresClientCertificates } from "../../transport/tls/tls-settings.ts";
 import { loadProfiles, variablesOf } from "../monitoring/debug.ts";
 import { registerDiskMetrics } from "../monitoring/disk-metrics.ts";
@@ -115,7 +115,13 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     fetchMetrics: createMetricsHandler(http),
     authenticator: withRedirects(server, createAuthenticator(server)),
     records,
-    hold: holdOf(server),
+    held: new HeldSockets({
+      hold: holdOf(server),
+      requestTimeoutMs: requestTimeoutMs(server.settings),
+      // A held connection has no identity, and few others exist while the member holds them.
+      bytesMax: memoryBudgetOf(config).anonymousBytes,
+      clock: systemClock,
+    }),
   };
   return { served, health };
 }
@@ -160,10 +166,7 @@ function holdOf({ availability, caughtUp }: EtcdServer): Hold {
       if (isOperator && availability.startWait !== undefined) return false;
       return availability.holdsConnections;
     },
-    watch(listener) {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
+    watch: (listener) => void listeners.add(listener),
   };
 }
 

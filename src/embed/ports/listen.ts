@@ -37,7 +37,7 @@ export interface ClientHandlers {
   /** Per-method call statistics, for gRPC and all other protocols. */
   readonly records: CallRecords;
   /** Holds new client connections, but not those to `--listen-metrics-urls`. */
-  readonly hold?: ListenSettings["hold"];
+  readonly held?: ListenSettings["held"];
 }
 
 export interface Ports {
@@ -110,7 +110,7 @@ export async function openPorts(
   const hrefsOf = (urls: readonly EtcdUrl[]) => urls.map(({ href }) => href);
   const clientPorts = new ClientPorts({
     logger,
-    settings: { ...settings, hold: handlers.hold },
+    settings: { ...settings, held: handlers.held },
     groups: [
       { server: clients, urls: hrefsOf(config.listenClientUrls), what: "client" },
       {

@@ -6,7 +6,7 @@ import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { bind } from "./bind.ts";
 import { Handshakes } from "./handshakes.ts";
-import { HeldSockets, type Hold } from "./held-sockets.ts";
+import type { HeldSockets } from "./held-sockets.ts";
 import { IdleSockets } from "./idle-sockets.ts";
 import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
 import { addressOf, plainPeer, securePeer } from "./peer.ts";
@@ -40,7 +40,8 @@ export interface ListenerOptions {
   readonly timers: CoarseTimers;
   /** Timeout for the first bytes, both before and after the TLS handshake. Unlimited if omitted. */
   readonly prefaceTimeoutMs?: number;
-  readonly hold?: Hold | undefined;
+  /** Makes new connections wait. They also count as `undecided`. */
+  readonly held?: HeldSockets | undefined;
   /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
 }
@@ -66,8 +67,6 @@ export class Listener {
   readonly #unsubscribe: (() => void) | undefined;
   readonly #options: ListenerOptions;
   readonly #allowsPlain: boolean;
-  /** Its connections are also `undecided`. */
-  readonly #held: HeldSockets | undefined;
   /** Connections whose protocol is still unknown. */
   readonly undecided: IdleSockets;
   /** Remote addresses of those connections, saved because a closed socket no longer reports its address. */
@@ -78,7 +77,6 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.undecided = new IdleSockets(options.timers);
-    this.#held = options.hold && new HeldSockets(options.hold);
 
     this.#allowsPlain = options.addresses.some(({ secure }) => !secure);
     if (options.addresses.some(({ secure }) => secure)) {
@@ -99,7 +97,6 @@ export class Listener {
       await bind(listener.#server, options.addresses[0]!.target, options.reusePort ?? false);
     } catch (cause) {
       listener.#unsubscribe?.();
-      listener.#held?.stop();
       throw cause;
     }
 
@@ -161,7 +158,6 @@ export class Listener {
   close(): void {
     this.#server.close();
     this.#unsubscribe?.();
-    this.#held?.stop();
     this.undecided.closeAll();
   }
 
@@ -188,7 +184,7 @@ export class Listener {
   }
 
   #onConnection(socket: Socket): void {
-    const { admission } = this.#options;
+    const { admission, held } = this.#options;
     const isAdmitted = admission?.admit() ?? true;
     if (!isAdmitted) {
       socket.destroy();
@@ -201,8 +197,8 @@ export class Listener {
     // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});
 
-    if (this.#held === undefined) this.#serveInTurn(socket);
-    else this.#held.pass(socket, (first) => this.#serveInTurn(socket, first));
+    if (held === undefined) this.#serveInTurn(socket);
+    else held.pass(socket, (first) => this.#serveInTurn(socket, first));
   }
 
   #serveInTurn(socket: Socket, read?: Buffer): void {

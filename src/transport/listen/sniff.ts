@@ -14,7 +14,7 @@ const maxRequestLineBytes = 8 * 1024;
  * Returns undefined if more bytes are needed, and "unknown" if no protocol matches. etcd's multiplexer
  * silently closes such connections.
  */
-function recognize(first: Buffer): Protocol | "unknown" | undefined {
+export function recognize(first: Buffer): Protocol | "unknown" | undefined {
   if (first[0] === tlsHandshakeRecord) return "tls";
   const start = first.toString("latin1", 0, http2Start.length);
   if (start === http2Start) return "http2";
