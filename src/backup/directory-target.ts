@@ -5,6 +5,7 @@
 import { lstatSync } from "node:fs";
 import { access, chmod, chown, constants, link, lstat, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
+import { createCallQueue } from "../lib/call-queue.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { NewFile } from "../lib/runtime/disk/new-file.ts";
 import { existingDir } from "../lib/runtime/files/exists.ts";
@@ -32,17 +33,8 @@ const misconfiguredCodes: readonly unknown[] = ["EACCES", "EPERM", "EROFS", "ENO
 
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
-let lastCall: Promise<unknown> = Promise.resolve();
-
-/**
- * Runs one call at a time in the whole process. On a hung network file system each call occupies a thread of
- * the pool, which has two on a small host, and the WAL needs the other.
- */
-export function enqueue<T>(call: () => Promise<T>): Promise<T> {
-  const result = lastCall.then(call);
-  lastCall = result.catch(() => {});
-  return result;
-}
+/** Runs one call at a time in the whole process, because the directory may be on a share that hangs. */
+export const enqueue = createCallQueue();
 
 export class DirectoryTarget implements BackupTarget {
   readonly location: string;

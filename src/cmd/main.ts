@@ -5,6 +5,7 @@ import { ignoreHarmlessSignals } from "../lib/runtime/process/harmless-signals.t
 import { recordInheritedFds } from "../lib/runtime/process/inherited-fds.ts";
 import { restartWithinReservationLimit } from "../lib/runtime/process/reservation-limit.ts";
 import { exitProcess, keepOutputsBlocking, writeAll } from "../lib/runtime/process/stdio.ts";
+import { enlargeThreadPool } from "../lib/runtime/process/thread-pool.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
@@ -118,6 +119,7 @@ async function startServer(args: readonly string[], isNamed: boolean): Promise<n
     return handleHelpOrUnknownCommand(args, output, start);
   }
 
+  await enlargeThreadPool();
   const { runServer } = await import("./run-server.ts");
   // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,
   // expect only log lines.

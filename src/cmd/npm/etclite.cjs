@@ -13,10 +13,21 @@ function rankOf(text) {
   return major * 1e6 + minor * 1e3 + patch;
 }
 
+// See lib/runtime/process/thread-pool.ts. Node reads the variable at the first call, and children must not
+// inherit it.
+function enlargeThreadPool() {
+  if (process.env.UV_THREADPOOL_SIZE) return;
+
+  process.env.UV_THREADPOOL_SIZE = "32";
+  require("node:fs").stat(__filename, () => {});
+  delete process.env.UV_THREADPOOL_SIZE;
+}
+
 if (rankOf(version) < rankOf(oldest)) {
   process.stderr.write(`etclite needs ${title} ${oldest} or newer, and this is ${title} ${version}.\n`);
   process.exitCode = 1;
 } else {
+  if (title === "Node") enlargeThreadPool();
   // A separate file, because old Node versions cannot parse `import()`.
   require("./start.cjs");
 }

@@ -280,13 +280,15 @@ function namesIn(socket: TLSSocket | undefined): LogFields {
  * symlink.
  */
 async function fingerprintOf(settings: TlsSettings): Promise<string> {
-  const parts = filesOf(settings).map(async (path) => {
+  const parts: unknown[] = [settings.issueVersion?.()];
+  // One call at a time, so that a share that hangs occupies only one thread.
+  for (const path of filesOf(settings)) {
     try {
       const { dev, ino, size, mtimeNs, ctimeNs } = await stat(path, { bigint: true });
-      return [dev, ino, size, mtimeNs, ctimeNs].join(":");
+      parts.push([dev, ino, size, mtimeNs, ctimeNs].join(":"));
     } catch (cause) {
-      return String((cause as { code?: string }).code);
+      parts.push((cause as { code?: string }).code);
     }
-  });
-  return [settings.issueVersion?.(), ...(await Promise.all(parts))].join(" ");
+  }
+  return parts.join(" ");
 }
