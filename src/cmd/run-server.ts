@@ -13,21 +13,26 @@ import { loadConfig } from "../config/load.ts";
 import { formatMebibytes } from "../config/memory-budget.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf, toError } from "../lib/caught.ts";
-import { createLogger, type Logger, type RootLogger, withStatus } from "../lib/logger.ts";
+import { type Logger, withStatus } from "../lib/logger.ts";
 import { describeAccessError } from "../lib/runtime/files/access-error.ts";
-import { type LogOutput, openLogOutput } from "../lib/runtime/logs/log-output.ts";
+import { openLogOutput } from "../lib/runtime/logs/log-output.ts";
 import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import { reservationLimit } from "../lib/runtime/process/reservation-limit.ts";
 import { writeAll } from "../lib/runtime/process/stdio.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { openSystemdService } from "../lib/runtime/systemd/systemd-service.ts";
-import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
+import { waitAtMost } from "../lib/wait-at-most.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
 import { banner, consoleUrl } from "./banner.ts";
+import { openServerLog, type ServerLog } from "./server-log.ts";
 import { type Stop, untilStopped } from "./until-stopped.ts";
 
-const localZone = await openLocalZone();
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
+/**
+ * How long a stop waits for a start, which may be blocked by a share with the certificates. A start can be
+ * killed at any point, and SIGTERM ends one of etcd at once.
+ */
+const unstartedStopMs = 5_000;
 
 /**
  * Runs the server and resolves to the exit status. With `showsUrls`, the client and console URLs are printed
@@ -71,9 +76,9 @@ async function reportInvalidConfig(
   logging: LoggingSettings | undefined,
   status: number,
 ): Promise<number> {
-  const { logger, output } = openLog(logging ?? plainLogging) ?? mustOpen(plainLogging);
-  announce(logger, args, notices);
-  await output.close();
+  const log = await openServerLog(logging ?? plainLogging).catch(() => openServerLog(plainLogging));
+  announce(log.logger, args, notices);
+  await log.close();
   return status;
 }
 
@@ -83,19 +88,14 @@ async function start(
   notices: readonly Notice[],
   showsUrls: boolean,
 ): Promise<number> {
-  const opened = openLog(config.logging, (reason) => {
-    const { logger, output } = mustOpen(plainLogging);
-    announce(logger, args, []);
-    const source = config.locations.logOutputs;
-    logger.warn("failed to verify flags", { error: source === undefined ? reason : `${source}: ${reason}` });
-    output.flushSync();
-  });
-  if (!opened) return 1;
-  const { logger, output } = opened;
+  const log = await openServerLog(config.logging).catch((error) => reportUnusableLog(args, config, error));
+  if (log === undefined) return 1;
+
+  const { logger, output } = log;
   // Flush buffered lines if the process exits abruptly.
   process.once("exit", () => output.flushSync());
   announce(logger, args, notices);
-  warnOfReservationLimit(logger, output);
+  warnOfReservationLimit(log);
 
   // If the event loop ran empty, status 0 would look like a removal, and systemd would not restart the
   // member.
@@ -109,7 +109,7 @@ async function start(
     if (!showsUrls) return;
     if (isatty(2)) {
       await output.flush();
-      openLogOutput(["stderr"]).write(banner(config, clientPorts), false);
+      (await openLogOutput(["stderr"])).write(banner(config, clientPorts), false);
       return;
     }
     const url = consoleUrl(config, clientPorts);
@@ -117,7 +117,7 @@ async function start(
   });
   // After a failure, the log must end with its cause.
   if (status === 0) logger.flushSummaries();
-  await output.close();
+  await log.close();
 
   if (service !== undefined && status === 0) await stop.raiseAgain();
   return status;
@@ -131,8 +131,21 @@ async function serve(
   onReady: (clientPorts: readonly number[]) => void,
 ): Promise<number> {
   const { runMember } = await import("../embed/run-member.ts");
+  let hasStarted = false;
+  const running = runMember({
+    config,
+    logger,
+    signal: stop.signal,
+    onReady(clientPorts) {
+      hasStarted = true;
+      onReady(clientPorts);
+    },
+    onFatal: stop.fatal,
+  });
+
   try {
-    await runMember({ config, logger, signal: stop.signal, onReady, onFatal: stop.fatal });
+    await Promise.race([running, stop.requested]);
+    await (hasStarted ? running : waitAtMost(systemClock, unstartedStopMs, running));
     return stop.signal.aborted ? await stop.requested : 0;
   } catch (cause) {
     // After a fatal error, the shutdown usually fails for the same reason. The log must end with the first
@@ -161,40 +174,25 @@ function describeStartError(error: unknown): string {
   return `cannot access ${deniedPath}: ${describeAccessError(error, deniedPath)}`;
 }
 
-interface OpenLog {
-  readonly logger: RootLogger;
-  readonly output: LogOutput;
-}
+async function reportUnusableLog(
+  args: readonly string[],
+  config: Config,
+  error: unknown,
+): Promise<undefined> {
+  const { logger, close } = await openServerLog(plainLogging);
+  announce(logger, args, []);
 
-function openLog(logging: LoggingSettings, onFailure?: (reason: string) => void): OpenLog | undefined {
-  try {
-    return mustOpen(logging);
-  } catch (cause) {
-    onFailure?.((cause as Error).message);
-    return undefined;
-  }
-}
-
-function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLog {
-  const onDropped = (lines: number) => logger.warn("dropped log lines", { lines });
-  const output = openLogOutput(outputs, onDropped, rotation);
-  const logger = createLogger({
-    sink: output,
-    wallMs: preciseWallMs,
-    zone: localZone,
-    clock: systemClock,
-    level,
-    format,
-    caller: "server",
-  });
-  return { logger, output };
+  const source = config.locations.logOutputs;
+  const reason = messageOf(error);
+  logger.warn("failed to verify flags", { error: source === undefined ? reason : `${source}: ${reason}` });
+  await close();
 }
 
 /**
  * The runtime's errors at the limit, such as "Failed to spawn worker thread", do not mention it, and most
  * cannot be caught.
  */
-function warnOfReservationLimit(logger: Logger, output: LogOutput): void {
+function warnOfReservationLimit({ logger, output }: ServerLog): void {
   const limit = reservationLimit();
   if (limit === undefined) return;
 

@@ -1,6 +1,7 @@
 /** Turns signals and fatal errors into a shutdown request. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../lib/logger.ts";
+import { exitProcess } from "../lib/runtime/process/stdio.ts";
 
 export interface Stop {
   /** Resolves to the exit status when shutdown is requested. */
@@ -40,7 +41,7 @@ export function untilStopped(logger: Logger): Stop {
   const onSignal = (signal: NodeJS.Signals) => {
     if (first !== undefined) {
       // A second signal forces an immediate exit.
-      if (performance.now() - first.atMs > duplicateSignalWindowMs) process.exit(1);
+      if (performance.now() - first.atMs > duplicateSignalWindowMs) exitProcess(1);
       return;
     }
     first = { signal, atMs: performance.now() };

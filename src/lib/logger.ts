@@ -71,7 +71,9 @@ export interface Logger {
 
 /** A destination for log lines. */
 export interface LogSink {
-  /** Writes a line that includes its newline. If `urgent`, flushes it before returning. Never throws. */
+  /**
+   * Writes a line that includes its newline. An `urgent` line is kept when others are dropped. Never throws.
+   */
   write(line: string, urgent: boolean): void;
 }
 

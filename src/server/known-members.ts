@@ -24,6 +24,9 @@ export interface MembersRecord {
   readonly members: readonly KnownMember[];
 }
 
+/** How long a stop waits for a record. Its directory may be on a share that does not respond. */
+export const recordWaitMs = 3_000;
+
 type RecordOwner = Pick<Config, "name" | "clusterSecretFile" | "initialClusterToken">;
 
 /**

@@ -8,7 +8,9 @@ import { ConfigError } from "../../config/config.ts";
 import { loadValid } from "../../config/testing/load.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
-import { denialPathOf, openAudit } from "./audit.ts";
+import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { openAudit } from "./audit.ts";
+import { denialPathOf } from "./audit-files.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-audit-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -18,7 +20,7 @@ const call = { path: "/etcdserverpb.KV/Put", peer: { address: "10.0.0.7:4711" },
 
 async function open(...args: string[]) {
   const metrics = new Metrics();
-  const { log, close } = (await openAudit((await loadValid({ args })).config, metrics))!;
+  const { log, close } = (await openAudit((await loadValid({ args })).config, metrics, silentLogger))!;
   /** Writes `count` lines of about 1 KB each. */
   const write = (count: number) => {
     for (let i = 0; i < count; i++)
@@ -31,7 +33,7 @@ async function open(...args: string[]) {
 
 describe("the file of --audit-log", () => {
   it("is not created without the flag", async () => {
-    assert.equal(await openAudit((await loadValid({})).config, new Metrics()), undefined);
+    assert.equal(await openAudit((await loadValid({})).config, new Metrics(), silentLogger), undefined);
   });
 
   it("records the number of dropped lines", async () => {
@@ -94,7 +96,7 @@ describe("the file of --audit-log", () => {
 
   it("is named in the error if it cannot be opened", async () => {
     const { config } = await loadValid({ args: [`--audit-log=${dir}`] });
-    const wrong = () => openAudit(config, new Metrics());
+    const wrong = () => openAudit(config, new Metrics(), silentLogger);
     await assert.rejects(
       wrong,
       (error) => error instanceof ConfigError && /--audit-log: .*is a directory/.test(error.message),

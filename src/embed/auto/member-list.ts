@@ -4,6 +4,7 @@ import { messageOf } from "../../lib/caught.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import {
   applyEdits,
   hasMember,
@@ -14,6 +15,7 @@ import {
   mergeMembers,
   readMembersRecord,
   recordsMembers,
+  recordWaitMs,
   writeMembersRecord,
 } from "../../server/known-members.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -71,13 +73,13 @@ export class MemberList {
     this.#update();
   }
 
-  /** Resolves when no write is in progress. */
+  /** Resolves when no write is in progress, or the directory has not responded for a few seconds. */
   async stop(): Promise<void> {
     this.#followed?.unwatch();
     this.#followed = undefined;
     this.#retry?.cancel();
     this.#retry = undefined;
-    await this.#writing;
+    if (this.#writing !== undefined) await waitAtMost(systemClock, recordWaitMs, this.#writing);
   }
 
   #update(): void {

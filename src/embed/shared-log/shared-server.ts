@@ -20,7 +20,7 @@ export async function createSharedServer(options: SharedServerOptions): Promise<
   const { state, connect } = await openSharedMember({ ...options, logger: logger.at("shared-log") });
   const { appliedIndex, revision } = stores.current.position;
   if (prepared.isNew) audit?.segmentStarts(unknownStart);
-  else await audit?.segmentResumes(revision + Math.max(0, prepared.endIndex - appliedIndex));
+  else audit?.segmentResumes(revision + Math.max(0, prepared.endIndex - appliedIndex));
   const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
   const settings = { ...options.settings, isStoreCache: true };
   return new EtcdServer(

@@ -18,7 +18,7 @@ import type { ProposedRequest, RequestKind, RequestOrigin } from "../../state/re
 import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-json.ts";
-import { parseRecord, unknownStart } from "./search/segments.ts";
+import { unknownStart } from "./search/segments.ts";
 
 export interface AuditLogOptions {
   /** Writes one line, including its line feed, without blocking. */
@@ -30,6 +30,8 @@ export interface AuditLogOptions {
   readonly writeDenial?: (line: string) => void;
   /** Prepares a new file for a segment that starts at `revision`. Returns whether it needs a marker. */
   readonly startFile?: (revision: number) => boolean;
+  /** Returns the last revision that the log had when it was opened, if the output is searchable. */
+  readonly lastRevision?: () => number | undefined;
   /** Unix time in milliseconds. */
   readonly wallMs: () => number;
   /**
@@ -81,13 +83,11 @@ export class AuditLog {
 
   /**
    * Starts a segment if the log is ahead of the data directory, which was then replaced by an earlier copy.
-   * Never rejects.
    * @param revisionMax An upper bound of the revision that the data directory's own entries reach.
    */
-  async segmentResumes(revisionMax: number): Promise<void> {
-    const lines = await this.linesAt([]).catch(() => []);
-    const last = parseRecord(lines.at(-1) ?? "{}");
-    if ((last?.revision ?? 0) > revisionMax) this.segmentStarts(unknownStart);
+  segmentResumes(revisionMax: number): void {
+    const lastRevision = this.#options.lastRevision?.() ?? 0;
+    if (lastRevision > revisionMax) this.segmentStarts(unknownStart);
   }
 
   /**

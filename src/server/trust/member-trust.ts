@@ -18,6 +18,7 @@ import {
 } from "../../transport/tls/cluster-secret.ts";
 import type { LocalTrust, TrustHost } from "../auth/authentication.ts";
 import { isVouchedFor } from "../auth/token-endorsement.ts";
+import { recordWaitMs } from "../known-members.ts";
 import { mergeRecords, type TrustRecords } from "./trust-record.ts";
 
 const retirementProblem = {
@@ -125,9 +126,9 @@ export class MemberTrust implements LocalTrust {
     return waitAtMost(this.#options.clock, backupWaitMs, learned);
   }
 
-  /** Resolves when the host's record is current. */
+  /** Resolves when the host's record is current, or its directory has not responded for a few seconds. */
   async stop(): Promise<void> {
-    await this.record();
+    await waitAtMost(this.#options.clock, recordWaitMs, this.record());
     this.#isStopped = true;
   }
 

@@ -1,10 +1,22 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync, spawn } from "node:child_process";
+import {
+  closeSync,
+  constants,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { openLogOutput, queuedBytesMax } from "./log-output.ts";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { eventually } from "../../testing/eventually.ts";
+import { type LogOutput, openLogOutput, queuedBytesMax } from "./log-output.ts";
 
 describe("log output", () => {
   let dir = "";
@@ -16,12 +28,12 @@ describe("log output", () => {
   it("appends lines to a file in order", async () => {
     const path = join(dir, "ordered.log");
     writeFileSync(path, "before\n");
-    const output = openLogOutput([path]);
+    const output = await openLogOutput([path]);
     for (let i = 0; i < 1_000; i++) {
       output.write(`line ${i}\n`, false);
       if (i % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    await output.close();
+    await output.close(60_000);
     const lines = readFileSync(path, "utf8").split("\n");
     assert.deepEqual(lines, ["before", ...Array.from({ length: 1_000 }, (_, i) => `line ${i}`), ""]);
     assert.equal(output.droppedLines, 0);
@@ -29,28 +41,98 @@ describe("log output", () => {
 
   it("writes to several outputs", async () => {
     const paths = [join(dir, "a.log"), join(dir, "b.log")];
-    const output = openLogOutput(paths);
+    const output = await openLogOutput(paths);
     output.write("é\n", false);
     await output.flush();
     assert.deepEqual(
       paths.map((path) => readFileSync(path, "utf8")),
       ["é\n", "é\n"],
     );
-    await output.close();
+    await output.close(60_000);
   });
 
-  it("writes an urgent line synchronously", () => {
-    const path = join(dir, "urgent.log");
-    const output = openLogOutput([path]);
+  it("writes the buffered lines synchronously for a process that cannot wait", async () => {
+    const path = join(dir, "exit.log");
+    const output = await openLogOutput([path]);
     output.write("first\n", false);
-    output.write("last\n", true);
+    output.write("last\n", false);
+    output.flushSync();
     assert.equal(readFileSync(path, "utf8"), "first\nlast\n");
+    await output.close(60_000);
+    assert.equal(readFileSync(path, "utf8"), "first\nlast\n");
+  });
+
+  it("creates the file again after it has been renamed", async () => {
+    const path = join(dir, "moved.log");
+    const output = await openLogOutput([path]);
+    renameSync(path, `${path}.1`);
+    output.write("next\n", false);
+    await output.close(60_000);
+    assert.equal(readFileSync(path, "utf8"), "next\n");
+  });
+
+  it("keeps the urgent lines and the last batch of a backlog, after the report", async () => {
+    const path = join(dir, "backlog.log");
+    const onDropped = (lines: number) => output.write(`dropped ${lines}\n`, false);
+    const output: LogOutput = await openLogOutput([path], { onDropped, batchBytesMax: 4 });
+    output.write(`${"x".repeat(queuedBytesMax)}\n`, false);
+    output.write("over the limit\n", false);
+    for (const line of ["fatal\n", "a\n", "b\n"]) output.write(line, true);
+    output.dropBacklog();
+    assert.equal(await output.close(60_000), 0);
+    assert.equal(readFileSync(path, "utf8"), "dropped 2\nfatal\na\nb\n");
+  });
+
+  const needsFifo = { skip: process.platform === "win32" && "needs a FIFO" };
+
+  /** Opens a FIFO as an output, and fills it. Nothing reads from it until `readUntil` is called. */
+  async function openStalled(name: string) {
+    const path = join(dir, name);
+    execFileSync("mkfifo", [path]);
+    const reader = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
+    const onDropped = (lines: number) => output.write(`dropped ${lines}\n`, false);
+    const output: LogOutput = await openLogOutput([path], { onDropped });
+
+    let text = "";
+    const buffer = Buffer.alloc(1024 * 1024);
+    const readUntil = (end: string) =>
+      eventually(`the output ends with ${end}`, () => {
+        try {
+          for (;;) text += buffer.toString("utf8", 0, readSync(reader, buffer));
+        } catch {
+          return text.endsWith(end);
+        }
+      });
+
+    output.write(`${"x".repeat(2 * buffer.length)}\n`, false);
+    for (let iteration = 0; iteration < 2; iteration++) await nextIteration();
+    return { output, readUntil, close: () => closeSync(reader) };
+  }
+
+  it("reports the lines that a stalled reader has caused to be dropped", needsFifo, async () => {
+    const { output, readUntil, close } = await openStalled("resumed");
+    output.write(`${"y".repeat(queuedBytesMax)}\n`, false);
+    for (let i = 0; i < 7; i++) output.write("lost\n", false);
+
+    await readUntil("y\ndropped 7\n");
+    assert.equal(await output.close(60_000), 0);
+    close();
+  });
+
+  it("closes without a stalled reader, and counts what is left", needsFifo, async () => {
+    const { output, readUntil, close } = await openStalled("abandoned");
+    output.write("waiting\n", true);
+    output.flushSync();
+    assert.equal(await output.close(1), 2);
+
+    await readUntil("x\n");
+    close();
   });
 
   it("drops, counts and reports lines beyond the buffer limit", async () => {
     const path = join(dir, "full.log");
     const reported: number[] = [];
-    const output = openLogOutput([path], (lines) => reported.push(lines));
+    const output = await openLogOutput([path], { onDropped: (lines) => reported.push(lines) });
     const line = `${"x".repeat(1023)}\n`;
     const fitting = queuedBytesMax / line.length;
     // Nothing is written before the next event-loop iteration.
@@ -60,14 +142,14 @@ describe("log output", () => {
     assert.deepEqual(reported, [7]);
     assert.equal(readFileSync(path, "utf8").length, queuedBytesMax);
     output.write("accepted again\n", false);
-    await output.close();
+    await output.close(60_000);
     assert.equal(output.droppedLines, 7);
     assert.match(readFileSync(path, "utf8"), /accepted again\n$/);
   });
 
-  it("throws etcd's error for a file that cannot be opened", () => {
+  it("throws etcd's error for a file that cannot be opened", async () => {
     const path = join(dir, "no", "such.log");
-    assert.throws(() => openLogOutput(["stderr", path]), {
+    await assert.rejects(openLogOutput(["stderr", path]), {
       message: `open sink "${path}": open ${path}: no such file or directory`,
     });
   });
@@ -84,12 +166,12 @@ describe("log output", () => {
       `import { statSync, truncateSync } from "node:fs";
        import { openLogOutput } from ${JSON.stringify(module)};
        const path = ${JSON.stringify(path)};
-       const output = openLogOutput([path]);
+       const output = await openLogOutput([path]);
        output.write(("x".repeat(99) + "\\n").repeat(20), false);
        await output.flush();
        truncateSync(path, statSync(path).size - 10);
        output.write("next\\n", false);
-       await output.close();`,
+       await output.close(60_000);`,
     );
     const limited = ["-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh"];
     const child = spawn("sh", [...limited, process.execPath, ...runtimeArguments(), script], {
@@ -107,7 +189,7 @@ describe("log output", () => {
     writeFileSync(
       script,
       `import { openLogOutput } from ${JSON.stringify(module)};
-       const output = openLogOutput(["stdout"]);
+       const output = await openLogOutput(["stdout"]);
        for (let i = 0; i < 2000; i++) output.write("x".repeat(1023) + "\\n", false);
        await output.flush();
        for (let i = 0; i < 10; i++) output.write("more\\n", true);

@@ -1,294 +1,244 @@
 /**
  * Writes log lines to stderr, stdout or files, in order and without blocking the event loop. Lines are
  * buffered during a write and sent with the next one. If the reader is too slow (a suspended terminal, a full
- * pipe), lines are dropped and counted, so that memory and latency stay bounded.
+ * pipe, a share that does not respond), lines are dropped and counted, so that memory and latency stay
+ * bounded.
  */
-import { closeSync, openSync, write, writeSync } from "node:fs";
+import { stat } from "node:fs/promises";
+import { resolve } from "node:path";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { errnoMessage } from "../../errno-message.ts";
 import type { LogSink } from "../../logger.ts";
+import { waitAtMost } from "../../wait-at-most.ts";
+import { systemClock } from "../system-clock.ts";
 import { preciseWallMs } from "../wall-clock.ts";
+import { type LogFile, openRegularFile, openSpecialFile, standardStream } from "./log-file.ts";
 import { type LogRotation, RotatingFile } from "./rotating-file.ts";
 
-/** Buffer limit per output. Further lines are dropped. */
+/** Buffer limit per output. Further lines are dropped, unless they are urgent. */
 export const queuedBytesMax = 4 * 1024 * 1024;
-/** Total time for which `flushSync` retries an output that is not accepting data. */
-const flushSyncMsMax = 1_000;
-const retryMs = 5;
-const lineFeed = 10;
+
+export interface LogOutputOptions {
+  /** Called with the number of dropped lines once their output has caught up. It may itself log. */
+  readonly onDropped?: (lines: number) => void;
+  /** Applies to the outputs that are regular files. */
+  readonly rotation?: LogRotation | undefined;
+  /** The size in bytes at which a write takes no further line. Unlimited if omitted. */
+  readonly batchBytesMax?: number;
+}
 
 export interface LogOutput extends LogSink {
-  /** Total number of dropped lines. */
+  /** Total number of dropped lines. All lines of a write that has failed count. */
   readonly droppedLines: number;
   /** Resolves when all buffered lines have been written or dropped. */
   flush(): Promise<void>;
-  /** Like `flush`, but blocks. For use at process exit. */
+  /**
+   * Like `flush`, but blocks. For a process that cannot wait. It skips the outputs with a write in flight,
+   * which may have stalled.
+   */
   flushSync(): void;
-  /** Starts a new file in each output that rotates. Call it only while no write is in progress. */
+  /** Drops the buffered lines, apart from the urgent ones and the last batch, and reports that. */
+  dropBacklog(): void;
+  /** Makes the next write start a new file in each output that rotates. */
   rotate(): void;
-  /** Flushes, then closes the files. */
-  close(): Promise<void>;
+  /**
+   * Flushes for at most `timeoutMs`, drops the rest, and closes the files. Resolves to the number of dropped
+   * lines that `onDropped` has not been called for. Never rejects.
+   */
+  close(timeoutMs: number): Promise<number>;
 }
 
 /**
- * Opens `outputs`: "stderr", "stdout", or paths of files to append to. Once writing succeeds again after
- * lines were dropped, `onDropped` is called with their number; it may itself log.
+ * Opens `outputs`: "stderr", "stdout", or paths of files to append to.
  * @throws Error with etcd's message if a file cannot be opened.
  */
-export function openLogOutput(
+export async function openLogOutput(
   outputs: readonly string[],
-  onDropped?: (lines: number) => void,
-  rotation?: LogRotation,
-): LogOutput {
+  options: LogOutputOptions = {},
+): Promise<LogOutput> {
   const queues: FileQueue[] = [];
   for (const output of outputs) {
     try {
-      queues.push(openQueue(output, onDropped, rotation));
+      queues.push(new FileQueue(await openFile(output, options.rotation), options));
     } catch (cause) {
-      for (const queue of queues) queue.closeSync();
-      throw new Error(`open sink "${output}": open ${output}: ${reason(cause)}`);
+      for (const queue of queues) queue.close();
+      throw new Error(`open sink "${output}": open ${output}: ${errnoMessage(cause)}`);
     }
   }
+
+  const flush = async () => {
+    await Promise.all(queues.map((queue) => queue.flush()));
+  };
   return {
     get droppedLines() {
       return queues.reduce((sum, queue) => sum + queue.droppedLines, 0);
     },
     write(line, urgent) {
-      for (const queue of queues) queue.push(line);
-      if (urgent) for (const queue of queues) queue.flushSync();
+      for (const queue of queues) queue.push(line, urgent);
     },
-    async flush() {
-      await Promise.all(queues.map((queue) => queue.flush()));
-    },
+    flush,
     flushSync() {
       for (const queue of queues) queue.flushSync();
+    },
+    dropBacklog() {
+      for (const queue of queues) queue.dropBacklog();
     },
     rotate() {
       for (const queue of queues) queue.rotate();
     },
-    async close() {
-      await Promise.all(queues.map((queue) => queue.close()));
+    async close(timeoutMs) {
+      await waitAtMost(systemClock, timeoutMs, flush());
+      for (const queue of queues) queue.close();
+      return queues.reduce((sum, queue) => sum + queue.unreportedLines, 0);
     },
   };
 }
 
-function openQueue(
-  output: string,
-  onDropped: ((lines: number) => void) | undefined,
-  rotation: LogRotation | undefined,
-): FileQueue {
-  if (output === "stderr") return new FileQueue({ fd: 2 }, onDropped);
-  if (output === "stdout") return new FileQueue({ fd: 1 }, onDropped);
-  const path = output.replace(/^file:\/\//, "");
-  if (rotation) return new FileQueue(new RotatingFile(path, rotation, preciseWallMs), onDropped);
-  const fd = openSync(path, "a", 0o666);
-  return new FileQueue({ fd, close: () => closeSync(fd) }, onDropped);
+async function openFile(output: string, rotation: LogRotation | undefined): Promise<LogFile> {
+  if (output === "stderr") return standardStream(2);
+  if (output === "stdout") return standardStream(1);
+
+  // An application can change its working directory.
+  const path = resolve(output.replace(/^file:\/\//, ""));
+  // If the file cannot be examined, opening it reports why.
+  const found = await stat(path).catch(() => undefined);
+  if (found !== undefined && !found.isFile()) return openSpecialFile(path);
+
+  return rotation ? RotatingFile.open(path, rotation, preciseWallMs) : openRegularFile(path);
 }
 
-/** The destination of a queue. */
-interface LogFile {
-  readonly fd: number;
-  /** Absent for stdout and stderr, which must stay open. */
-  readonly close?: () => void;
-}
-
-function reason(cause: unknown): string {
-  const { code, message } = cause as NodeJS.ErrnoException;
-  if (code === "ENOENT") return "no such file or directory";
-  if (code === "EACCES") return "permission denied";
-  if (code === "EISDIR") return "is a directory";
-  return message;
-}
-
-/** Buffers lines for one file descriptor, with at most one write in flight. */
+/** Buffers the lines for one file, with at most one write in flight. */
 class FileQueue {
   droppedLines = 0;
   readonly #file: LogFile;
-  readonly #onDropped: ((lines: number) => void) | undefined;
+  readonly #options: LogOutputOptions;
   #waiting: string[] = [];
+  /** Counts characters: a cheap and close estimate, because logs are almost entirely ASCII. */
   #waitingBytes = 0;
-  /** The bytes of the write in progress. */
-  #current: Buffer | undefined;
-  /** Set while `#current` waits to be retried after EAGAIN. */
-  #retry: NodeJS.Timeout | undefined;
-  #scheduled = false;
-  #reported = 0;
-  #broken = false;
-  /** The descriptor of a file whose last line may be incomplete. */
-  #partialLineFd: number | undefined;
-  #idle: (() => void)[] = [];
+  readonly #urgentLines = new Set<string>();
+  /** The number of lines in the write that is in flight. */
+  #writingLines = 0;
+  /** Set while lines are waiting or being written. Never rejects. */
+  #draining: Promise<void> | undefined;
+  #reportedLines = 0;
+  /** A failed write, as on a full disk, may have left an incomplete line. */
+  #hasFailed = false;
+  #isClosed = false;
 
-  constructor(file: LogFile, onDropped: ((lines: number) => void) | undefined) {
+  constructor(file: LogFile, options: LogOutputOptions) {
     this.#file = file;
-    this.#onDropped = onDropped;
+    this.#options = options;
   }
 
-  push(line: string): void {
-    if (this.#broken || this.#waitingBytes >= queuedBytesMax) {
+  get unreportedLines(): number {
+    return this.droppedLines - this.#reportedLines;
+  }
+
+  push(line: string, isUrgent: boolean): void {
+    const isFull = this.#waitingBytes >= queuedBytesMax && !isUrgent;
+    if (this.#isClosed || isFull) {
       this.droppedLines++;
       return;
     }
+
+    if (isUrgent) this.#urgentLines.add(line);
     this.#waiting.push(line);
-    // A cheap and close estimate, because logs are almost entirely ASCII.
     this.#waitingBytes += line.length;
-    if (this.#scheduled || this.#current !== undefined) return;
-    this.#scheduled = true;
-    setImmediate(() => {
-      this.#scheduled = false;
-      this.#writeNext();
-    });
+    this.#draining ??= this.#drain();
   }
 
-  flush(): Promise<void> {
-    if (this.#broken || (this.#current === undefined && this.#waiting.length === 0)) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
-  }
-
-  async close(): Promise<void> {
-    await this.flush();
-    this.closeSync();
-  }
-
-  rotate(): void {
-    if (this.#file instanceof RotatingFile) this.#file.rotate();
-  }
-
-  closeSync(): void {
-    this.#file.close?.();
-    this.#broken = true;
+  async flush(): Promise<void> {
+    await this.#draining;
   }
 
   flushSync(): void {
-    if (this.#broken) return;
-    let rest = this.#take();
-    if (this.#retry !== undefined) {
-      // No write is in flight, so take over the bytes that were waiting for a retry.
-      clearTimeout(this.#retry);
-      rest = Buffer.concat([this.#current as Buffer, rest]);
-      this.#finish();
-    } else if (this.#current !== undefined) {
-      // A write is in the thread pool and cannot be awaited here. Give it time to finish instead of writing
-      // it twice.
-      sleep(retryMs);
-    }
-    for (let waitedMs = 0; rest.length > 0 && waitedMs <= flushSyncMsMax; ) {
-      try {
-        rest = rest.subarray(writeSync(this.#file.fd, rest));
-        if (rest.length === 0) rest = this.#take();
-      } catch (cause) {
-        if (!isBusy(cause)) return;
-        sleep(retryMs);
-        waitedMs += retryMs;
-      }
+    if (this.#writingLines > 0 || this.#waiting.length === 0) return;
+
+    const lines = this.#take(Number.POSITIVE_INFINITY);
+    try {
+      this.#file.appendSync(this.#encode(lines));
+    } catch {
+      this.droppedLines += lines.length;
     }
   }
 
-  /** Dequeues the bytes to write next. For a rotating file, only the lines that fit. */
-  #take(): Buffer {
-    return this.#file instanceof RotatingFile ? this.#takeFitting(this.#file) : this.#takeAll();
+  dropBacklog(): void {
+    const { batchBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+    const backlog = this.#take(this.#waitingBytes - batchBytesMax);
+    const lastBatch = this.#take(Number.POSITIVE_INFINITY);
+    const urgent = backlog.filter((line) => this.#urgentLines.has(line));
+    this.droppedLines += backlog.length - urgent.length;
+
+    // The report comes first, so that the log still ends with its last line.
+    this.#reportDropped();
+    for (const line of [...urgent, ...lastBatch]) this.push(line, false);
   }
 
-  #takeAll(): Buffer {
-    const text = this.#waiting.join("");
-    this.#waiting = [];
-    this.#waitingBytes = 0;
-    return Buffer.from(text, "utf8");
+  rotate(): void {
+    this.#file.rotate?.();
   }
 
-  #takeFitting(file: RotatingFile): Buffer {
-    if (this.#current === undefined) file.follow();
-    // Fast path: a UTF-16 code unit needs at most three bytes, so usually all lines are known to fit without
-    // encoding each.
-    if (file.fits(3 * this.#waitingBytes)) {
-      const all = this.#takeAll();
-      file.grow(all.length);
-      return all;
+  /** Drops what has not been written. The file is closed once its write has returned. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.droppedLines += this.#writingLines + this.#take(Number.POSITIVE_INFINITY).length;
+    this.flush()
+      .then(() => this.#file.close?.())
+      .catch(() => {});
+  }
+
+  async #drain(): Promise<void> {
+    // The lines of one event-loop iteration share a write.
+    await nextIteration();
+
+    const { batchBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+    while (this.#waiting.length > 0) {
+      const lines = this.#take(batchBytesMax);
+      this.#reportIfCaughtUp();
+      await this.#write(lines);
+      this.#reportIfCaughtUp();
     }
-    const parts: Buffer[] = [];
-    for (const line of this.#waiting) {
-      const bytes = Buffer.from(line, "utf8");
-      // Never rotate while a write to the current file is in flight.
-      if (this.#current === undefined && !file.fitsLine(bytes.length)) {
-        if (parts.length > 0) break;
-        file.rotate();
-      }
-      file.grow(bytes.length);
-      parts.push(bytes);
-      this.#waitingBytes -= line.length;
+    this.#draining = undefined;
+  }
+
+  /** Dequeues lines until they have `bytes`. */
+  #take(bytes: number): string[] {
+    let count = 0;
+    let takenBytes = 0;
+    while (count < this.#waiting.length && takenBytes < bytes) takenBytes += this.#waiting[count++]!.length;
+
+    this.#waitingBytes -= takenBytes;
+    return this.#waiting.splice(0, count);
+  }
+
+  #encode(lines: readonly string[]): Buffer {
+    return Buffer.from((this.#hasFailed ? "\n" : "") + lines.join(""), "utf8");
+  }
+
+  /** A logging failure must not stop the server, so this never rejects. */
+  async #write(lines: readonly string[]): Promise<void> {
+    this.#writingLines = lines.length;
+    try {
+      await this.#file.append(this.#encode(lines));
+      this.#hasFailed = false;
+    } catch {
+      if (!this.#isClosed) this.droppedLines += lines.length;
+      this.#hasFailed = true;
     }
-    this.#waiting.splice(0, parts.length);
-    return Buffer.concat(parts);
+    this.#writingLines = 0;
   }
 
-  #writeNext(): void {
-    if (this.#current !== undefined) return;
-    if (this.#waiting.length > 0) {
-      const next = this.#take();
-      // After a failed write (a full disk), terminate the partial line first.
-      this.#write(this.#partialLineFd === this.#file.fd ? Buffer.concat([Buffer.of(lineFeed), next]) : next);
-    } else this.#becomeIdle();
-  }
-
-  #write(bytes: Buffer): void {
-    this.#current = bytes;
-    write(this.#file.fd, bytes, 0, bytes.length, null, (error, written) => {
-      if (error) {
-        this.#fail(bytes, error);
-      } else if (written < bytes.length) {
-        this.#write(bytes.subarray(written));
-      } else {
-        this.#partialLineFd = undefined;
-        this.#finish();
-        this.#reportDropped();
-        this.#writeNext();
-      }
-    });
-  }
-
-  #fail(bytes: Buffer, error: NodeJS.ErrnoException): void {
-    if (isBusy(error)) {
-      this.#retry = setTimeout(() => {
-        this.#retry = undefined;
-        this.#write(bytes);
-      }, retryMs);
-      return;
-    }
-    // The pipe is closed or the disk is full. A logging failure must not stop the server.
-    this.droppedLines += linesIn(bytes);
-    this.#partialLineFd = this.#file.fd;
-    if (error.code === "EPIPE") {
-      this.#broken = true;
-      this.#waiting = [];
-    }
-    this.#finish();
-    this.#writeNext();
-  }
-
-  #finish(): void {
-    this.#current = undefined;
-    this.#retry = undefined;
+  /** The report is a line too, which a full queue or a full disk would drop. */
+  #reportIfCaughtUp(): void {
+    if (this.#waiting.length === 0 && !this.#hasFailed) this.#reportDropped();
   }
 
   #reportDropped(): void {
-    const lines = this.droppedLines - this.#reported;
-    if (lines === 0) return;
-    this.#reported = this.droppedLines;
-    this.#onDropped?.(lines);
+    const lines = this.unreportedLines;
+    if (lines === 0 || this.#isClosed) return;
+
+    this.#reportedLines = this.droppedLines;
+    this.#options.onDropped?.(lines);
   }
-
-  #becomeIdle(): void {
-    const waiting = this.#idle;
-    this.#idle = [];
-    for (const resolve of waiting) resolve();
-  }
-}
-
-const isBusy = (cause: unknown): boolean => (cause as NodeJS.ErrnoException).code === "EAGAIN";
-
-function linesIn(bytes: Uint8Array): number {
-  let lines = 0;
-  for (const byte of bytes) if (byte === lineFeed) lines++;
-  return lines;
-}
-
-function sleep(ms: number): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

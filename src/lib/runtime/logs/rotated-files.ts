@@ -30,12 +30,11 @@ export async function listLogFiles(path: string): Promise<string[]> {
     // A file that is being compressed exists under both names.
     return isOlder(plain) && (other === plain || !names.includes(plain));
   });
-  const older = await Promise.all(
-    found.map(async (other) => {
-      const file = join(dir, other);
-      return { file, writtenMs: (await stat(file)).mtimeMs };
-    }),
-  );
+  const older: { file: string; writtenMs: number }[] = [];
+  for (const other of found) {
+    const file = join(dir, other);
+    older.push({ file, writtenMs: (await stat(file)).mtimeMs });
+  }
   const files = older.sort((a, b) => a.writtenMs - b.writtenMs).map(({ file }) => file);
   // After a rename, `path` does not exist until the next line is written.
   return files.length > 0 && !names.includes(name) ? files : [...files, path];

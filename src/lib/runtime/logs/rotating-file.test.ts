@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import {
+  chmodSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
-  writeSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,6 +28,11 @@ const rotation: LogRotation = {
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2026, 0, 2, 3, 4, 5, 6);
 
+async function rotate(file: RotatingFile): Promise<void> {
+  file.rotate();
+  await file.append(Buffer.from("\n"));
+}
+
 describe("a rotating log", () => {
   let dir = "";
   const path = () => join(dir, "etcd.log");
@@ -37,12 +43,12 @@ describe("a rotating log", () => {
 
   it("keeps all lines in order and every file within the size limit", async () => {
     writeFileSync(path(), `${"x".repeat(94)}\n`);
-    const output = openLogOutput([path()], undefined, rotation);
+    const output = await openLogOutput([path()], { rotation });
     const lines = Array.from({ length: 40 }, (_, i) => `line ${i}\n`);
     for (const line of lines) output.write(line, false);
     await output.flush();
     output.write("urgent\n", true);
-    await output.close();
+    await output.close(60_000);
     const names = readdirSync(dir).filter((name) => name !== "etcd.log");
     const all = [...names.sort(), "etcd.log"].map((name) => readFileSync(join(dir, name), "utf8"));
     assert.ok(all.length > 3);
@@ -53,10 +59,9 @@ describe("a rotating log", () => {
 
   it("deletes an expired file although nothing is logged", { timeout: 60_000 }, async (t) => {
     let wallMs = nowMs;
-    const file = new RotatingFile(path(), { ...rotation, maxAgeDays: 1 }, () => wallMs, 1);
+    const file = await RotatingFile.open(path(), { ...rotation, maxAgeDays: 1 }, () => wallMs, 1);
     t.after(() => file.close());
-    file.rotate();
-    await file.cleanupDone();
+    await rotate(file);
     assert.equal(readdirSync(dir).length, 2);
 
     wallMs = nowMs + 2 * dayMs;
@@ -64,40 +69,48 @@ describe("a rotating log", () => {
   });
 
   it("names rotated files by time without overwriting", async () => {
-    const file = new RotatingFile(path(), rotation, () => nowMs);
-    file.rotate();
-    file.rotate();
-    file.close();
-    await file.cleanupDone();
+    const file = await RotatingFile.open(path(), rotation, () => nowMs);
+    await rotate(file);
+    await rotate(file);
+    await file.close();
     const names = ["etcd-2026-01-02T03-04-05.006.log", "etcd-2026-01-02T03-04-05.007.log", "etcd.log"];
     assert.deepEqual(readdirSync(dir).sort(), names);
   });
 
-  it("reopens the file after it is removed or renamed", () => {
-    let wallMs = nowMs;
-    const file = new RotatingFile(path(), rotation, () => wallMs);
+  it("creates the file again after it is removed or renamed, and counts from its new size", async () => {
+    const file = await RotatingFile.open(path(), rotation, () => nowMs);
+    const line = `${"x".repeat(59)}\n`;
+    await file.append(Buffer.from(line));
     for (const remove of [() => rmSync(path()), () => renameSync(path(), `${path()}.1`)]) {
-      writeSync(file.fd, "old");
       remove();
-      wallMs += 1_000;
-      file.follow();
-      writeSync(file.fd, "new");
-      assert.equal(readFileSync(path(), "utf8"), "new");
+      await file.append(Buffer.from(line));
+      assert.equal(readFileSync(path(), "utf8"), line);
     }
-    assert.equal(readFileSync(`${path()}.1`, "utf8"), "newold");
-    file.close();
+    await file.close();
+    assert.deepEqual(readdirSync(dir).sort(), ["etcd.log", "etcd.log.1"]);
   });
 
-  it("continues in the old file if a new one cannot be created", async () => {
-    const file = new RotatingFile(path(), rotation, () => nowMs);
-    file.grow(100);
-    assert.ok(!file.fits(1));
-    rmSync(dir, { recursive: true, force: true });
-    file.rotate();
-    writeSync(file.fd, "still a file");
-    assert.ok(file.fits(100));
-    file.close();
-    await file.cleanupDone();
+  it("gives a new file the mode of the full one", {
+    skip: process.platform === "win32" && "no modes",
+  }, async () => {
+    const file = await RotatingFile.open(path(), rotation, () => nowMs);
+    const modes = () => readdirSync(dir).map((name) => statSync(join(dir, name)).mode & 0o777);
+    assert.deepEqual(modes(), [0o600]);
+
+    chmodSync(path(), 0o640);
+    for (let i = 0; i < 2; i++) await file.append(Buffer.from(`${"x".repeat(200)}\n`));
+    await file.close();
+    assert.deepEqual(modes(), [0o640, 0o640]);
+  });
+
+  it("continues in the old file if that cannot be renamed", async () => {
+    // The name of the rotated file would exceed 255 bytes.
+    const long = join(dir, "x".repeat(250));
+    const file = await RotatingFile.open(long, rotation, () => nowMs);
+    const lines = "a line\n".repeat(100);
+    await file.append(Buffer.from(lines));
+    await file.close();
+    assert.equal(readFileSync(long, "utf8"), lines);
   });
 
   /**
@@ -106,14 +119,13 @@ describe("a rotating log", () => {
    */
   async function leftAfter(times: readonly string[], limits: Partial<LogRotation>): Promise<string[]> {
     for (const [at, time] of times.entries()) {
-      const file = new RotatingFile(path(), { ...rotation, ...limits }, () => Date.parse(time));
-      writeSync(file.fd, `${at}`);
-      file.rotate();
-      await file.cleanupDone();
-      file.close();
+      const file = await RotatingFile.open(path(), { ...rotation, ...limits }, () => Date.parse(time));
+      await file.append(Buffer.from(`${at}`));
+      await rotate(file);
+      await file.close();
     }
     const full = readdirSync(dir).filter((name) => name !== "etcd.log");
-    return full.map((name) => textOf(join(dir, name))).sort();
+    return full.map((name) => textOf(join(dir, name)).trim()).sort();
   }
 
   const textOf = (file: string): string => {
@@ -149,22 +161,19 @@ describe("a rotating log", () => {
     for (const name of [...rotated, ...others]) writeFileSync(join(dir, name), name);
     // The first file has the latest mtime.
     for (const [at, name] of rotated.entries()) utimesSync(join(dir, name), 9 - at, 9 - at);
-    const old = new RotatingFile(path(), { ...rotation, maxAgeDays: 5 }, () => nowMs);
-    await old.cleanupDone();
-    old.close();
+    const old = await RotatingFile.open(path(), { ...rotation, maxAgeDays: 5 }, () => nowMs);
+    await old.close();
     assert.deepEqual(readdirSync(dir).sort(), [...rotated.slice(0, 3), ...others, "etcd.log"].sort());
-    const many = new RotatingFile(path(), { ...rotation, maxBackups: 2 }, () => nowMs);
-    await many.cleanupDone();
-    many.close();
+    const many = await RotatingFile.open(path(), { ...rotation, maxBackups: 2 }, () => nowMs);
+    await many.close();
     assert.deepEqual(readdirSync(dir).sort(), [...rotated.slice(0, 2), ...others, "etcd.log"].sort());
   });
 
   it("compresses rotated files", async () => {
-    const file = new RotatingFile(path(), { ...rotation, compress: true }, () => nowMs);
-    writeFileSync(file.fd, "a line\n");
-    file.rotate();
-    await file.cleanupDone();
-    file.close();
+    const file = await RotatingFile.open(path(), { ...rotation, compress: true }, () => nowMs);
+    await file.append(Buffer.from("a line\n"));
+    await rotate(file);
+    await file.close();
     const name = "etcd-2026-01-02T03-04-05.006.log.gz";
     assert.deepEqual(readdirSync(dir).sort(), [name, "etcd.log"]);
     assert.equal(gunzipSync(readFileSync(join(dir, name))).toString(), "a line\n");

@@ -1,31 +1,20 @@
 /**
  * A log file that is rotated when it is full (`--enable-log-rotation`), with the same names and limits as in
  * etcd. The full file is renamed to `etcd-2006-01-02T15-04-05.000.log`, optionally compressed, and deleted
- * when it exceeds the count or age limit. Rotation is a few short synchronous calls; compression runs in the
- * background.
+ * when it exceeds the count or age limit. Deletion and compression run in the background.
  *
  * A device without a real-time clock may boot in 1970 every time until its clock is synchronized, so the
  * timestamps in the names do not give the order of the files. Instead, each rotated file gets an mtime later
  * than that of all earlier ones.
  */
-import {
-  closeSync,
-  createReadStream,
-  existsSync,
-  fstatSync,
-  futimesSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  statSync,
-} from "node:fs";
-import { open, rename, unlink, utimes } from "node:fs/promises";
+import { appendFileSync, createReadStream, type Stats } from "node:fs";
+import { mkdir, open, readdir, rename, stat, unlink, utimes } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { syncHandle } from "../disk/drive-cache.ts";
 import { syncDir } from "../disk/sync-dir.ts";
 import { zlib } from "../lazy-builtins.ts";
+import { appendTo, type LogFile } from "./log-file.ts";
 
 export interface LogRotation {
   /** Maximum size of a file in bytes. */
@@ -47,14 +36,13 @@ const clockJumpMs = 365 * dayMs;
  * mtime.
  */
 const changeStepMs = 2;
-/** Minimum interval between checks for whether the file was renamed or removed. */
-const checkIntervalMs = 1_000;
 /** Rotated files also expire while nothing is logged. */
 const expiryIntervalMs = 3_600_000;
 const compressed = ".gz";
 const unfinished = ".part";
 /** As in etcd, a new log is readable only by its owner. */
 const newFileMode = 0o600;
+const lineFeed = 10;
 
 interface RotatedFile {
   readonly path: string;
@@ -64,147 +52,139 @@ interface RotatedFile {
   readonly changedMs: number;
 }
 
-export class RotatingFile {
-  fd: number;
+export class RotatingFile implements LogFile {
   readonly #path: string;
   readonly #rotation: LogRotation;
   readonly #wallMs: () => number;
-  #sizeBytes: number;
-  #checkedMs: number;
+  #sizeBytes = 0;
+  /** Each new file gets the mode of its predecessor. */
+  #mode = newFileMode;
+  #mustRotate = false;
   /** `changedMs` of the most recently rotated file. */
-  #changedMs: number;
+  #changedMs = 0;
   /** Background deletion and compression of rotated files. Never rejects. */
   #cleanup: Promise<void> = Promise.resolve();
-  readonly #expiryTimer: ReturnType<typeof setInterval> | undefined;
+  #expiryTimer: ReturnType<typeof setInterval> | undefined;
 
-  /** Opens `path` for appending. Throws the system error. */
-  constructor(path: string, rotation: LogRotation, wallMs: () => number, expiryMs = expiryIntervalMs) {
+  private constructor(path: string, rotation: LogRotation, wallMs: () => number) {
     this.#path = path;
     this.#rotation = rotation;
     this.#wallMs = wallMs;
-    mkdirSync(dirname(path), { recursive: true });
-    this.fd = openSync(path, "a", newFileMode);
-    this.#sizeBytes = fstatSync(this.fd).size;
-    this.#checkedMs = wallMs();
-    this.#changedMs = this.#latestChangeMs();
-    this.#scheduleCleanup();
-
-    if (rotation.maxAgeDays > 0) this.#expiryTimer = setInterval(() => this.#scheduleCleanup(), expiryMs);
-    this.#expiryTimer?.unref?.();
   }
 
-  /**
-   * Reopens the path if the file was removed or renamed, for example by logrotate. Must not be called during
-   * a write.
-   */
-  follow(): void {
-    const nowMs = this.#wallMs();
-    if (Math.abs(nowMs - this.#checkedMs) < checkIntervalMs) return;
-    this.#checkedMs = nowMs;
-    let next: number;
-    try {
-      const named = statSync(this.#path, { throwIfNoEntry: false });
-      const { ino, dev, mode } = fstatSync(this.fd);
-      if (named?.ino === ino && named.dev === dev) return;
-      next = openSync(this.#path, "a", mode & 0o777);
-    } catch {
-      // For example, the directory was removed.
-      return;
+  /** Creates `path` and its directory if they are missing. Rejects with the system error. */
+  static async open(
+    path: string,
+    rotation: LogRotation,
+    wallMs: () => number,
+    expiryMs = expiryIntervalMs,
+  ): Promise<RotatingFile> {
+    const file = new RotatingFile(path, rotation, wallMs);
+    await mkdir(dirname(path), { recursive: true });
+    await file.#write(Buffer.alloc(0));
+    await file.#examine();
+
+    // The directory may be writable but not listable. No files are deleted in that case either.
+    const [latest] = await file.#rotatedFiles().catch(() => []);
+    file.#changedMs = latest?.changedMs ?? 0;
+    file.#scheduleCleanup();
+
+    if (rotation.maxAgeDays > 0) file.#expiryTimer = setInterval(() => file.#scheduleCleanup(), expiryMs);
+    file.#expiryTimer?.unref?.();
+    return file;
+  }
+
+  async append(lines: Buffer): Promise<void> {
+    // Another program, such as logrotate, may have emptied or replaced the file.
+    if (this.#sizeBytes + lines.length > this.#rotation.maxBytes) await this.#examine();
+
+    let rest = lines;
+    while (rest.length > 0) {
+      if (this.#mustRotate || this.#fittingBytes(rest) === 0) await this.#startNewFile();
+
+      const part = rest.subarray(0, this.#fittingBytes(rest));
+      await this.#write(part);
+      rest = rest.subarray(part.length);
     }
-    closeSync(this.fd);
-    this.fd = next;
-    this.#sizeBytes = fstatSync(next).size;
   }
 
-  /** Whether `bytes` more bytes fit in the current file. */
-  fits(bytes: number): boolean {
-    return this.#sizeBytes + bytes <= this.#rotation.maxBytes;
+  /** The file may exceed its limit by these lines. */
+  appendSync(lines: Buffer): void {
+    appendFileSync(this.#path, lines, { mode: this.#mode });
   }
 
-  /** Like `fits`, but for a line, which is never split: an empty file accepts a line of any length. */
-  fitsLine(bytes: number): boolean {
-    return this.#sizeBytes === 0 || this.fits(bytes);
-  }
-
-  /** Accounts for bytes that are about to be written. */
-  grow(bytes: number): void {
-    this.#sizeBytes += bytes;
-  }
-
-  /** Starts a new file. On failure, logging continues in the old file for another `maxBytes`. */
   rotate(): void {
-    const backup = this.#backupName();
-    let next: number;
-    try {
-      next = this.#renameAndReopen(backup);
-    } catch {
-      this.#sizeBytes = 0;
-      return;
-    }
-    this.#markAsLatest();
-    closeSync(this.fd);
-    this.fd = next;
-    this.#sizeBytes = fstatSync(next).size;
-    this.#scheduleCleanup();
-  }
-
-  /** Returns the mtime of the most recently rotated file, or 0. */
-  #latestChangeMs(): number {
-    try {
-      return this.#rotatedFiles()[0]?.changedMs ?? 0;
-    } catch {
-      // The directory may be writable but not listable. No files are deleted in that case either.
-      return 0;
-    }
-  }
-
-  #markAsLatest(): void {
-    this.#changedMs = Math.max(this.#wallMs(), this.#changedMs + changeStepMs);
-    try {
-      futimesSync(this.fd, this.#changedMs / 1000, this.#changedMs / 1000);
-    } catch {
-      // The file belongs to another user. It keeps the mtime of its last write, which is correct unless the
-      // clock was wrong.
-    }
-  }
-
-  /** Renames the current file to `backup` and opens a new one. Throws the system error. */
-  #renameAndReopen(backup: string): number {
-    const { mode } = statSync(this.#path, { throwIfNoEntry: false }) ?? { mode: newFileMode };
-    let isMoved = true;
-    try {
-      renameSync(this.#path, backup);
-    } catch {
-      // The file was removed externally, so there is nothing to keep.
-      isMoved = false;
-    }
-    try {
-      return openSync(this.#path, "a", mode & 0o777);
-    } catch (error) {
-      if (isMoved) renameSync(backup, this.#path);
-      throw error;
-    }
+    this.#mustRotate = true;
   }
 
   /** Resolves when the pending deletion and compression have finished. */
-  cleanupDone(): Promise<void> {
-    return this.#cleanup;
+  async close(): Promise<void> {
+    clearInterval(this.#expiryTimer);
+    await this.#cleanup;
   }
 
-  close(): void {
-    clearInterval(this.#expiryTimer);
-    closeSync(this.fd);
+  async #write(bytes: Buffer): Promise<void> {
+    this.#sizeBytes += bytes.length;
+    await appendTo(this.#path, bytes, this.#mode);
+  }
+
+  /** Reads the size and the mode of the current file. */
+  async #examine(): Promise<void> {
+    const found = await statIfExists(this.#path);
+    this.#sizeBytes = found?.size ?? 0;
+    if (found !== undefined) this.#mode = found.mode & 0o777;
+  }
+
+  /**
+   * Returns the length of the leading lines that fit in the current file. A line is never split, so an empty
+   * file accepts one of any length.
+   */
+  #fittingBytes(lines: Buffer): number {
+    const freeBytes = Math.max(0, this.#rotation.maxBytes - this.#sizeBytes);
+    if (lines.length <= freeBytes) return lines.length;
+
+    const fittingBytes = lines.subarray(0, freeBytes).lastIndexOf(lineFeed) + 1;
+    if (fittingBytes > 0 || this.#sizeBytes > 0) return fittingBytes;
+    return lines.indexOf(lineFeed) + 1 || lines.length;
+  }
+
+  /** On failure, logging continues in the old file for another `maxBytes`. */
+  async #startNewFile(): Promise<void> {
+    this.#mustRotate = false;
+    this.#sizeBytes = 0;
+    const backup = await this.#renameAndCreate().catch(() => undefined);
+    if (backup === undefined) return;
+
+    this.#changedMs = Math.max(this.#wallMs(), this.#changedMs + changeStepMs);
+    // If the file belongs to another user, it keeps the mtime of its last write, which is correct unless the
+    // clock was wrong.
+    await utimes(backup, this.#changedMs / 1000, this.#changedMs / 1000).catch(() => {});
+    this.#scheduleCleanup();
+  }
+
+  /** Resolves to the new path of the old file. Rejects with the system error. */
+  async #renameAndCreate(): Promise<string> {
+    const backup = await this.#backupName();
+    await rename(this.#path, backup);
+    try {
+      await this.#write(Buffer.alloc(0));
+    } catch (error) {
+      await rename(backup, this.#path);
+      throw error;
+    }
+    return backup;
   }
 
   get #prefix(): string {
     return `${basename(this.#path, extname(this.#path))}-`;
   }
 
-  #backupName(): string {
+  async #backupName(): Promise<string> {
     for (let atMs = Math.floor(this.#wallMs()); ; atMs++) {
       const name = `${this.#prefix}${this.#format(atMs)}${extname(this.#path)}`;
       const path = join(dirname(this.#path), name);
-      if (!existsSync(path) && !existsSync(path + compressed)) return path;
+      const existing = (await statIfExists(path)) ?? (await statIfExists(path + compressed));
+      if (existing === undefined) return path;
     }
   }
 
@@ -239,7 +219,7 @@ export class RotatingFile {
     const { maxAgeDays, maxBackups, compress } = this.#rotation;
     if (maxAgeDays === 0 && maxBackups === 0 && !compress) return;
 
-    const { kept, expired } = this.#classifyRotatedFiles();
+    const { kept, expired } = await this.#classifyRotatedFiles();
     for (const path of expired) await unlink(path);
     if (!compress) return;
 
@@ -250,14 +230,15 @@ export class RotatingFile {
   }
 
   /** Divides the paths of the rotated files by the limits on their number and age. */
-  #classifyRotatedFiles(): { kept: string[]; expired: string[] } {
+  async #classifyRotatedFiles(): Promise<{ kept: string[]; expired: string[] }> {
+    const files = await this.#rotatedFiles();
     const { maxAgeDays, maxBackups } = this.#rotation;
     const oldestMs = maxAgeDays > 0 ? this.#wallMs() - maxAgeDays * dayMs : Number.NEGATIVE_INFINITY;
     const kept: string[] = [];
     const expired: string[] = [];
 
     let rotatedMs = this.#wallMs();
-    for (const [index, { path, atMs }] of this.#rotatedFiles().entries()) {
+    for (const [index, { path, atMs }] of files.entries()) {
       // Across a clock change, the older file is assigned the rotation time of the newer one.
       if (Math.abs(rotatedMs - atMs) < clockJumpMs) rotatedMs = atMs;
 
@@ -269,19 +250,26 @@ export class RotatingFile {
   }
 
   /** Returns the rotated files, most recent first. */
-  #rotatedFiles(): RotatedFile[] {
+  async #rotatedFiles(): Promise<RotatedFile[]> {
     const dir = dirname(this.#path);
     const files: RotatedFile[] = [];
-    for (const name of readdirSync(dir)) {
+    for (const name of await readdir(dir)) {
       const atMs = this.#timeOf(name);
       if (atMs === undefined) continue;
 
       const path = join(dir, name);
-      const changedMs = statSync(path, { throwIfNoEntry: false })?.mtimeMs;
+      const changedMs = (await statIfExists(path))?.mtimeMs;
       if (changedMs !== undefined) files.push({ path, atMs, changedMs });
     }
     return files.sort((a, b) => b.changedMs - a.changedMs || b.atMs - a.atMs);
   }
+}
+
+function statIfExists(path: string): Promise<Stats | undefined> {
+  return stat(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOENT") throw error;
+    return undefined;
+  });
 }
 
 /**
@@ -289,7 +277,7 @@ export class RotatingFile {
  * names.
  */
 async function gzip(path: string): Promise<void> {
-  const { mode, atime, mtime } = statSync(path);
+  const { mode, atime, mtime } = await stat(path);
   const part = path + compressed + unfinished;
   const file = await open(part, "w", mode & 0o777);
   try {

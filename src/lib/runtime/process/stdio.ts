@@ -92,9 +92,25 @@ function readOnce(buffer: Buffer): Promise<number> {
  * from a background job while an editor is using it.
  */
 export function exitProcess(status: number): never {
-  // This listener runs last, so the others can still write.
+  // These listeners run last, so the others can still write.
+  if (isNode) process.once("exit", () => abandonFileCalls(status));
   process.once("exit", closeTerminals);
   process.exit(status);
+}
+
+/**
+ * Node's exit waits for its thread pool, where a call may be blocked by a full pipe or a share that does not
+ * respond. Replacing the process ends those threads, and keeps the PID and the exit status.
+ */
+function abandonFileCalls(status: number): void {
+  const hasFileCall = process.getActiveResourcesInfo().some((name) => /^(FSReq|CloseReq)/.test(name));
+  if (!hasFileCall) return;
+
+  try {
+    process.execve?.(process.execPath, [process.execPath, "--eval", `process.exit(${status})`], {});
+  } catch {
+    // Windows has no such call.
+  }
 }
 
 function closeTerminals(): void {

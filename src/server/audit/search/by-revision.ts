@@ -4,6 +4,7 @@
  */
 import { type FileHandle, open } from "node:fs/promises";
 import { gzipped, listLogFiles } from "../../../lib/runtime/logs/rotated-files.ts";
+import { parseRecord } from "./segments.ts";
 
 /** Matches the end of a line that has a revision. A JSON record never contains a raw line feed. */
 const lineEnd = /"revision":(\d+)\}\n/g;
@@ -19,24 +20,39 @@ const readBytes = 32 * 1024;
  */
 export async function auditLinesAt(path: string, revisions: readonly number[]): Promise<string[]> {
   const lines: string[] = [];
-  const files = (await listLogFiles(path)).filter((file) => !file.endsWith(gzipped));
-  for (const file of files) {
-    const handle = await open(file, "r");
-    try {
-      const log = new AuditFile(handle, (await handle.stat()).size);
-      lines.push(...(await log.marker()));
-      const first = (await log.revisionAfter(0))?.revision;
-      if (first === undefined) continue;
-      const last = await log.lastRevision();
-      for (const revision of new Set(revisions)) {
-        if (first <= revision && revision <= last) lines.push(...(await log.linesOf(revision)));
-      }
-      lines.push(`{"revision":${last}}`);
-    } finally {
-      await handle.close();
-    }
-  }
+  for (const file of await searchableFiles(path)) lines.push(...(await linesIn(file, revisions)));
   return lines;
+}
+
+/** Returns the last revision of the log's last segment, or 0. Rejects with the system's error. */
+export async function lastAuditRevision(path: string): Promise<number> {
+  for (const file of (await searchableFiles(path)).reverse()) {
+    const last = (await linesIn(file, [])).at(-1);
+    if (last !== undefined) return parseRecord(last)?.revision ?? 0;
+  }
+  return 0;
+}
+
+async function searchableFiles(path: string): Promise<string[]> {
+  return (await listLogFiles(path)).filter((file) => !file.endsWith(gzipped));
+}
+
+async function linesIn(file: string, revisions: readonly number[]): Promise<string[]> {
+  const handle = await open(file, "r");
+  try {
+    const log = new AuditFile(handle, (await handle.stat()).size);
+    const lines = await log.marker();
+    const first = (await log.revisionAfter(0))?.revision;
+    if (first === undefined) return lines;
+
+    const last = await log.lastRevision();
+    for (const revision of new Set(revisions)) {
+      if (first <= revision && revision <= last) lines.push(...(await log.linesOf(revision)));
+    }
+    return [...lines, `{"revision":${last}}`];
+  } finally {
+    await handle.close();
+  }
 }
 
 interface Match {
