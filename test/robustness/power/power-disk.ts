@@ -34,6 +34,8 @@ export interface PowerDiskOptions {
   readonly syncDelayMs?: number;
   /** The total rate of writes, in bytes per second. There is no limit by default. */
   readonly writeBytesPerSecond?: number;
+  /** Makes every lookup and `stat` reach the disk, as on a share. */
+  readonly isUncached?: boolean;
   readonly lossStats: LossStats;
 }
 
@@ -72,11 +74,12 @@ export class PowerDisk {
   /** Mounts the disk with the surviving data, unless it is already mounted. */
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
-    const { dir, ignoreSyncs, syncDelayMs = 0, writeBytesPerSecond = 0 } = this.#options;
+    const { dir, ignoreSyncs, syncDelayMs = 0, writeBytesPerSecond = 0, isUncached = false } = this.#options;
     const binary = await buildGoBinary("test/robustness/power/disk");
     const args = [
       `--sync-delay=${syncDelayMs}ms`,
       `--write-rate=${writeBytesPerSecond}`,
+      `--uncached=${isUncached}`,
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
       ...(ignoreSyncs === undefined ? [] : ["--ignore-syncs", ignoreSyncs]),
     ];
@@ -119,6 +122,15 @@ export class PowerDisk {
     this.#left = left;
     await this.off();
     return Number(changeCount);
+  }
+
+  /** Makes all operations wait until `resume`. A process can be killed during that wait. */
+  suspend(): void {
+    this.#process?.kill("SIGSTOP");
+  }
+
+  resume(): void {
+    this.#process?.kill("SIGCONT");
   }
 
   /** Unmounts the disk. */

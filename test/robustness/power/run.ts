@@ -10,6 +10,7 @@ import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
+import { hungShare } from "./hung-share.ts";
 import { powerDiskUnsupportedReason } from "./power-disk.ts";
 import { type SingleOptions, singleTrials } from "./single-trials.ts";
 import { snapshotTrials } from "./snapshot-trials.ts";
@@ -47,7 +48,7 @@ const ignoredSyncCases = [
 ];
 const lossesUntilFound = 20;
 
-const groups = [...Object.keys(parts), "lies"];
+const groups = [...Object.keys(parts), "lies", "share"];
 const { options, binary, dir } = setUpSuite(
   "power",
   {
@@ -112,6 +113,16 @@ if (chosen.includes("lies")) {
       600_000,
     );
   }
+}
+if (chosen.includes("share")) {
+  await report.check(
+    "a hung share with the logs, the backup and the certificates stalls neither a write nor the stop",
+    async () => {
+      if (why !== undefined) skip(why);
+      console.log(await hungShare(optionsFor("share", 0)));
+    },
+    300_000,
+  );
 }
 if (survived > 0) console.log(`${survived} power failures lost no acknowledged writes`);
 report.finish();

@@ -166,8 +166,8 @@ func (d *disk) attributes(n *node, out *fuse.Attr) {
 	out.Owner = owner
 }
 
-// All changes go through the kernel, so it may cache entries and attributes.
-const cacheTimeout = time.Hour
+// All changes go through the kernel, so it may cache entries and attributes, unless --uncached is set.
+var cacheTimeout = time.Hour
 
 func (d *disk) entry(n *node, out *fuse.EntryOut) {
 	out.NodeId = n.id

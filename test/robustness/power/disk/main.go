@@ -30,7 +30,11 @@ func main() {
 	ignored := flag.String("ignore-syncs", "", "regular expression; matching files and directories are never synced")
 	syncDelay := flag.Duration("sync-delay", 0, "minimum duration of a sync, which takes up to 1 ms more")
 	writeRate := flag.Int64("write-rate", 0, "bytes per second that all writes share; 0 means no limit")
+	uncached := flag.Bool("uncached", false, "the kernel caches no entries or attributes, as on a share")
 	flag.Parse()
+	if *uncached {
+		cacheTimeout = 0
+	}
 	if err := run(*from, *ignored, *syncDelay, *writeRate); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
