@@ -117,6 +117,13 @@ const bans: readonly Ban[] = [
     in: "code",
   },
   {
+    pattern: /\.setKeepAlive\(/,
+    reason: "its probes end a connection after an outage of 10 s; use enableKeepAlive",
+    where: (source) =>
+      productOutsideRuntime(source) && source.path !== "src/replication/shared-log/postgres/dial.ts",
+    in: "code",
+  },
+  {
     pattern: /\bprocess\.std(?:in|out|err)\b/,
     reason: "the stream can make a shared pipe non-blocking; use lib/runtime/process/stdio.ts and isatty",
     where: (source) => product(source) && !terminalUsers.includes(source.path),

@@ -3,6 +3,7 @@ import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
 import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
+import { enableKeepAlive } from "../../lib/runtime/net/tcp-options.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { operatorMark } from "../../transport/listen/operator-mark.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
@@ -39,7 +40,8 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
       throw new Error(dialText(endpoint, options.proxy, cause), { cause });
     },
   );
-  socket.setNoDelay(true).setKeepAlive(true, keepAliveDelayMs);
+  socket.setNoDelay(true);
+  enableKeepAlive(socket, keepAliveDelayMs);
   if (!isSecure) return socket;
 
   const { connectVerified, verified } = await import("../../transport/tls/connect-verified.ts");

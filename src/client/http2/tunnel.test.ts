@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
+import { canReadSockets, expectedKeepAlive, keepAliveOf } from "../../lib/runtime/testing/socket-options.ts";
 import { TestCa } from "../../transport/testing/test-ca.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { dial } from "./dial.ts";
@@ -69,6 +70,26 @@ describe("a connection through HTTPS_PROXY", () => {
     assert.equal(String((await once(socket, "data"))[0]), "hello");
     socket.destroy();
     await assert.rejects(dialThrough("https://other.invalid:2379", { ca }), /not other\.invalid/);
+  });
+
+  it("has TCP keepalive, which the TLS handshake preserves", {
+    skip: !canReadSockets && "needs Linux and Perl",
+  }, async (t) => {
+    const authority = await TestCa.create();
+    const { cert, key } = await authority.issue({ dns: ["etcd.invalid"] });
+    const server = createTlsServer({ cert, key }, (socket) => socket.on("error", () => {}));
+    const port = await listen(t, server);
+    let proxyPort = 0;
+    const dialThrough = await startProxy(t, (socket) => {
+      proxyPort = socket.localPort!;
+      const upstream = connect(port, "127.0.0.1").on("error", () => {});
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.pipe(upstream).pipe(socket);
+    });
+
+    const socket = await dialThrough("https://etcd.invalid:2379", { ca: authority.cert });
+    t.after(() => void socket.destroy());
+    assert.deepEqual(keepAliveOf({ remotePort: proxyPort }), expectedKeepAlive(15));
   });
 
   it("reports a rejection and a closed connection", async (t) => {

@@ -21,6 +21,13 @@ const libraryNames = (): string[] =>
 export async function openLibc<Name extends string>(
   functions: Readonly<Record<Name, CFunction>>,
 ): Promise<CFunctions<Name> | undefined> {
+  return openLibcSync(functions);
+}
+
+/** Like `openLibc`, for a caller that cannot wait. */
+export function openLibcSync<Name extends string>(
+  functions: Readonly<Record<Name, CFunction>>,
+): CFunctions<Name> | undefined {
   if (process.platform === "win32") return undefined;
   const open = opener(functions);
   for (const name of libraryNames()) {

@@ -2,10 +2,8 @@ import { lstat, unlink } from "node:fs/promises";
 import { createServer, isIP, type Server } from "node:net";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
+import { applyBacklog, backlog } from "../../lib/runtime/net/tcp-options.ts";
 import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
-
-/** Length of the kernel's accept queue. */
-const backlog = 1024;
 
 /** Binds `server` to `target` and starts listening. Rejects with the system error, such as EADDRINUSE. */
 export async function bind(
@@ -82,6 +80,7 @@ function listen(server: Server, options: BindOptions): Promise<void> {
     };
     const onListening = (): void => {
       server.removeListener("error", onError);
+      applyBacklog(server);
       resolve();
     };
     server.once("error", onError);

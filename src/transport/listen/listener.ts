@@ -1,6 +1,7 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
 import { rawSocketOf, useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
+import { enableKeepAlive } from "../../lib/runtime/net/tcp-options.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
@@ -191,8 +192,7 @@ export class Listener {
       return;
     }
 
-    // Set per socket, because Deno ignores the server's keepalive option.
-    socket.setKeepAlive(true, tcpKeepAliveMs);
+    enableKeepAlive(socket, tcpKeepAliveMs);
     this.#track(socket, this.#unixPath ?? addressOf(socket));
     // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});

@@ -1,17 +1,19 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
+import { networkInterfaces } from "node:os";
 import { after, describe, it } from "node:test";
 import { freePort } from "../../../../test/framework/ports.ts";
-import { eventually } from "../../../lib/testing/eventually.ts";
+import {
+  backlogOf,
+  canReadSockets,
+  expectedBacklog,
+  expectedKeepAlive,
+  keepAliveOf,
+} from "../../../lib/runtime/testing/socket-options.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { type Endpoint, Remotes } from "./remotes.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
-
-/** Linux's table of TCP connections, which shows each one's active timer. */
-const tcpTable = "/proc/net/tcp";
-const keepAliveTimer = "02";
-const established = "01";
 
 const cleanUp: (() => void)[] = [];
 after(() => {
@@ -38,10 +40,14 @@ async function namedEcho(name: string): Promise<{ server: Server; port: number }
   return { server, port: (server.address() as { port: number }).port };
 }
 
-async function proxyTo(endpoints: readonly Endpoint[], retryDelayMs = 60_000): Promise<TcpProxy> {
+async function proxyTo(
+  endpoints: readonly Endpoint[],
+  retryDelayMs = 60_000,
+  host = "127.0.0.1",
+): Promise<TcpProxy> {
   const remotes = new Remotes(endpoints, () => 0);
   const proxy = await TcpProxy.listen({
-    host: "127.0.0.1",
+    host,
     port: 0,
     remotes,
     retryDelayMs,
@@ -137,26 +143,35 @@ describe("TcpProxy", () => {
     assert.equal(await exchange(proxy.port, "hello").catch(() => ""), "");
   });
 
-  it("enables TCP keepalive on both sides", {
-    skip: !existsSync(tcpTable) && "only Linux exposes the timers",
-  }, async () => {
+  it("enables TCP keepalive on both sides", { skip: !canReadSockets && "needs Linux and Perl" }, async () => {
     const one = await namedEcho("one");
     const proxy = await proxyTo([endpoint(one.port)]);
     const socket = connect({ port: proxy.port, host: "127.0.0.1" });
-    await new Promise((resolve) => socket.once("data", resolve));
-    const port = (number: number) => `0100007F:${number.toString(16).toUpperCase().padStart(4, "0")}`;
-    // An earlier connection to the same ephemeral port can stay in TIME_WAIT for a minute.
-    const isProxySocket = ([, local, remote, state]: string[]) =>
-      state === established &&
-      ((local === port(proxy.port) && remote === port(socket.localPort!)) || remote === port(one.port));
-    const timers = () => {
-      const rows = readFileSync(tcpTable, "utf8").split("\n");
-      const proxyRows = rows.map((row) => row.trim().split(/\s+/)).filter(isProxySocket);
-      return proxyRows.map((row) => row[5]!.slice(0, 2)).join();
-    };
-    // The retransmission timer runs instead until the sent data is acknowledged.
-    await eventually("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);
-    socket.destroy();
+    cleanUp.push(() => socket.destroy());
+    await once(socket, "data");
+
+    assert.deepEqual(keepAliveOf({ localPort: proxy.port }), expectedKeepAlive(15));
+    assert.deepEqual(keepAliveOf({ remotePort: one.port }), expectedKeepAlive(15));
+  });
+
+  it("has the longest accept queue that the kernel allows", {
+    skip: !canReadSockets && "needs Linux and Perl",
+  }, async () => {
+    const proxy = await proxyTo([endpoint(1)]);
+    assert.equal(backlogOf(proxy.port), expectedBacklog());
+  });
+
+  const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
+    all?.some(({ address }) => address === "::1"),
+  );
+  it("accepts IPv6 clients on 0.0.0.0, as Go does", {
+    skip: !hasIpv6 && "the host has no IPv6",
+  }, async () => {
+    const one = await namedEcho("one");
+    const proxy = await proxyTo([endpoint(one.port)], 60_000, "0.0.0.0");
+    const socket = connect({ port: proxy.port, host: "::1" });
+    cleanUp.push(() => socket.destroy());
+    assert.equal(String((await once(socket, "data"))[0]), "one");
   });
 });
 

@@ -3,8 +3,10 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { dialHost, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
+import { enableKeepAlive } from "../../../lib/runtime/net/tcp-options.ts";
 import { openFilesMax } from "../../../lib/runtime/process/process-stats.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
+import { bind } from "../../../transport/listen/bind.ts";
 import type { Remote, Remotes } from "./remotes.ts";
 
 export interface TcpProxyOptions {
@@ -42,14 +44,14 @@ export class TcpProxy {
     const proxy = new TcpProxy(options);
     const { host, port } = options;
     try {
-      await new Promise<void>((resolve, reject) => {
-        proxy.#server.once("error", reject);
-        proxy.#server.listen({ port, host, exclusive: true }, resolve);
-      });
+      await bind(proxy.#server, { kind: "tcp", host, port }, false);
     } catch (error) {
       clearInterval(proxy.#monitor);
       throw error;
     }
+
+    // Later errors come from `accept` (too many open files), and the next connection may succeed.
+    proxy.#server.on("error", ignore);
     return proxy;
   }
 
@@ -107,7 +109,7 @@ export class TcpProxy {
 
   #track(socket: Socket): void {
     this.#open.add(socket);
-    socket.setKeepAlive(true, keepAliveMs);
+    enableKeepAlive(socket, keepAliveMs);
     socket.on("error", ignore); // "close" follows
     socket.once("close", () => this.#open.delete(socket));
   }

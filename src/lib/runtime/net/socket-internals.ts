@@ -9,7 +9,7 @@
  * `Bun.listen`, and leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation
  * on all runtimes.
  */
-import { Socket } from "node:net";
+import { type Server, Socket } from "node:net";
 
 /** The part of Bun's native socket (`Bun.Socket`) that is used here. */
 interface NativeSocket {
@@ -71,6 +71,19 @@ export function pauseReading(socket: BunSocket): void {
 /** Returns the socket underlying a server's TLS socket, or undefined if the runtime does not expose it. */
 export function rawSocketOf(socket: Socket & { readonly _parent?: unknown }): Socket | undefined {
   return socket._parent instanceof Socket ? socket._parent : undefined;
+}
+
+/**
+ * Returns the file descriptor of a connected socket or a listening server on Bun. Undefined on other
+ * runtimes, and once it is closed. This modifies nothing, so it applies to every version.
+ */
+export function bunDescriptorOf(
+  owner: (Socket | Server) & { readonly _handle?: { readonly fd?: unknown } | null },
+): number | undefined {
+  if (!("bun" in process.versions)) return undefined;
+
+  const fd = owner._handle?.fd;
+  return typeof fd === "number" && fd >= 0 ? fd : undefined;
 }
 
 /**

@@ -22,6 +22,10 @@ export interface Endpoint extends PostgresHost {
 
 /** The protocol's SSLRequest message: its length and the code 80877103. */
 const sslRequest = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
+/**
+ * The probes that follow are the runtime's own, not those of `enableKeepAlive`. On Bun and Node, they detect
+ * a dead host two minutes sooner, and the member then connects again.
+ */
 const keepAliveDelayMs = 15_000;
 
 /**

@@ -8,6 +8,7 @@ import { hostForRequest } from "../../../lib/request-host.ts";
 import { LookupError } from "../../../lib/runtime/dns/lookup-error.ts";
 import { dialHost, whenReady, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
 import { useDirectIo } from "../../../lib/runtime/net/socket-internals.ts";
+import { enableKeepAlive } from "../../../lib/runtime/net/tcp-options.ts";
 import { certificateErrorOf } from "../../tls/client-error.ts";
 import { connectVerified, verified } from "../../tls/connect-verified.ts";
 
@@ -63,7 +64,7 @@ export async function dial(url: EtcdUrl, options: DialOptions): Promise<Socket> 
   }
 
   socket.setNoDelay(true);
-  socket.setKeepAlive(true, keepAliveDelayMs);
+  enableKeepAlive(socket, keepAliveDelayMs);
   socket.pause();
   useDirectIo(socket);
   return socket;
