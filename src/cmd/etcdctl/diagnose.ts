@@ -10,6 +10,7 @@ import { socketLookup } from "../../lib/runtime/dns/lookup-host.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { clientPreface, frameSettings } from "../../transport/http2/protocol.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "../../transport/tls/certificate-names.ts";
+import { keyExchangeGroups } from "../../transport/tls/tls-settings.ts";
 
 export interface Diagnosis {
   readonly text: string;
@@ -200,6 +201,7 @@ function probeTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Pr
     const isName = !/^[\d.]+$|:/.test(serverName) && serverName !== "";
     const socket = connectTls({
       ...(isName ? { servername: serverName } : {}),
+      ...keyExchangeGroups,
       ...tls,
       ...address,
       ...socketLookup,

@@ -140,7 +140,7 @@ export const securityOptions = {
   /** Go names. `cipherSuites` in cipher-suites.ts maps them to OpenSSL names. */
   cipherSuites: list("cipher-suites", {
     default: "",
-    help: "TLS 1.2 cipher suites in order of preference, by their Go names (empty: the runtime's defaults).",
+    help: "TLS 1.2 cipher suites in order of preference, by their Go names (empty: etcd's defaults).",
   }),
   /** "*" allows every origin. */
   cors: origins("cors", {

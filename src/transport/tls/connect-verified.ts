@@ -4,6 +4,7 @@ import { hostForRequest } from "../../lib/request-host.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { hostnameError, peerCertificate } from "./certificate-names.ts";
 import { withDefaultCas } from "./default-cas.ts";
+import { keyExchangeGroups } from "./tls-settings.ts";
 import { peerCertificateError } from "./verify-peer-certificate.ts";
 
 /** The event that a `connectVerified` socket emits when ready. Use it instead of "secureConnect". */
@@ -18,7 +19,7 @@ export const verified = "verified";
 export function connectVerified(given: ConnectionOptions): TLSSocket {
   const options = withDefaultCas(given);
   // Otherwise the runtime would close the connection before the certificate could be verified here.
-  const socket = tls().connect({ ...options, rejectUnauthorized: false });
+  const socket = tls().connect({ ...keyExchangeGroups, ...options, rejectUnauthorized: false });
   socket.once("secureConnect", () => {
     const error = options.rejectUnauthorized === false ? undefined : verifyServer(socket, options);
     if (error === undefined) socket.emit(verified);

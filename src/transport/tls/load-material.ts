@@ -10,7 +10,7 @@ import { keyUsageMessage } from "./client-error.ts";
 import { hostCas } from "./default-cas.ts";
 import { type RevocationList, readRevocationList } from "./read-crl.ts";
 import { certificatesIn } from "./read-pem.ts";
-import { requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
+import { keyExchangeGroups, requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
 
 /** The contents of the TLS files at one point in time. */
 export interface TlsMaterial {
@@ -78,18 +78,30 @@ async function readCas(settings: TlsSettings): Promise<string[] | undefined> {
   return verifiesServers || settings.clientCertAuth ? hostCas() : undefined;
 }
 
-/** Bun needs P-521 to use TLS 1.2 with a certificate that etcd generated. */
-const curves = "bun" in process.versions ? { ecdhCurve: "X25519:P-256:P-384:P-521" } : {};
-
 /** As in Go, TLS 1.3 cipher suites are not configurable and are always enabled. */
 const tls13Suites = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 
+/** Go's defaults. Those of Bun and Node also have RSA key exchange, which lacks forward secrecy. */
+const defaultTls12Suites = [
+  "ECDHE-ECDSA-AES128-GCM-SHA256",
+  "ECDHE-RSA-AES128-GCM-SHA256",
+  "ECDHE-ECDSA-AES256-GCM-SHA384",
+  "ECDHE-RSA-AES256-GCM-SHA384",
+  "ECDHE-ECDSA-CHACHA20-POLY1305",
+  "ECDHE-RSA-CHACHA20-POLY1305",
+  "ECDHE-ECDSA-AES128-SHA",
+  "ECDHE-RSA-AES128-SHA",
+  "ECDHE-ECDSA-AES256-SHA",
+  "ECDHE-RSA-AES256-SHA",
+];
+
 function versionsAndCiphers({ minVersion, maxVersion, cipherSuites }: TlsSettings) {
+  const tls12Suites = cipherSuites.length > 0 ? cipherSuites : defaultTls12Suites;
   return {
     minVersion,
-    ...curves,
+    ...keyExchangeGroups,
     ...(maxVersion !== undefined && { maxVersion }),
-    ...(cipherSuites.length > 0 && { ciphers: [tls13Suites, ...cipherSuites].join(":") }),
+    ciphers: [tls13Suites, ...tls12Suites].join(":"),
   };
 }
 

@@ -55,7 +55,7 @@ export interface TlsSettings {
   readonly isRequired?: boolean;
   /** Name to expect in server certificates instead of the dialed host; empty for none. */
   readonly serverName: string;
-  /** OpenSSL names of TLS 1.2 cipher suites; empty for the runtime's defaults. */
+  /** OpenSSL names of TLS 1.2 cipher suites; empty for Go's defaults. */
   readonly cipherSuites: readonly string[];
   readonly minVersion: "TLSv1.2" | "TLSv1.3";
   readonly maxVersion: "TLSv1.2" | "TLSv1.3" | undefined;
@@ -88,6 +88,14 @@ export function withoutTls(side: TlsSettings["side"]): TlsSettings {
     maxVersion: undefined,
   };
 }
+
+/**
+ * The key exchange groups of listeners and outgoing connections. Bun's default lacks P-521, which TLS 1.2
+ * needs for a certificate that etcd generated. A list replaces the default, so it must also name the hybrid
+ * post-quantum group, which Go prefers. Node and Deno offer that group by default if they have it.
+ */
+export const keyExchangeGroups: Pick<SecureContextOptions, "ecdhCurve"> =
+  "bun" in process.versions ? { ecdhCurve: "X25519MLKEM768:X25519:P-256:P-384:P-521" } : {};
 
 /** Whether a port requires client certificates, or with `isCertificateOptional` requests them. */
 export const requiresClientCertificates = ({

@@ -78,6 +78,7 @@ export interface Attempt {
   readonly protocol: string | null | undefined;
   /** Session data for resuming on another connection. */
   readonly session: Buffer | undefined;
+  readonly isResumed: boolean;
 }
 
 /** A port that responds with the client's identity and then closes the connection. */
@@ -136,9 +137,11 @@ export class TlsPort {
       let organization: string | undefined;
       let protocol: string | null | undefined;
       let session: Buffer | undefined;
+      let isResumed = false;
       const socket = connectTls({ port: this.port, host: "127.0.0.1", ...options }, () => {
         organization = socket.getPeerCertificate().subject?.O as string | undefined;
         protocol = socket.getProtocol();
+        isResumed = socket.isSessionReused();
         socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
       });
       socket.on("data", (chunk) => {
@@ -150,7 +153,7 @@ export class TlsPort {
       socket.on("session", (offered) => {
         session = offered;
       });
-      socket.on("close", () => resolve({ response, error, organization, protocol, session }));
+      socket.on("close", () => resolve({ response, error, organization, protocol, session, isResumed }));
     });
   }
 
