@@ -183,6 +183,12 @@ const bans: readonly Ban[] = [
     in: "code",
   },
   {
+    pattern: /\bstatfs(?:Sync)?\b/,
+    reason: "its block counts are not in units of bsize; use lib/runtime/disk/disk-space.ts",
+    where: productOutsideRuntime,
+    in: "code",
+  },
+  {
     pattern: /\bmkdir(?:Sync)?\(/,
     reason:
       "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",

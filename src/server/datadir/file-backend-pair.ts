@@ -3,11 +3,11 @@
  * one, and the two then swap roles. A marker file exists next to a backend until it is complete.
  */
 
-import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { DiskFile } from "../../lib/disk.ts";
 import { rm, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
@@ -140,10 +140,10 @@ export class FileBackendPair implements BackendPair {
 
   async createTemporaryFile(bytes: number): Promise<DiskFile> {
     this.#throwIfReleased();
-    const { bavail, blocks, bsize } = await statfs(this.#dir);
-    const neededBytes = 2 * bytes + Math.min(spareBytesMax, Math.floor((blocks * bsize) / 8));
-    if (bavail * bsize < neededBytes)
-      throw new Error(`${neededBytes} bytes must be free, but only ${bavail * bsize} are`);
+    const { availableBytes = 0, totalBytes = 0 } = (await diskSpace(this.#dir)) ?? {};
+    const neededBytes = 2 * bytes + Math.min(spareBytesMax, Math.floor(totalBytes / 8));
+    if (availableBytes < neededBytes)
+      throw new Error(`${neededBytes} bytes must be free, but only ${availableBytes} are`);
     const path = join(this.#dir, names.spool);
     await rm(path, { force: true });
     const file = await nodeDisk.open(path, "create");

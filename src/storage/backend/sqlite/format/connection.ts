@@ -5,9 +5,10 @@
  * of a file releases all of the process's POSIX locks on it, including SQLite's.
  */
 
-import { closeSync, openSync, statfsSync, statSync } from "node:fs";
+import { closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
+import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
@@ -108,8 +109,7 @@ export function requireDiskSpace(file: string): void {
 /** Returns undefined if the file system does not report free space. */
 export function availableBytes(file: string): number | undefined {
   try {
-    const { bavail, bsize, blocks } = statfsSync(dirname(file));
-    return blocks === 0 ? undefined : bavail * bsize;
+    return diskSpaceBlocking(dirname(file))?.availableBytes;
   } catch {
     return undefined;
   }
