@@ -7,7 +7,8 @@ import { networkInterfaces } from "node:os";
 
 export function defaultHost(): string | undefined {
   try {
-    const name = defaultInterface(readFileSync("/proc/net/route", "utf8"));
+    // systemd's ProcSubset=pid hides /proc/net, which is only a link to this directory.
+    const name = defaultInterface(readFileSync("/proc/self/net/route", "utf8"));
     const addresses = name === undefined ? [] : (networkInterfaces()[name] ?? []);
     return addresses.find((one) => one.family === "IPv4")?.address;
   } catch {
