@@ -106,6 +106,21 @@ describe("an interrupted command", () => {
       await close(data);
       assert.equal(Number(data.stores.current.position.revision), 3);
     });
+
+    it(`leaves a directory that starts once the ${operation} has published it`, { timeout }, async () => {
+      const args = operation === "restore" ? await restoreArgs() : ["import", "--from-etcd", await etcd()];
+      const dir = join(root, `published-${operation}`);
+      const copies = await interruptions(dir, () => mustUtl(...args, "--data-dir", dir));
+      const published = copies.filter((copy) => existsSync(join(copy, "member")));
+      assert.ok(published.some((copy) => readdirSync(copy).length > 1));
+
+      for (const copy of published) {
+        const data = await open(copy);
+        await close(data);
+        assert.equal(Number(data.stores.current.position.revision), 3);
+        assert.deepEqual(readdirSync(copy), ["member"]);
+      }
+    });
   }
 
   it("leaves an export that neither etcd nor etclite starts on", { timeout }, async () => {

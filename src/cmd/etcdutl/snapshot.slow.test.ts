@@ -236,7 +236,7 @@ describe("etcdutl snapshot restore", () => {
       walDir,
     );
     assert.equal(status, 0, err);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["lock", "snap", "wal"]);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap", "etclite")).sort(), [
       "history.json",
       "id",

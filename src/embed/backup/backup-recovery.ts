@@ -26,6 +26,7 @@ import { findOperations, takeInventory } from "../../server/datadir/inventory.ts
 import { dirsOf, type MemberDirs, mountableDirsOf, storesDirOf } from "../../server/datadir/layout.ts";
 import { recordForcedStart } from "../../server/datadir/open-data.ts";
 import { checkStopped, setMemberAside } from "../../server/datadir/quarantine.ts";
+import { finishPublishedOperation, rejectIncomplete } from "../../server/datadir/staging.ts";
 import { whileStarting } from "../startup/startup-probes.ts";
 import { type AutomaticRestore, timelineSettingsOf } from "./backups.ts";
 
@@ -235,6 +236,14 @@ export class BackupRecovery {
     // A restore may move the files while they are read. It reports lasting errors itself.
     const found = await takeInventory(this.#dirs).catch(() => undefined);
     if (found?.storeId === undefined || found.storeId === oldStoreId) return false;
+
+    // An operator's command removes its staging directory only after it has published the data.
+    try {
+      await finishPublishedOperation(found.dataDir);
+      await rejectIncomplete(found.dataDir, "automatic restore");
+    } catch {
+      return false;
+    }
 
     // A command holds the lock briefly after its last change.
     const lock = await lockDir(found.member).catch(() => undefined);

@@ -42,7 +42,7 @@ import {
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
-import { abandonAutomaticRestore, rejectIncomplete } from "./staging.ts";
+import { abandonAutomaticRestore, finishPublishedOperation, rejectIncomplete } from "./staging.ts";
 import { bindWal, claimDirs, lockWalDir } from "./wal-binding.ts";
 
 export interface DataDir {
@@ -289,6 +289,8 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   const isEmbedded = config.library !== undefined;
   const isCreated = await ensureAccessibleDir("data", dirs.dataDir, logger);
   if (isEmbedded && isCreated) await hideFromGit(dirs.dataDir);
+
+  await finishPublishedOperation(dirs.dataDir);
 
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");

@@ -4,6 +4,9 @@
  * success, so it also marks the data directory as incomplete: the server and the offline tools reject it, and
  * repeating the command starts over.
  *
+ * The output is the subdirectory `member`, beside the lock file. The operation can then hold its lock while
+ * it renames the output: Windows, WSL drives and SMB shares cannot rename a directory with an open file.
+ *
  * If `member` or one of its parts is a link or a mount point, it cannot be replaced. The output is then
  * staged *in place*: the database in `member/snap/member.<operation>`, which becomes `member/snap/etclite`,
  * and the WAL in its final directory.
@@ -14,7 +17,7 @@ import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { type DirLock, lockDir, lockFileName } from "../../lib/runtime/files/dir-lock.ts";
+import { DirInUseError, type DirLock, lockDir, lockFileName } from "../../lib/runtime/files/dir-lock.ts";
 import { chownTreeToDirOwner, makeDirForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
@@ -73,7 +76,49 @@ export async function abandonAutomaticRestore(dirs: MemberDirs): Promise<void> {
   const output = await outputOf(dirs, "automatic restore");
   const lock = await lockDir(staging);
   await discard(output).finally(() => lock.release());
-  await rm(staging, { recursive: true });
+  await rm(staging, { recursive: true, force: true });
+}
+
+/**
+ * Removes the staging directory of a restore or import that was interrupted after it had published `member`.
+ * Call it before anything locks `member`: only a new one has no lock file, because an operation locks the old
+ * one before it starts.
+ */
+export async function finishPublishedOperation(dataDir: string): Promise<void> {
+  const [operation] = await findOperations(dataDir);
+  if (operation !== "restore" && operation !== "import") return;
+
+  const member = memberDirOf(dataDir);
+  const isNewMember = (await exists(storesDirIn(member))) && !(await exists(join(member, lockFileName)));
+  if (!isNewMember) return;
+
+  const staging = stagingDirOf(dataDir, operation);
+  const hasOutput = await exists(memberDirOf(staging));
+  if (hasOutput || (await isRunning(staging))) return;
+
+  // A power failure must not keep the removal and lose the rename.
+  await nodeDisk.syncDir(dataDir);
+  await removeStagingDir(staging);
+}
+
+async function isRunning(staging: string): Promise<boolean> {
+  // A new lock file would disturb an operation that is just removing the directory.
+  if (!(await exists(join(staging, lockFileName)))) return false;
+
+  try {
+    const lock = await lockDir(staging);
+    lock.release();
+    return false;
+  } catch (error) {
+    if (error instanceof DirInUseError) return true;
+    throw error;
+  }
+}
+
+/** Durably removes an unlocked staging directory. */
+async function removeStagingDir(staging: string): Promise<void> {
+  await rm(staging, { recursive: true, force: true });
+  await nodeDisk.syncDir(dirname(staging));
 }
 
 /** Where an operation writes. */
@@ -96,7 +141,8 @@ async function outputOf(dirs: MemberDirs, operation: Operation): Promise<Output>
 
   const walPath = walPathInMember(dirs);
   const walDir = walPath === undefined ? dirs.walDir : undefined;
-  return { staging, isInPlace, stores: storesDirIn(staging), log: walDir ?? join(staging, walPath!), walDir };
+  const member = memberDirOf(staging);
+  return { staging, isInPlace, stores: storesDirIn(member), log: walDir ?? join(member, walPath!), walDir };
 }
 
 /** The paths at which to build the database (a directory that does not exist yet) and the WAL. */
@@ -196,21 +242,32 @@ class StagingAttempt {
     const { dataDir } = this.#dirs;
     const { staging, walDir, isInPlace } = this.#output;
     if (walDir !== undefined) await chownWal(dataDir, walDir);
-    if (isInPlace) return this.#publishInPlace();
 
-    await writeEtcdGuardFile(staging);
-    await nodeDisk.makeDir(walDirIn(staging));
+    if (isInPlace) await this.#publishInPlace();
+    else await this.#publishMember();
+
+    this.release();
+    await removeStagingDir(staging);
+  }
+
+  async #publishMember(): Promise<void> {
+    const { dataDir } = this.#dirs;
+    const { staging } = this.#output;
+    const member = memberDirOf(staging);
+
+    await writeEtcdGuardFile(member);
+    await nodeDisk.makeDir(walDirIn(member));
+    // After an interruption, the directory's owner must also be able to remove the staging directory.
     chownTreeToDirOwner(dataDir, staging);
 
-    // Windows cannot rename a directory that contains an open file.
-    if (process.platform === "win32") this.release();
-    await nodeDisk.rename(staging, memberDirOf(dataDir));
+    await nodeDisk.rename(member, memberDirOf(dataDir));
+    await nodeDisk.syncDir(staging);
     await nodeDisk.syncDir(dataDir);
   }
 
   async #publishInPlace(): Promise<void> {
     const { dataDir } = this.#dirs;
-    const { staging, stores } = this.#output;
+    const { stores } = this.#output;
     const member = memberDirOf(dataDir);
 
     await makeDirForOwner(walDirIn(member));
@@ -221,10 +278,6 @@ class StagingAttempt {
     // The guard file comes last. If an interruption left it alone, it would stop the next start.
     await writeEtcdGuardFile(member);
     chownTreeToDirOwner(dataDir, databaseIn(member));
-
-    this.release();
-    await rm(staging, { recursive: true, force: true });
-    await nodeDisk.syncDir(dirname(staging));
   }
 
   /** Deletes the output after a failure. */

@@ -295,7 +295,7 @@ const failures: Readonly<Record<string, Row>> = {
       await site.start();
       await site.waits(/waiting to restore the backup.*timeline\.json/);
       await site.first.kill();
-      assert.ok(existsSync(join(site.first.dataDir, "member.auto-restoring/snap/etclite/store")));
+      assert.ok(existsSync(join(site.first.dataDir, "member.auto-restoring/member/snap/etclite/store")));
       await site.target.restrict(undefined);
       await site.start();
       await site.serves("one");

@@ -1,6 +1,6 @@
 /** A backup never replaces readable data without an operator. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -66,6 +66,24 @@ describe("a member whose backup has later writes", () => {
     assert.deepEqual(await keysOf(etcd), ["early", "late"]);
     assert.ok((await etcd.client.kv.put("next", "")) > revision + 1);
     assert.equal(site.quarantined.length, 1);
+  });
+
+  it("stops waiting if the restore was interrupted just after it had published the data", slow, async () => {
+    const { site } = await oldImage();
+    const lines: string[] = [];
+    const starting = site.start({ signal: new AbortController().signal, onLog: (line) => lines.push(line) });
+    await eventually("the member waits", () =>
+      lines.some((line) => line.includes("waiting for an operator")),
+    );
+
+    const restored = join(site.dir, "restored");
+    await utl("restore", "--from", site.backupTo, "--data-dir", restored);
+    mkdirSync(join(site.dataDir, "member.restoring"));
+    renameSync(join(site.dataDir, "member"), join(site.dir, "old"));
+    renameSync(join(restored, "member"), join(site.dataDir, "member"));
+
+    await using etcd = await starting;
+    assert.deepEqual(await keysOf(etcd), ["early", "late"]);
   });
 
   it("stops waiting when its signal is aborted", slow, async () => {

@@ -212,6 +212,9 @@ export const automaticRestore: Scenario = async (stage) => {
     await checkDir(binary, join(dir, "data"));
     return progress;
   };
-  const spans = timeline.spans(/^mkdir.*auto-restoring\/snap\/etclite\/store"/, /^fsync.*\/files\/data>/);
+  const spans = timeline.spans(
+    /^mkdir.*auto-restoring\/member\/snap\/etclite\/store"/,
+    /^fsync.*\/files\/data>/,
+  );
   return { phases: { restore: spans }, inspect };
 };
