@@ -61,6 +61,16 @@ describe("with a restricted /proc", { skip: !canSetUp(mountSubset) && "needs nam
     assert.deepEqual(await lockReports(mountAll), ["false", "true"]);
   });
 
+  // "$@" is the program, which strace runs instead of the shell.
+  const withoutFlock = `${mountSubset} && exec strace -f -o /dev/null -e trace=flock -e inject=flock:error=ENOLCK "$@"`;
+  const cannotInject = !hasFfi || !canSetUp(withoutFlock);
+
+  it("takes no failure of flock for a lock", {
+    skip: cannotInject && "needs an FFI and strace",
+  }, async () => {
+    for (const report of await lockReports(withoutFlock)) assert.match(report, /^cannot check whether etcd/);
+  });
+
   it("names a way out if it cannot detect a lock", { skip: hasFfi && "only without an FFI" }, async () => {
     for (const report of await lockReports(mountSubset)) {
       assert.match(report, /^cannot check whether etcd .*ENOENT.*without ProcSubset=pid/);

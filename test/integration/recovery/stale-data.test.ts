@@ -1,10 +1,13 @@
 /** A backup never replaces readable data without an operator. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
+import { lockStagingDir } from "../../../src/server/datadir/staging.ts";
 import { keysOf, MemberWithBackup, runPrinted, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stale-"));
@@ -27,6 +30,24 @@ async function refusalOf(site: MemberWithBackup): Promise<string> {
   if (result instanceof Error) return result.message;
   await result.close();
   assert.fail("the member has started");
+}
+
+/** Resolves when a waiting member has read the ID of its data `count` times. */
+async function untilPolled(site: MemberWithBackup, count: number): Promise<void> {
+  const idFile = join(storesDirOf(site.dataDir), names.storeId);
+  const { open } = nodeDisk;
+  let reads = 0;
+  const countingOpen: typeof open = (path, mode) => {
+    if (path === idFile) reads++;
+    return open(path, mode);
+  };
+
+  Object.assign(nodeDisk, { open: countingOpen });
+  try {
+    await eventually("the member polls its data directory", () => reads >= count);
+  } finally {
+    Object.assign(nodeDisk, { open });
+  }
 }
 
 describe("a member whose backup has later writes", () => {
@@ -68,7 +89,7 @@ describe("a member whose backup has later writes", () => {
     assert.equal(site.quarantined.length, 1);
   });
 
-  it("stops waiting if the restore was interrupted just after it had published the data", slow, async () => {
+  it("waits for a restore that has published its data until that ends or is killed", slow, async () => {
     const { site } = await oldImage();
     const lines: string[] = [];
     const starting = site.start({ signal: new AbortController().signal, onLog: (line) => lines.push(line) });
@@ -78,10 +99,11 @@ describe("a member whose backup has later writes", () => {
 
     const restored = join(site.dir, "restored");
     await utl("restore", "--from", site.backupTo, "--data-dir", restored);
-    mkdirSync(join(site.dataDir, "member.restoring"));
+    const lock = await lockStagingDir(site.dataDir, "restore");
     renameSync(join(site.dataDir, "member"), join(site.dir, "old"));
     renameSync(join(restored, "member"), join(site.dataDir, "member"));
 
+    await Promise.race([untilPolled(site, 3), starting]).finally(() => lock.release());
     await using etcd = await starting;
     assert.deepEqual(await keysOf(etcd), ["early", "late"]);
   });
