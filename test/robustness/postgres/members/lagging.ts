@@ -6,14 +6,9 @@ import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { originStatements } from "../../../../src/replication/shared-log/postgres/statements.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { quarantinesOf } from "../../../framework/corrupt-rows.ts";
 import { retried, Watch } from "./client.ts";
-import {
-  type Check,
-  jumpedRevision,
-  partOf,
-  quarantinesOf,
-  type SharedLogCluster,
-} from "./shared-log-cluster.ts";
+import { type Check, jumpedRevision, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const lostKeys = Array.from({ length: 200 }, (_, n) => `lost${n}`);
 

@@ -4,9 +4,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { corruptRow, createRows, quarantinesOf, rowKinds } from "../../../framework/corrupt-rows.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { retried, sleep } from "./client.ts";
-import { type Check, partOf, quarantinesOf, type SharedLogCluster } from "./shared-log-cluster.ts";
+import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const leaderKilled: Check = {
   name: "writes resume within 3 s of a kill of the leader",
@@ -147,6 +148,21 @@ export const processFailures = partOf([
     size: 1,
     run: (scene) => corruptCache(scene, (file) => file.fill(0xaa, 0, 4096)),
   },
+  ...rowKinds.map((kind) => ({
+    name: `a cache with a corrupt ${kind} row is rebuilt at startup`,
+    size: 1,
+    async run(scene: SharedLogCluster) {
+      const [member] = await scene.roles();
+      await createRows(member.client);
+      await member.client.put("key", "value");
+      await member.server!.stop();
+      await corruptRow(member.dataDir, kind);
+
+      await scene.start(member);
+      assert.deepEqual(await scene.agreedKeys(), { key: "value" });
+      assert.equal(quarantinesOf(member).length, 1);
+    },
+  })),
   {
     name: "a cache with a corrupt value is rebuilt, and the value is never served",
     size: 1,

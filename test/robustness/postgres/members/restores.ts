@@ -1,17 +1,12 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { quarantinesOf } from "../../../framework/corrupt-rows.ts";
 import { mustExec } from "../../../framework/exec.ts";
 import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../framework/postgres.ts";
 import { runRestoreStep } from "../../../framework/restore-procedure.ts";
 import { outcomeOf, retried, Watch } from "./client.ts";
-import {
-  type Check,
-  jumpedRevision,
-  partOf,
-  quarantinesOf,
-  type SharedLogCluster,
-} from "./shared-log-cluster.ts";
+import { type Check, jumpedRevision, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const step = ({ database, cluster, dir }: SharedLogCluster, name: Parameters<typeof runRestoreStep>[0]) =>
   runRestoreStep(name, {

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
@@ -102,12 +101,6 @@ export class SharedLogCluster {
     );
   }
 }
-
-/** The directories into which a member has moved unusable data. */
-export const quarantinesOf = ({ dataDir }: ClusterMember): string[] =>
-  readdirSync(join(dataDir, "member", "snap", "etclite"))
-    .filter((name) => name.startsWith("lost-"))
-    .map((name) => join(dataDir, "member", "snap", "etclite", name));
 
 export function partOf(checks: readonly Check[]): Part {
   return async ({ report, binary, dir }) => {

@@ -7,11 +7,12 @@ import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { firstRecord } from "../../../../src/replication/shared-log/record.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { quarantinesOf } from "../../../framework/corrupt-rows.ts";
 import { postgresUrl } from "../../../framework/postgres.ts";
 import { PostgresLink } from "../../../framework/postgres-link.ts";
 import { openStore } from "../stores.ts";
 import { retried } from "./client.ts";
-import { type Check, partOf, quarantinesOf, type SharedLogCluster } from "./shared-log-cluster.ts";
+import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
 
 const MiB = 1024 * 1024;
 const awaitsLock = "wait_event = 'advisory'";
