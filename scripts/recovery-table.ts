@@ -4,6 +4,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { listsOneMember } from "../src/config/bootstrap.ts";
 import type { Config } from "../src/config/config.ts";
 import { configFromObject } from "../src/config/from-object.ts";
 import type { Facts, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
@@ -80,10 +81,15 @@ const cluster: readonly Situation[] = [
   ["The same, but no member leads within 5 s", factsOf(starting(), { backup: ahead, nowMs: 5_000 })],
   ["No response within 3 s", factsOf(starting(), { backup: silent })],
   ["The data has become corrupt, and the peers have a quorum", factsOf(failed({ wasServing: true }))],
+  ["A start finds the data corrupt, and the peers have a quorum", factsOf(failed())],
 ];
 
+/** A single member has no peer to join. */
+const rejoinOutcomeOf = (config: Config): string => (listsOneMember(config) ? "**Waits**" : "Rejoins");
+
 function outcomeOf(situation: Facts, settings: Partial<Config>): string {
-  const policy = policyOf({ ...configFromObject({}), backupTo: "backups", ...settings });
+  const config = { ...configFromObject({}), backupTo: "backups", ...settings };
+  const policy = policyOf(config);
   if (situation.member.state === "empty" && policy.onEmpty === "ignore") return "Starts empty";
 
   // Whether a member of a cluster stays out of elections was decided when it loaded its data.
@@ -115,7 +121,7 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
     case "repair":
       return step.mayLoseLastWrites ? "Repairs without the last writes" : "Repairs";
     case "rejoin":
-      return "Rejoins";
+      return rejoinOutcomeOf(config);
     case "halt":
       return "**Halts**";
     case "exit":

@@ -31,6 +31,17 @@ describe("attemptsAfter", () => {
     );
   });
 
+  it("counts the rejoins that fail in a row, and not one that has ended or served", () => {
+    const rejoin: Step = { action: "rejoin", cause: error };
+    const failedRejoinsAfter = (step: Step, to: MemberState) =>
+      after(step, failed(), { failedRejoins: 1 }, 0, to).failedRejoins;
+
+    assert.equal(failedRejoinsAfter(rejoin, failed()), 2);
+    assert.equal(failedRejoinsAfter(rejoin, closed), 0);
+    assert.equal(failedRejoinsAfter(rejoin, serving()), 0);
+    assert.equal(failedRejoinsAfter({ action: "halt", error, forMs: 0, needsDatabase: true }, closed), 0);
+  });
+
   it("ends a halt when the member was ready, and resets the delay only after an hour of service", () => {
     const halted = { ...noAttempts, failedStarts: 3, haltError: error };
     const closeAfter = (member: MemberState, servedMs: number) =>

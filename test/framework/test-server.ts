@@ -18,7 +18,7 @@ import { findCluster, prepareMember } from "../../src/replication/shared-log/boo
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import { noPeers } from "../../src/server/peers.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../src/server/raft-server.ts";
-import { createRaftServer } from "../../src/server/raft-server.ts";
+import { loadRaftServer } from "../../src/server/raft-server.ts";
 import { createServerMetrics } from "../../src/state/metrics/server-metrics.ts";
 import { requestKinds } from "../../src/state/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../src/state/requests/request-kind.ts";
@@ -183,7 +183,7 @@ export async function createServerOnSharedLog(
 function createServer(defaults: RaftServerOptions, changes: Partial<RaftServerOptions>): Promise<EtcdServer> {
   const options = { ...defaults, ...changes };
   return process.env.TEST_LOG !== "shared" || changes.createNode || changes.openWal
-    ? createRaftServer(options)
+    ? loadRaftServer(options).then((loaded) => loaded.create({}))
     : createServerOnSharedLog(options, new MemoryDatabase());
 }
 

@@ -7,7 +7,7 @@ import { isCorruption } from "../../src/codec/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
-import { isLostData } from "../../src/replication/raft/auto/validate-local-state.ts";
+import { isLostData } from "../../src/recovery/failure.ts";
 import type { RaftServerSettings } from "../../src/server/raft-server.ts";
 import { WalIoError } from "../../src/storage/wal/wal.ts";
 import { History } from "../framework/linearizability/history.ts";

@@ -10,7 +10,7 @@ import { LogStoreError } from "../../../src/replication/shared-log/log-store.ts"
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";
-import { createRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
+import { loadRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { MemoryDatabase } from "../../framework/memory-log-store.ts";
 import {
@@ -119,7 +119,8 @@ export function raftLog(conditions?: Conditions): Promise<TestCluster> {
   const create: CreateServer = async (options, id) => {
     const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
     const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
-    const server = await createRaftServer({ ...options, openWal: open });
+    const loaded = await loadRaftServer({ ...options, openWal: open });
+    const server = await loaded.create({});
     logs.set(id, server.log);
     return server;
   };

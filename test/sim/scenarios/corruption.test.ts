@@ -6,7 +6,7 @@ import { AlarmType } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
-import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";
+import { isLostData } from "../../../src/recovery/failure.ts";
 import type { CorruptionSettings } from "../../../src/server/corruption/corruption-checks.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster, urlOf } from "../world/sim-cluster.ts";

@@ -14,7 +14,7 @@ import {
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
-import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";
+import { isLostData } from "../../../src/recovery/failure.ts";
 import { AutoFaults } from "../auto-faults.ts";
 import { ClientNetwork } from "../clients/client-network.ts";
 import { bytesOf } from "../clients/workload.ts";

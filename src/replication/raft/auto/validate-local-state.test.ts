@@ -16,10 +16,10 @@ import {
   tokenDigest,
   type Unjoined,
 } from "./protocol.ts";
+import { SplitBrainMonitor } from "./split-brain-monitor.ts";
 import {
   type LocalState,
   ShutdownRequestedError,
-  SplitBrainMonitor,
   type ValidateOptions,
   validateLocalState,
 } from "./validate-local-state.ts";

@@ -1,13 +1,8 @@
-/**
- * Compares a member's data with what its peers report: once before it starts Raft (`validateLocalState`), and
- * periodically while it runs (`SplitBrainMonitor`).
- */
+/** Compares a member's data with what its peers report, before it starts Raft. */
 
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
-import { CorruptionError } from "../../../codec/errors/etcd-error.ts";
-import { LostEntriesError } from "../../../lib/assert.ts";
 import { BootstrapError } from "../../../lib/bootstrap-error.ts";
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Clock } from "../../../lib/clock.ts";
 import {
   type ClusterId,
   isWitnessId,
@@ -20,7 +15,6 @@ import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../../state/membership/member.ts";
 import type { WalContents } from "../../../storage/wal/wal.ts";
-import { WalCorruptError } from "../../../storage/wal/wal.ts";
 import { revisionBound } from "../revision-bump.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
 import {
@@ -36,25 +30,12 @@ import {
   type PolledPeer,
   PollPacer,
   pollPeers,
-  type UrlsByName,
 } from "./protocol.ts";
-
-const monitorIntervalMs = 2_000;
-/**
- * A multi-member cluster with a leader and no suspected split brain is polled only once in this many
- * intervals.
- */
-const quietIntervals = 5;
-/**
- * Consecutive polls that must agree before the monitor changes its verdict. A membership change can look like
- * a split briefly.
- */
-const confirmations = 2;
 
 /** Values of `Claim.priority`. */
 const priorities = { copy: 0, yielded: 1, singleMember: 2, multiMember: 3 } as const;
 
-interface LocalCluster {
+export interface LocalCluster {
   readonly localId: MemberId;
   readonly clusterId: ClusterId;
   /** The membership as of the applied index. */
@@ -449,7 +430,7 @@ function conflicts(local: LocalState, { clusterId, memberId, priority }: Claim):
 }
 
 /** Whether a running peer is in a different Raft group, although it should be in the same one. */
-function isSeparate(local: LocalCluster, flags: AutoFlags, status: Joined): boolean {
+export function isSeparate(local: LocalCluster, flags: AutoFlags, status: Joined): boolean {
   // Equal cluster IDs prove nothing: the same flags give the same IDs, and so does `--force-new-cluster`.
   if (status.clusterId === local.clusterId) {
     return status.memberId === local.localId || local.cluster.isRemoved(status.leaderId);
@@ -463,7 +444,7 @@ function isSeparate(local: LocalCluster, flags: AutoFlags, status: Joined): bool
   return hasThisUrl || listsThisName;
 }
 
-const describeRival = ({ name, urls, status }: JoinedPeer): string =>
+export const describeRival = ({ name, urls, status }: JoinedPeer): string =>
   `${name} (${urls.join()}) has other data, in cluster ${formatId(status.clusterId)}`;
 
 const hasUrlOf = (flags: AutoFlags, { peerUrls }: Member): boolean =>
@@ -476,7 +457,7 @@ const sameCluster = (clusterId: ClusterId, peers: readonly PolledPeer[]): Joined
  * Detects that the peers were restored from a backup into a new cluster, in which this member has not started
  * yet.
  */
-function detectStaleIdentity(
+export function detectStaleIdentity(
   local: LocalCluster,
   flags: AutoFlags,
   peers: readonly PolledPeer[],
@@ -516,124 +497,4 @@ function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly P
     `${name} has newer data: its last entry is ${status.last.index} of term ${status.last.term}, and this member's is ${last.index} of term ${last.term}. ` +
       `To keep that data, ${remedy}, and force ${name} only if there is still no quorum. To continue without it, stop ${name} first`,
   );
-}
-
-export interface MonitorOptions {
-  readonly server: { readonly cluster: Cluster; readonly hasLeader: boolean };
-  readonly flags: AutoFlags;
-  readonly client: Pick<AutoClient, "status">;
-  readonly clock: Pick<Clock, "after">;
-  readonly logger: Logger;
-  /** Called once, with a LostDataError, if the peers were restored without this member. */
-  readonly onFatal: (error: Error) => void;
-}
-
-/**
- * Detects what validation could not, because a peer was unreachable then or was forced to start. Both sides
- * of a split brain may have acknowledged writes, so the monitor only reports it: an operator chooses which
- * history to keep.
- */
-export class SplitBrainMonitor {
-  readonly #options: MonitorOptions;
-  #splitBrain: string | undefined;
-  /** Consecutive polls that contradict the current verdict. */
-  #contradictions = 0;
-  #intervals = 0;
-  #timer: Timer | undefined;
-
-  constructor(options: MonitorOptions) {
-    this.#options = options;
-    const { urlsByName, hasClusterSecret } = options.flags;
-    if (urlsByName.size > 1 || hasClusterSecret) this.#schedule();
-  }
-
-  /** Describes the peer that serves a separate cluster; undefined if there is none. */
-  get splitBrain(): string | undefined {
-    return this.#splitBrain;
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-  }
-
-  #schedule(): void {
-    const { clock, onFatal } = this.#options;
-    this.#timer = clock.after(monitorIntervalMs, () => void this.#check().catch(onFatal));
-  }
-
-  async #check(): Promise<void> {
-    const { server, flags, client } = this.#options;
-    const { cluster } = server;
-    const isSingleMember = cluster.members().length === 1;
-    const local = { localId: cluster.localId, clusterId: cluster.id, cluster, isSingleMember };
-
-    const suspectsSplit = this.#splitBrain !== undefined || this.#contradictions > 0;
-    const isQuiet = !isSingleMember && server.hasLeader && !suspectsSplit;
-    const isDue = !isQuiet || this.#intervals % quietIntervals === 0;
-    this.#intervals++;
-
-    if (isDue) {
-      const peers = await pollPeers({ ...flags, urlsByName: this.#peerUrls() }, client, local);
-      const wasStopped = this.#timer === undefined;
-      if (wasStopped) return;
-      this.#evaluate(local, peers);
-    }
-    this.#schedule();
-  }
-
-  /** @throws LostDataError if the peers were restored without this member. */
-  #evaluate(local: LocalCluster, peers: readonly PolledPeer[]): void {
-    const { server, flags } = this.#options;
-
-    const stale = server.hasLeader ? undefined : detectStaleIdentity(local, flags, peers);
-    if (stale !== undefined) throw new LostDataError(stale);
-
-    const rival = joinedPeers(peers).find(
-      ({ status }) => status.hasLeader && isSeparate(local, flags, status),
-    );
-    // Without a leader, this member may have started before its peers had one, and would otherwise wait in
-    // silence.
-    const isLasting = server.hasLeader || rival?.status.clusterId !== local.clusterId;
-    this.#observe(rival && isLasting ? describeRival(rival) : undefined);
-  }
-
-  /** With a cluster secret, the operator does not add later members to `--initial-cluster` (rule 14). */
-  #peerUrls(): UrlsByName {
-    const { server, flags } = this.#options;
-    if (!flags.hasClusterSecret) return flags.urlsByName;
-
-    const peers = server.cluster
-      .members()
-      .filter(({ id, name }) => name !== "" && id !== server.cluster.localId);
-    return new Map([...flags.urlsByName, ...peers.map(({ name, peerUrls }) => [name, peerUrls] as const)]);
-  }
-
-  #observe(rival: string | undefined): void {
-    const { logger, flags } = this.#options;
-    const agrees = (rival === undefined) === (this.#splitBrain === undefined);
-    this.#contradictions = agrees ? 0 : this.#contradictions + 1;
-    if (this.#contradictions < confirmations) return;
-
-    this.#contradictions = 0;
-    this.#splitBrain = rival;
-    if (rival === undefined) {
-      logger.info("split brain resolved: no peer serves a separate cluster");
-      return;
-    }
-    logger.error("split brain: another member is serving a separate cluster", {
-      reason: rival,
-      "data-dir": flags.dataDir,
-      action:
-        "choose the data to keep, stop the members of the other cluster, remove their data directories and start them again",
-    });
-  }
-}
-
-const lostDataErrors = [LostDataError, LostEntriesError, WalCorruptError, CorruptionError];
-
-/** Whether `error` means that this member's data is unusable, although its peers may have an intact copy. */
-export function isLostData(error: unknown): error is Error {
-  if (!(error instanceof Error)) return false;
-  return lostDataErrors.some((kind) => error instanceof kind) || isLostData(error.cause);
 }

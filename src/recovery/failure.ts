@@ -1,0 +1,34 @@
+/** Turns the error with which a member has stopped into a fact. */
+import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
+import { LostEntriesError } from "../lib/assert.ts";
+import { LostDataError } from "../lib/lost-data-error.ts";
+import { RestartError } from "../replication/shared-log/restart-error.ts";
+import { BackendCopyError } from "../storage/backend/errors.ts";
+import { WalCorruptError } from "../storage/wal/wal.ts";
+import type { Failed } from "./facts.ts";
+
+const lostDataErrors = [LostDataError, LostEntriesError, WalCorruptError, CorruptionError];
+
+/** Whether `error` means that this member's data is unusable, although its peers may have an intact copy. */
+export function isLostData(error: unknown): error is Error {
+  if (!(error instanceof Error)) return false;
+  return lostDataErrors.some((kind) => error instanceof kind) || isLostData(error.cause);
+}
+
+/** Classifies the error with which a member has stopped. */
+export function failedWith(caught: unknown, wasServing: boolean): Failed {
+  const error = caught instanceof Error ? caught : new Error(String(caught));
+
+  // Until its stack is formatted, an error in V8 retains the receivers of its frames, and through them the
+  // stopped server.
+  for (let next: unknown = error; next instanceof Error; next = next.cause) void next.stack;
+
+  return { state: "failed", error, kind: kindOf(error), wasServing };
+}
+
+function kindOf(error: Error): Failed["kind"] {
+  // An inconsistent copy of the backend is a deployment error, like a wrong flag. The disk will not recover
+  // from it.
+  if (isCorruption(error) && !(error instanceof BackendCopyError)) return "corruption";
+  return error instanceof RestartError || isLostData(error) ? "lost data" : "other";
+}
