@@ -8,6 +8,7 @@ import type { BackupDependencies } from "../backup/writer/dependencies.ts";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import { inSync, readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
 import { names, storesDirOf } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
@@ -34,11 +35,14 @@ export function backupHistoryOf({
     const history = await readHistoryState(storesDir);
     if (history.kind === "in sync") return false;
 
-    // The start has risen above the other history, which stays in the backup.
-    if (history.kind === "forked") return clear().then(() => false);
-
     const { cluster, store } = server;
     const { appliedIndex: index, revision } = store.position;
+
+    // The start has risen above the other history, which stays in the backup. Until that start, the record
+    // must remain: the member may be stopping for it.
+    const hasBumped = history.kind === "forked" && isFarAbove(revision, history.backupRevision);
+    if (hasBumped) return clear().then(() => false);
+
     const memberNames = cluster.members().map(({ name }) => name);
     const data = { index, revision, memberNames, clusterId: cluster.id };
     const comparison = await compareBeforeUpload({ config, target, history }, data);
