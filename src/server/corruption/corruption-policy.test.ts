@@ -38,6 +38,12 @@ describe("an entry that needs a corrupt row", () => {
     assert.throws(() => policyWith([rejectedAt(8, badPage)]).reject(9, badPage), badPage);
   });
 
+  it("is not rejected in a replay if the row has been readable since that rejection", async () => {
+    const recovered = [rejectedAt(7, badRow), { event: "disarmed" } as const];
+    assert.throws(() => policyWith(recovered).reject(9), badRow);
+    await policyWith([...recovered, rejectedAt(8, badRow)]).reject(9);
+  });
+
   it("is never rejected by a member that has peers or is still joining", () => {
     for (const ids of [[1n, 2n], [2n], []]) assert.throws(() => policyWith([], ids).reject(11), badRow);
   });

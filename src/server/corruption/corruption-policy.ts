@@ -72,8 +72,8 @@ export class CorruptionPolicy implements EntryRejections {
   #waiting: { readonly finding: Finding; readonly mayFail: boolean; readonly retry: () => void } | undefined;
   readonly #rejected = new Set<number>();
   /**
-   * Maps each corrupt row that has caused a rejection to the index of the first entry that it caused to be
-   * rejected.
+   * Maps each corrupt row that has caused a rejection since the alarm was last cleared to the index of the
+   * first entry that it caused to be rejected.
    */
   readonly #causes = new Map<string, number>();
   readonly #nextLogMs = new Map<string, number>();
@@ -300,7 +300,10 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   #load(record: CorruptionRecord): void {
+    // The rows may have been readable after this, so later entries may have been acknowledged.
+    if (record.event === "disarmed") this.#causes.clear();
     if (record.event !== "rejected") return;
+
     this.#rejected.add(record.index);
     if (!this.#causes.has(record.location)) this.#causes.set(record.location, record.index);
     // A cache must not let a later entry succeed that would fail in a replay.
