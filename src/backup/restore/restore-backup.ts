@@ -3,6 +3,7 @@
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import { assert } from "../../lib/assert.ts";
 import { writeTextFile } from "../../lib/disk.ts";
 import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -141,6 +142,13 @@ export async function restoreBackup(
     };
     const target = await readIdentity(options.target, generation.id);
     const written = await startHistory?.({ dir, cluster: cluster!, generation });
+    // Otherwise the next restore could issue this one's revisions again.
+    const isInBackup = written !== undefined;
+    assert(
+      isInBackup || !options.isAutomatic,
+      "backup: an automatic restore is uploaded before it is published",
+    );
+
     await writeTextFile(
       nodeDisk,
       join(dirname(dir), names.backupPosition),

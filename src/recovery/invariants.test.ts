@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { AssertionError } from "../lib/assert.ts";
+import type { Facts } from "./facts.ts";
+import { assertMayPerform } from "./invariants.ts";
+import type { Step } from "./steps.ts";
+import { behind, clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
+
+const rejoins = { policy: { onUnusable: "rejoin" } } as const;
+const heals = { policy: { onUnusable: "heal" } } as const;
+const repair = { kind: "loses keys", reason: "" } as const;
+const restore = { reason: "", bytes: 0 };
+
+const rejoin: Step = { action: "rejoin", cause: error };
+const replace: Step = { action: "replace", revisionMin: 5 };
+const lossyRepair: Step = { action: "repair", mayLoseLastWrites: true };
+const keep: Step = { action: "keep", backupRevision: 0, warning: { kind: "kept", reason: "" } };
+const serve: Step = {
+  action: "serve",
+  requiredIndex: 0,
+  mustBump: false,
+  backupRevision: 0,
+  historyAfterBump: "uncompared",
+};
+
+const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<string, Facts>> }[] = [
+  {
+    step: rejoin,
+    allowed: factsOf(failed(), rejoins),
+    forbidden: {
+      "while the member serves": factsOf(serving(), rejoins),
+      "after another error": factsOf(failed({ kind: "other" }), rejoins),
+      "against the settings": factsOf(failed(), heals),
+    },
+  },
+  {
+    step: replace,
+    allowed: factsOf(failed({ repair, servedRevision: 5 }), heals),
+    forbidden: {
+      "before a repair": factsOf(failed(), heals),
+      "after a repair that was blocked": factsOf(failed({ repair: { kind: "blocked", reason: "" } }), heals),
+      "below a served revision": factsOf(failed({ repair, servedRevision: 6 }), heals),
+    },
+  },
+  {
+    step: lossyRepair,
+    allowed: factsOf(failed({ repair, restore }), heals),
+    forbidden: { "before the backup was tried": factsOf(failed({ repair }), heals) },
+  },
+  {
+    step: { action: "restore" },
+    allowed: factsOf({ state: "empty" }, { policy: { onEmpty: "restore" } }),
+    forbidden: {
+      "over data": factsOf(failed(), { policy: { onEmpty: "restore" } }),
+      "against the settings": factsOf({ state: "empty" }, { policy: { onEmpty: "wait" } }),
+    },
+  },
+  {
+    step: keep,
+    allowed: factsOf(loaded(), { policy: { onStale: "keep" } }),
+    forbidden: { "against the settings": factsOf(loaded(), { policy: { onStale: "wait" } }) },
+  },
+  {
+    step: serve,
+    allowed: factsOf(loaded(clusterVoter), { history: behind }),
+    forbidden: { "for a stale sole voter": factsOf(loaded(), { history: behind }) },
+  },
+];
+
+describe("the invariants of the recovery", () => {
+  for (const { step, allowed, forbidden } of cases) {
+    for (const [when, facts] of Object.entries(forbidden)) {
+      it(`forbid the step "${step.action}" ${when}`, () => {
+        assertMayPerform(step, allowed);
+        assert.throws(() => assertMayPerform(step, facts), AssertionError);
+      });
+    }
+  }
+});
