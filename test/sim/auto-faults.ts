@@ -76,13 +76,13 @@ export class AutoFaults {
     const voters =
       this.#cluster.leader?.server?.cluster.members().filter(({ isLearner }) => !isLearner) ?? [];
     return this.#members.filter(
-      ({ id, hasItsDisks, node }) =>
-        hasItsDisks && !node?.isRecovering && voters.some((voter) => voter.id === id),
+      ({ id, hasItsDisks, hasUnusableData, node }) =>
+        hasItsDisks && !hasUnusableData && !node?.isRecovering && voters.some((voter) => voter.id === id),
     );
   }
 
   /** Whether no member is being replaced or added, so that the cluster can lose one. */
-  get #canSpareOne(): boolean {
+  get canSpareOne(): boolean {
     return this.#healthyVoters.length === this.#members.length;
   }
 
@@ -124,7 +124,7 @@ export class AutoFaults {
   #rollBack(): boolean {
     const { leader, network, events } = this.#cluster;
     const victim = this.#random.pick(this.#members);
-    if (!this.#canSpareOne || leader === undefined || victim === leader || !victim.isUp) return false;
+    if (!this.canSpareOne || leader === undefined || victim === leader || !victim.isUp) return false;
     let isOver = false;
     this.#faults.holdWhile(() => !isOver);
     victim.crash("kill");
@@ -135,7 +135,7 @@ export class AutoFaults {
     events.after(500 + this.#random.below(5_000), () => {
       network.heal();
       // Another member may have been replaced meanwhile.
-      if (!this.#faults.isStopped && leader === this.#cluster.leader && this.#canSpareOne) {
+      if (!this.#faults.isStopped && leader === this.#cluster.leader && this.canSpareOne) {
         victim.crash("kill");
         victim.rollBack();
         victim.start();
@@ -169,7 +169,7 @@ export class AutoFaults {
    * All disks are mounted again later.
    */
   #unmount(): boolean {
-    if (!this.#canSpareOne) return false;
+    if (!this.canSpareOne) return false;
     const members = this.#members;
     for (const member of members) member.crash("power");
     // One member keeps its data, because a cluster with only empty directories is indistinguishable from a
@@ -204,7 +204,7 @@ export class AutoFaults {
   }
 
   #grow(): boolean {
-    if (this.#members.length >= membersMax || !this.#canSpareOne) return false;
+    if (this.#members.length >= membersMax || !this.canSpareOne) return false;
     this.#cluster.grow(`g${++this.#grown}`).start();
     return true;
   }
@@ -213,7 +213,7 @@ export class AutoFaults {
    * Like `etclite ctl member leave`: retries the removal until it succeeds, and never restarts the member.
    */
   #leave(): boolean {
-    if (this.#members.length <= membersMin || !this.#canSpareOne) return false;
+    if (this.#members.length <= membersMin || !this.canSpareOne) return false;
     const victim = this.#random.pick(this.#members);
     const id = victim.id!;
     this.#leaving.add(victim);
@@ -247,7 +247,7 @@ export class AutoFaults {
    * evict the other.
    */
   #double(): boolean {
-    if (this.#doubled !== undefined || !this.#canSpareOne) return false;
+    if (this.#doubled !== undefined || !this.canSpareOne) return false;
     const member = this.#random.pick(this.#members);
     const twin = this.#cluster.twin(member, `http://${member.name}-double:2380`);
     this.#leaving.add(twin);

@@ -1,14 +1,12 @@
 /**
  * `npm run suite -- sim`: simulates consecutive seeds for a given time (`--minutes 5`), replays one seed
  * (`--seed 42 --seeds 1`), or checks that etcd's past bugs are detected (`--bugs`). Exits with status 1 at
- * the first failing seed, and prints the command to replay it.
+ * the first failing seed, and prints the command to replay it. A timed search also fails if it does not reach
+ * one of the states that its variant requires.
  */
 import { parseArgs } from "node:util";
-import { startSimulations } from "./auto-starts.ts";
 import { findEtcdBugs } from "./etcd-bugs/run.ts";
-import { OperatorSimulation } from "./operator/operator-simulation.ts";
-import { SharedSimulation } from "./shared/shared-simulation.ts";
-import { Simulation, type SimulationReport } from "./simulation.ts";
+import { type Outcome, variants } from "./variants.ts";
 
 const { values } = parseArgs({
   options: {
@@ -20,11 +18,14 @@ const { values } = parseArgs({
     "keep-going": { type: "boolean", default: false },
     /** Prints the members' logs. */
     verbose: { type: "boolean", short: "v", default: false },
+    /** Prints every state that was reached, not only the required ones. */
+    states: { type: "boolean", default: false },
     auto: { type: "boolean", default: false },
+    healing: { type: "boolean", default: false },
     "lost-tails": { type: "boolean", default: false },
-    witness: { type: "boolean", default: false },
-    "shared-log": { type: "boolean", default: false },
     operator: { type: "boolean", default: false },
+    "shared-log": { type: "boolean", default: false },
+    witness: { type: "boolean", default: false },
     /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
@@ -32,21 +33,26 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run suite -- sim [options]
-  --minutes N     duration (default 1, unless --seeds is given)
+  --minutes N     duration (default 1, unless --seeds is given); the search continues until it has reached its required states
   --seed N        first seed (default random)
   --seeds N       number of seeds
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters, simultaneous starts and restores
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
+  --healing       one member with a backup, whose data becomes corrupt, is rolled back or is lost
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
+  --states        print every state that was reached, with its number of seeds
   --bugs          injects etcd's past bugs, checks that each is detected, and prints the table for test/sim/etcd-bugs/RESULTS.md`);
   process.exit(0);
 }
 
 if (values.bugs) process.exit((await findEtcdBugs()) ? 0 : 1);
+
+/** A state that one seed in fifty reaches is missed by one such search in 20,000. */
+const searchSeedsMax = 500;
 
 const firstSeed = values.seed === undefined ? Math.floor(Math.random() * 1e9) : Number(values.seed);
 const seedsMax = values.seeds === undefined ? Number.POSITIVE_INFINITY : Number(values.seeds);
@@ -57,68 +63,80 @@ if (![firstSeed, minutes].every(Number.isFinite) || Number.isNaN(seedsMax)) {
   process.exit(2);
 }
 
-const endMs = performance.now() + minutes * 60_000;
-const totals = { seeds: 0, failed: 0, simulatedMs: 0, events: 0, completed: 0, unknown: 0, entries: 0 };
-const more = {
-  elections: 0,
-  snapshots: 0,
-  memberChanges: 0,
-  watchEvents: 0,
-  leaseExpiries: 0,
-  hashesCompared: 0,
-};
-const recovery = { repairedEntries: 0, rebuilds: 0, restarts: 0, takeovers: 0 };
-const faults = new Map<string, number>();
-
-function add(report: SimulationReport): void {
-  for (const key of ["simulatedMs", "events", "completed", "unknown", "entries"] as const)
-    totals[key] += report[key];
-  for (const key of Object.keys(more) as (keyof typeof more)[]) more[key] += report[key];
-  for (const [kind, count] of report.faults) faults.set(kind, (faults.get(kind) ?? 0) + count);
+const variantFlags = ["auto", "healing", "lost-tails", "operator", "shared-log", "witness"] as const;
+const flags = variantFlags.flatMap((name) => (values[name] ? [`--${name}`] : [])).join(" ");
+const variant = variants.get(flags);
+if (variant === undefined) {
+  console.error(
+    `${flags} cannot be combined; expected one of: ${[...variants.keys()].filter(Boolean).join(", ")}`,
+  );
+  process.exit(2);
 }
 
-for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs; seed++) {
-  totals.seeds++;
+const required = [...variant.required.common, ...variant.required.rare];
+const reportedCounts = [
+  "events",
+  "completed",
+  "unknown",
+  "entries",
+  "elections",
+  "snapshots",
+  "memberChanges",
+  "watchEvents",
+  "leaseExpiries",
+  "hashesCompared",
+] as const;
+
+const counts = new Map<string, number>();
+const faults = new Map<string, number>();
+/** The number of seeds that have reached each state. */
+const reached = new Map<string, number>();
+let simulatedMs = 0;
+let seeds = 0;
+let failed = 0;
+
+function addTo(totals: Map<string, number>, name: string, count: number): void {
+  totals.set(name, (totals.get(name) ?? 0) + count);
+}
+
+function add({ states, report, counts: further = {} }: Outcome): void {
+  for (const state of states) addTo(reached, state, 1);
+  if (report === undefined) return;
+
+  simulatedMs += report.simulatedMs;
+  for (const name of reportedCounts) addTo(counts, name, report[name]);
+  for (const [name, count] of Object.entries(further)) addTo(counts, name, count);
+  for (const [kind, count] of report.faults) addTo(faults, kind, count);
+}
+
+/** A given number of seeds is a replay, which need not reach anything. */
+const missingStates = () =>
+  values.seeds === undefined ? required.filter((state) => !reached.has(state)) : [];
+
+const endMs = performance.now() + minutes * 60_000;
+const isSearching = () => performance.now() < endMs || (missingStates().length > 0 && seeds < searchSeedsMax);
+const log = values.verbose ? { log: (line: string) => console.log(line) } : {};
+
+for (; seeds < seedsMax && isSearching() && (failed === 0 || values["keep-going"]); seeds++) {
   try {
-    const log = values.verbose ? { log: (line: string) => console.log(line) } : {};
-    if (values.operator) {
-      await new OperatorSimulation({ seed, ...log }).run();
-      continue;
-    }
-    if (values["shared-log"]) {
-      const report = await new SharedSimulation({ seed, ...log }).run();
-      add(report);
-      for (const key of Object.keys(recovery) as (keyof typeof recovery)[])
-        recovery[key] += report.recovery[key];
-      continue;
-    }
-    const { auto: isAuto, witness: hasWitness } = values;
-    const options = { seed, isAuto, hasWitness, losesTails: values["lost-tails"], ...log };
-    add(await new Simulation({ ...options, ...(hasWitness && { faultyMs: 40_000 }) }).run());
-    if (isAuto && !hasWitness) for (const simulate of startSimulations) await simulate({ seed, ...log });
+    add(await variant.simulate({ seed: firstSeed + seeds, ...log }));
   } catch (error) {
-    totals.failed++;
+    failed++;
     console.error(error instanceof Error ? error.message : error);
-    if (!values["keep-going"]) break;
   }
 }
 
-if (values.operator) {
-  console.log(`seeds from ${firstSeed}: ${totals.seeds}, failed ${totals.failed}`);
-  process.exit(totals.failed > 0 ? 1 : 0);
-}
+const listOf = (totals: Map<string, number>) => [...totals].map((pair) => pair.join(" ")).join(", ");
 
-const hours = (totals.simulatedMs / 3_600_000).toFixed(2);
-console.log(
-  `seeds from ${firstSeed}: ${totals.seeds}, failed ${totals.failed}; simulated hours ${hours}, events ${totals.events}`,
-);
-console.log(
-  `operations checked ${totals.completed}, with unknown outcome ${totals.unknown}, log entries ${totals.entries}`,
-);
-console.log(
-  Object.entries({ ...more, ...(values["shared-log"] && recovery) })
-    .map(([key, count]) => `${key} ${count}`)
-    .join(", "),
-);
-console.log(`faults: ${[...faults].map(([kind, count]) => `${kind} ${count}`).join(", ")}`);
-process.exit(totals.failed > 0 ? 1 : 0);
+for (const state of values.states ? reached.keys() : required)
+  console.log(`${String(reached.get(state) ?? 0).padStart(6)} seeds: ${state}`);
+if (simulatedMs > 0) {
+  console.log(`simulated hours ${(simulatedMs / 3_600_000).toFixed(2)}, ${listOf(counts)}`);
+  console.log(`faults: ${listOf(faults)}`);
+}
+console.log(`seeds from ${firstSeed}: ${seeds}, failed ${failed}`);
+
+// A search that has stopped at a failure says nothing about the states.
+const missing = failed === 0 ? missingStates() : [];
+for (const state of missing) console.error(`no seed has reached this state: ${state}`);
+process.exit(failed > 0 || missing.length > 0 ? 1 : 0);

@@ -7,7 +7,7 @@ export class Runner {
   readonly #calmMsMax: number;
   #failure: unknown;
 
-  /** `calmMsMax` is the time limit of the recovery phase. */
+  /** `calmMsMax` is the time limit of the calm phase. */
   constructor(events: Events, calmMsMax = 90_000) {
     this.#events = events;
     this.#calmMsMax = calmMsMax;
@@ -42,7 +42,7 @@ export class Runner {
   }
 
   /**
-   * Advances the recovery phase, which started at `sinceMs`, by one step. Throws if it has run out of time.
+   * Advances the calm phase, which started at `sinceMs`, by one step. Throws if it has run out of time.
    */
   async wait(sinceMs: number, forWhat: string): Promise<void> {
     const { nowMs } = this.#events;

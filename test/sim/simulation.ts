@@ -1,14 +1,16 @@
 /**
- * Simulates one cluster from one seed: a phase with clients and faults, then a recovery phase without faults.
+ * Simulates one cluster from one seed: a phase with clients and faults, then a calm phase without faults.
  * The checkers run throughout, and the first violation ends the run.
  */
 
 import { isCorruption } from "../../src/codec/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
+import { DirReplacedError } from "../../src/lib/runtime/disk/dir-claim.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { isLostData } from "../../src/recovery/failure.ts";
 import type { RaftServerSettings } from "../../src/server/raft-server.ts";
+import { isStoreFull } from "../../src/storage/backend/errors.ts";
 import { WalIoError } from "../../src/storage/wal/wal.ts";
 import { History } from "../framework/linearizability/history.ts";
 import { AutoFaults } from "./auto-faults.ts";
@@ -30,10 +32,11 @@ import { type FaultPlan, Faults, planFaults } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 import { LostTails } from "./lost-tails.ts";
 import { startReadFaults } from "./read-faults.ts";
+import { RecoveryFaults } from "./recovery-faults.ts";
 import { Runner } from "./runner.ts";
 import { WitnessFaults } from "./witness-faults.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
-import type { SimServer } from "./world/sim-member.ts";
+import type { SimMember, SimServer } from "./world/sim-member.ts";
 import { makeWatchedNode } from "./world/sim-node.ts";
 
 export interface SimulationOptions {
@@ -50,13 +53,17 @@ export interface SimulationOptions {
   readonly hasWitness?: boolean;
   /** Simulated time with faults. Default 20 s. */
   readonly faultyMs?: number;
-  /** Time limit of the recovery phase. Default 90 s, or 400 s with a witness, whose retries back off. */
+  /** Time limit of the calm phase. Default 90 s, or 400 s with a witness, whose retries back off. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
   /**
    * Adds the faults in read-faults.ts. By default a third of the seeds have them, unless a bug is injected.
    */
   readonly hasReadFaults?: boolean;
+  /**
+   * Adds the faults in recovery-faults.ts. By default half of the seeds have them, unless a bug is injected.
+   */
+  readonly hasRecoveryFaults?: boolean;
   readonly settings?: Partial<RaftServerSettings>;
   readonly bug?: InjectedBug;
   /** Receives the members' log lines, prefixed with the time. By default they are discarded. */
@@ -81,12 +88,14 @@ export interface SimulationReport extends WorkloadCounts {
   readonly histories: number;
   readonly memberChanges: number;
   readonly faults: ReadonlyMap<string, number>;
+  /** @see SimCluster.messages */
+  readonly messages: ReadonlyMap<string, number>;
 }
 
 const minLeaseTtlSeconds = 2;
 /** For this long after the fault phase, members that were lost during it may still be replaced. */
 const settlingMs = 15_000;
-/** Delay before a process that exited is restarted, after the fault phase. */
+/** Delay before a process that has exited is restarted. */
 const restartMs = 500;
 
 export class Simulation {
@@ -103,6 +112,7 @@ export class Simulation {
   readonly #autoFaults: AutoFaults | undefined;
   readonly #lostTails: LostTails | undefined;
   #witnessFaults: WitnessFaults | undefined;
+  #recoveryFaults: RecoveryFaults | undefined;
   readonly #watches: WatchClient[] = [];
   #operator: Operator | undefined;
   readonly #counts: WorkloadCounts = { completed: 0, failed: 0, unknown: 0 };
@@ -140,37 +150,17 @@ export class Simulation {
         patchAuto: (inputs) => bug?.patchAuto?.(inputs) ?? inputs,
         onServer: (server, member) => bug?.onServer?.(server, member),
         onRemoved: (member) => {
-          if (!options.isAuto || member.staysDown) return;
-          const { events } = this.#cluster;
-          if (events.nowMs > this.#calmMs + settlingMs) {
+          const isSettled = this.#cluster.events.nowMs > this.#calmMs + settlingMs;
+          if (options.isAuto && !member.staysDown && isSettled)
             this.#runner.fail(
               new Violation("stable membership", `${member.name} was removed while it was active`),
             );
-          }
-          // With `auto`, a supervisor is assumed to restart the process.
-          events.after(restartMs, () => member.start());
         },
-        onFatal: (member, error) => {
-          // A joining member may start too early or too late, and is retried. A member that cannot write must
-          // exit.
-          if (options.isAuto && isLostData(error)) member.loseData(error);
-          const mayEnd =
-            error instanceof WalIoError ||
-            (member.server === undefined && "code" in error) ||
-            (options.isAuto && isLostData(error)) ||
-            (error instanceof BootstrapError && member.id === undefined);
-          // No data in this simulation is corrupt.
-          if (mayEnd && !isCorruption(error)) {
-            member.crash("kill");
-            // A write failure injected earlier may surface after the fault phase, when nothing else would
-            // restart the member. Delay the restart: a member that cannot join fails again immediately, and
-            // simulated time would not advance.
-            if (this.#faults.isStopped) this.#cluster.events.after(restartMs, () => member.start());
-            return;
-          }
-          this.#runner.fail(
-            error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`),
-          );
+        onFatal: (member, error) => this.#checkFailure(member, error),
+        onExit: (member) => {
+          // After SIGTERM, the fault decides when the process returns. The delay lets simulated time advance
+          // for a member that cannot join, and fails again immediately.
+          if (!member.isStopping) this.#cluster.events.after(restartMs, () => member.start());
         },
       },
     });
@@ -216,10 +206,28 @@ export class Simulation {
       });
   }
 
+  /** Only a fault may make a member fail. Its recovery loop then decides what follows. */
+  #checkFailure(member: SimMember, error: Error): void {
+    const isInjected = member.hasUnusableData && (error instanceof DirReplacedError || isCorruption(error));
+    // A joining member may start too early or too late, and is retried. A member that cannot write must exit.
+    const mayEnd =
+      error instanceof WalIoError ||
+      (member.isStopping && isStoreFull(error)) ||
+      (member.server === undefined && "code" in error) ||
+      (this.#options.isAuto && isLostData(error)) ||
+      (error instanceof BootstrapError && member.id === undefined);
+    if (isInjected || (mayEnd && !isCorruption(error))) return;
+
+    this.#runner.fail(
+      error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`),
+    );
+  }
+
   /** Runs the simulation. Rejects with the first violation. */
   async run(): Promise<SimulationReport> {
     const { seed, faultyMs = 20_000 } = this.#options;
     try {
+      this.#startRecoveryFaults();
       this.#cluster.startAll();
       this.#startClients();
       this.#faults.start();
@@ -244,6 +252,22 @@ export class Simulation {
       this.#isOver = true;
     }
     return this.#report();
+  }
+
+  #startRecoveryFaults(): void {
+    const { seed, isAuto = false, hasWitness, bug, hasRecoveryFaults } = this.#options;
+    const random = new Prng(seed, 23);
+    if (!(hasRecoveryFaults ?? (random.chance(0.5) && bug === undefined))) return;
+
+    // The faults of a lying disk and of a witness already take all the data that their clusters can spare.
+    const isIntact = () => !this.#cluster.members.some(({ hasUnusableData }) => hasUnusableData);
+    const canSpareOne = () =>
+      this.#autoFaults?.canSpareOne ?? (!hasWitness && this.#lostTails === undefined && isIntact());
+
+    const keys = () => this.#history.keys;
+    const options = { cluster: this.#cluster, faults: this.#faults, random, isAuto, canSpareOne, keys };
+    this.#recoveryFaults = new RecoveryFaults(options);
+    this.#recoveryFaults.start();
   }
 
   #startWitnessFaults(): void {
@@ -281,7 +305,9 @@ export class Simulation {
   #scheduleChecks(): void {
     this.#cluster.events.after(300, () => {
       if (this.#isOver) return;
-      const readable = this.#cluster.members.filter(({ failsReads }) => !failsReads);
+      const readable = this.#cluster.members.filter(
+        ({ failsReads, hasUnusableData }) => !failsReads && !hasUnusableData,
+      );
       this.#runner.check(() => this.#members.compare(readable));
       this.#runner.check(() => this.#leases.checkNewEntries());
       this.#runner.check(() => this.#witnessFaults?.check());
@@ -292,10 +318,11 @@ export class Simulation {
   }
 
   /**
-   * The recovery phase: all members must converge, all watchers must catch up, and all keys must be readable.
+   * The calm phase: all members must converge, all watchers must catch up, and all keys must be readable.
    */
   async #recover(): Promise<void> {
     const { events } = this.#cluster;
+    this.#recoveryFaults?.stop();
     this.#faults.stop();
     this.#operator?.stopChanges();
     const calmMs = events.nowMs;
@@ -326,19 +353,27 @@ export class Simulation {
   #pendingCondition(): string {
     const { members } = this.#cluster;
     if (members.some(({ failsReads }) => failsReads)) return "the disks to recover";
-    for (const { name, peerUrl, server, node, id, isGone } of members) {
-      // A member that never joined may have been removed before it started.
-      const isNone = id === undefined && this.#operator?.isMember(peerUrl) === false;
-      if (isGone || isNone || this.#isDouble(name, server)) continue;
-      const applied = server?.machine.appliedIndex;
-      if (applied !== this.#truth.index) return `${name} to apply ${this.#truth.index} (it is at ${applied})`;
-      if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
-      if (node?.isRecovering) return `${name} to recover from its loss`;
-    }
+
+    const ofMember = members.map((member) => this.#pendingConditionOf(member)).find(Boolean);
+    if (ofMember !== undefined) return ofMember;
+
     const missing = this.#operator?.missing ?? this.#witnessFaults?.missing;
     if (missing) return missing;
     const behind = this.#watches.findIndex(({ check }) => !check.isComplete);
     return behind < 0 ? "" : `watcher ${behind} to get everything`;
+  }
+
+  #pendingConditionOf(member: SimMember): string | undefined {
+    const { name, peerUrl, server, node } = member;
+    // A member that never joined may have been removed before it started.
+    const isNone = member.id === undefined && this.#operator?.isMember(peerUrl) === false;
+    if (member.isGone || isNone || this.#isDouble(name, server)) return undefined;
+    if (member.hasUnusableData) return `${name} to heal`;
+
+    const applied = server?.machine.appliedIndex;
+    if (applied !== this.#truth.index) return `${name} to apply ${this.#truth.index} (it is at ${applied})`;
+    if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
+    return node?.isRecovering ? `${name} to recover from its loss` : undefined;
   }
 
   /** Whether the member is waiting because another host is running under its name. */
@@ -367,10 +402,12 @@ export class Simulation {
       leaseExpiries: this.#leases.expiries,
       histories: [...this.#history.keys].length,
       memberChanges: this.#operator?.changes ?? 0,
+      messages: this.#cluster.messages,
       faults: new Map([
         ...this.#faults.counts,
         ...((this.#autoFaults ?? this.#lostTails)?.counts ?? []),
         ...(this.#witnessFaults?.counts ?? []),
+        ...(this.#recoveryFaults?.counts ?? []),
         ["read error", this.#readFaults],
       ]),
     };

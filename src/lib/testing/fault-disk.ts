@@ -166,6 +166,11 @@ export class FaultDisk implements Disk {
     return [...this.#names.keys()].sort();
   }
 
+  /** Returns 0 for a file that does not exist. */
+  sizeOf(path: string): number {
+    return this.#names.get(path)?.size ?? 0;
+  }
+
   /** Returns a copy of a file's content. */
   contentOf(path: string): Uint8Array {
     const node = this.#names.get(path);

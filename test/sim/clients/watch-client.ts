@@ -27,12 +27,17 @@ export class WatchClient {
     const number = ++this.#streams;
     this.check.reconnected();
     const again = () => cluster.events.after(20 + random.below(300), () => this.#connect());
-    this.#stream = network.open(anyMember(this.#workload), "/etcdserverpb.Watch/Watch", {
+    const member = anyMember(this.#workload);
+    const wasCorrupt = member.hasUnusableData;
+    this.#stream = network.open(member, "/etcdserverpb.Watch/Watch", {
       onMessage: (bytes) => {
         if (number !== this.#streams) return;
         try {
           const response = fromBinary(WatchResponseSchema, bytes);
-          this.check.received(response);
+          // A member cancels a watch that needs one of its corrupt rows, and the client resumes elsewhere.
+          const isCorrupt = wasCorrupt || member.hasUnusableData;
+          const needsCorruptRow = isCorrupt && response.cancelReason.startsWith("etclite: corrupt data");
+          if (!needsCorruptRow) this.check.received(response);
           // A compacted watch is canceled; resume at the compact revision.
           if (response.canceled) {
             this.#stream?.close();

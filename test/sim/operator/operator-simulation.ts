@@ -17,7 +17,7 @@ import {
   startRotation,
 } from "../../../src/transport/tls/secret-rotation.ts";
 import { bytesOf } from "../clients/workload.ts";
-import { urlOf } from "../world/sim-cluster.ts";
+import { type SimCluster, urlOf } from "../world/sim-cluster.ts";
 import { type Credential, type Host, tokenSignedWith } from "./host.ts";
 import { Ledger } from "./ledger.ts";
 import { type Restore, restoreInto } from "./restore.ts";
@@ -64,6 +64,10 @@ export class OperatorSimulation {
     this.#site = new SimHosts(options);
     this.#token = this.#site.hosts[0]!.file;
     this.#site.onStep = () => this.#checkStep();
+  }
+
+  get cluster(): SimCluster {
+    return this.#site.cluster;
   }
 
   /** @throws Error with the commands so far, and the command line that replays them. */

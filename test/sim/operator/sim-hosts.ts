@@ -13,6 +13,7 @@ import {
 import { type CallResult, ClientNetwork } from "../clients/client-network.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
+import { forceRefusalText } from "../world/sim-recovery-host.ts";
 import type { OperatorBug } from "./bugs.ts";
 import { type Credential, ctlPeer, Host } from "./host.ts";
 
@@ -115,7 +116,7 @@ export class SimHosts {
       for (const { isOn, member } of this.hosts) if (isOn) member.start();
       await this.cluster.run(stepMs);
 
-      const [fatal] = this.cluster.fatal;
+      const fatal = this.cluster.fatal.find(({ error }) => error.message !== forceRefusalText);
       if (fatal !== undefined) throw new Error(`${fatal.member.name} has failed: ${fatal.error.stack}`);
       this.onStep();
     }

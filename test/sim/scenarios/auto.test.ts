@@ -112,7 +112,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
     const cluster = await startCluster(4);
     const [corrupt, ...lost] = cluster.members;
     for (const member of cluster.members) member.crash("kill");
-    corrupt!.loseData(new LostDataError("damaged"));
+    corrupt!.startError = new LostDataError("corrupt");
     for (const member of lost) member.loseDisk();
     cluster.startAll();
     await cluster.run(20_000);

@@ -19,7 +19,7 @@ async function started(corruption: CorruptionSettings, isAuto = false) {
     size: 3,
     isAuto,
     settings: { corruption },
-    ...(isAuto ? { hooks: { onFatal: restartWithLostData } } : {}),
+    ...(isAuto ? { hooks: { onFatal: expectLostData } } : {}),
   });
   const client = new ClusterClient(cluster);
   cluster.startAll();
@@ -30,12 +30,9 @@ async function started(corruption: CorruptionSettings, isAuto = false) {
   return { cluster, client, follower };
 }
 
-/** Emulates the server's restart under `--initial-cluster-state auto`. */
-function restartWithLostData(member: SimMember, error: Error): void {
+/** The member then rejoins. */
+function expectLostData(_member: SimMember, error: Error): void {
   assert.ok(isLostData(error), error.stack);
-  member.loseData(error);
-  member.crash("kill");
-  member.start();
 }
 
 /** The store returns its own buffer, so mutating the value corrupts the store. */

@@ -16,13 +16,11 @@ async function started(size: number, isAuto: boolean, hasWitness = false) {
   const left: SimMember[] = [];
   const onFatal = (member: SimMember, error: Error) => {
     if (!(error instanceof CorruptionError)) cluster.fatal.push({ member, error });
+    if (!member.isUp) return;
+
     if (cluster.servers.filter((server) => server.hasLeader && !server.isLearner).length < size)
       cluster.fatal.push({ member, error: new Error("left an incomplete cluster") });
     left.push(member);
-    member.crash("kill");
-    if (!isAuto) return;
-    member.loseData(error);
-    member.start();
   };
   const cluster = new SimCluster({ seed: 5, size, isAuto, hasWitness, hooks: { onFatal } });
   const client = new ClusterClient(cluster);
@@ -178,9 +176,11 @@ describe("a corrupt member", () => {
     const { cluster, assertHealed } = await started(3, true);
     for (const member of cluster.members.slice(1)) {
       member.crash("kill");
-      member.loseData(new CorruptionError("unreadable at startup"));
+      member.startError = new CorruptionError("unreadable at startup");
       member.start();
     }
+    await cluster.run(1_000);
+    for (const member of cluster.members) member.repairData();
     await assertHealed();
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Simulates one to three members on a shared log from one seed: a phase with clients and faults, then a
- * recovery phase.
+ * calm phase.
  *
  * A store that loses entries breaks linearizability, so the clients run in epochs. A rollback ends the checks
  * of the current epoch, whose clients continue as load. The next epoch starts once no running member has read
@@ -181,7 +181,7 @@ export class SharedSimulation {
     });
   }
 
-  /** Does what only an operator can do in the recovery phase. */
+  /** Does what only an operator can do in the calm phase. */
   #operate(): void {
     const world = this.#world;
     const { leader, running } = world.cluster;
@@ -199,7 +199,7 @@ export class SharedSimulation {
   }
 
   /**
-   * The recovery phase: all members must converge, all watchers must catch up, and a new member must be able
+   * The calm phase: all members must converge, all watchers must catch up, and a new member must be able
    * to join.
    */
   async #recover(): Promise<void> {
@@ -263,6 +263,7 @@ export class SharedSimulation {
       leaseExpiries: sum(leases.map(({ expiries }) => expiries)),
       histories: sum(this.#epochs.map(({ workload }) => [...workload.history.keys].length)),
       memberChanges: check.truth.entries.filter(({ entry }) => entry.type !== EntryType.normal).length,
+      messages: this.#world.cluster.messages,
       faults: new Map([...this.#faults.counts, ...this.#sharedFaults.counts]),
       recovery: { repairedEntries, rebuilds, restarts, takeovers: takenOver.length },
     };

@@ -61,7 +61,10 @@ export class SharedWorld {
       settings,
       ...(log && { log }),
       hooks: {
-        startShared: (member, open) => this.#start(member, open),
+        startShared: (member, open, cause) => this.#start(member, open, cause as RestartError | undefined),
+        onExit: (member) => {
+          if (!member.isStopping) this.cluster.events.after(restartMs, () => member.start());
+        },
         onFatal: (member, error) => this.#onFatal(member, error),
       },
     });
@@ -138,8 +141,12 @@ export class SharedWorld {
     });
   }
 
-  async #start(member: SimMember, open: () => Promise<RaftServerOptions>): Promise<SharedServer> {
-    const server = await this.#hosts.get(member)!.start(open);
+  async #start(
+    member: SimMember,
+    open: () => Promise<RaftServerOptions>,
+    cause: RestartError | undefined,
+  ): Promise<SharedServer> {
+    const server = await this.#hosts.get(member)!.start(open, cause);
     server.caughtUp
       .then(() => this.check.onServing(member, server))
       .catch((error) => this.runner.fail(error));
@@ -172,22 +179,15 @@ export class SharedWorld {
   #onFatal(member: SimMember, error: Error): void {
     const { events } = this.cluster;
     this.#options.log?.(`${events.nowMs.toFixed(1)} ${member.name} stops: ${error.message}`);
-    const exit = () => {
-      member.crash("kill");
-      events.after(restartMs, () => member.start());
-    };
     try {
+      // A member without data gives up if the store stays unavailable.
+      const hasGivenUp = error instanceof LogStoreError && !error.isPermanent && !member.isUp;
       if (error instanceof DivergedError) this.check.onDiverged(member);
       else if (error instanceof RestartError) this.restarts++;
-      if (error instanceof RestartError)
-        member.clock!.nextIteration(() => this.#hosts.get(member)!.restart(error));
-      // A member without data gives up if the store stays unavailable.
-      else if (error instanceof LogStoreError && !error.isPermanent && !member.isUp) exit();
       else if (/has replaced member/.test(error.message)) {
         this.#checkTakeover(member);
         this.takenOver.push(member);
-        member.clock!.nextIteration(exit);
-      } else
+      } else if (!hasGivenUp)
         throw error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`);
     } catch (violation) {
       this.runner.fail(violation);

@@ -43,7 +43,6 @@ const syncMs = 5;
 export class SimSharedHost {
   readonly #options: SimSharedHostOptions;
   #marker: Marker | undefined;
-  #cause: RestartError | undefined;
 
   constructor(options: SimSharedHostOptions) {
     this.#options = options;
@@ -51,15 +50,6 @@ export class SimSharedHost {
 
   get name(): string {
     return this.#options.name;
-  }
-
-  /** Restarts the member as its process does after `cause`. A kill during that restart loses `cause`. */
-  restart(cause: RestartError): void {
-    const { member } = this.#options;
-    member.crash("kill");
-    this.#cause = cause;
-    member.start();
-    this.#cause = undefined;
   }
 
   /** Takes the marker from a copy of another host's data directory. */
@@ -73,9 +63,11 @@ export class SimSharedHost {
     this.#marker = undefined;
   }
 
-  async start(open: () => Promise<RaftServerOptions>): Promise<SharedServer> {
+  async start(
+    open: () => Promise<RaftServerOptions>,
+    cause: RestartError | undefined,
+  ): Promise<SharedServer> {
     const { member, name, database, historyBytesMax, createLogNode, onQuarantine } = this.#options;
-    const cause = this.#cause;
     const [store, bulkStore] = [database.connect(member), database.connect(member)];
     const clock = member.clock!;
     const sync = () => new Promise<void>((resolve) => clock.after(syncMs, resolve));

@@ -83,11 +83,11 @@ export class TracedRun {
         makeNode: (config, start) =>
           makeTracedNode(bug?.nodeClass ?? RawNode, { ...config, keepEntries: 1 }, start, this.trace),
         wrapWal: (wal, member) => bug?.wrapWal?.(wal, member) ?? wal,
-        onRemoved: (member) => {
+        onExit: (member) => {
           if (isAuto && !member.staysDown) this.#cluster.events.after(restartMs, () => member.start());
         },
         onFatal: (member, error) => {
-          if (isAuto && isLostData(error)) member.loseData(error);
+          if (isAuto && isLostData(error)) return;
           member.crash("kill");
           // A joining member may start too early; `#startAdded` restarts it.
           if (member.id !== undefined) this.#fatal ??= error;

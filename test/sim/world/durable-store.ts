@@ -22,8 +22,11 @@ import type {
   SealedMemtable,
   Version,
 } from "../../../src/storage/backend/backend.ts";
-import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
+import { BackendCorruptError, BackendIoError } from "../../../src/storage/backend/errors.ts";
 import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
+
+/** The least that a transaction writes. */
+const pageBytes = 4096;
 
 type Written = { readonly memtable: SealedMemtable } | { readonly compact: Revision };
 
@@ -49,6 +52,8 @@ export function emptyImage(): StoreImage {
     journal: [],
   };
 }
+
+export const isCorrupt = ({ corruptKeys }: StoreImage): boolean => corruptKeys.size > 0;
 
 /** The image after a power failure. */
 export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
@@ -90,6 +95,8 @@ export class DurableStore implements Backend {
   readonly corruptionJournal: CorruptionJournal;
   /** Whether the disk currently fails every read. */
   failsReads = () => false;
+  /** Whether the disk has this many free bytes. */
+  hasSpace = (_bytes: number) => true;
   #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   #closed = false;
   /** Serializes writes in call order. */
@@ -114,6 +121,11 @@ export class DurableStore implements Backend {
   /** Makes every stored value of `key` fail its checksum. */
   corrupt(key: BinaryKey): void {
     this.#image.corruptKeys.add(key);
+  }
+
+  /** The contents without their corruption, and without read errors. */
+  get intact(): Backend {
+    return this.#inner;
   }
 
   onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
@@ -186,6 +198,11 @@ export class DurableStore implements Backend {
   async #write(memtable: SealedMemtable): Promise<void> {
     await this.#delay("write");
     this.#checkDisk();
+    const bytes = memtable.versions.reduce(
+      (sum, { key, value }) => sum + key.length + (value?.length ?? 0),
+      pageBytes,
+    );
+    if (!this.hasSpace(bytes)) throw new BackendIoError("store", "the disk is full", true);
     await this.#inner.write(memtable);
     this.#image.written.push({ memtable });
   }

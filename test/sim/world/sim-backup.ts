@@ -5,20 +5,30 @@
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { sameBytes } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
-import { type ClusterId, noMember, type RaftIndex, type Revision } from "../../../src/lib/ids.ts";
+import {
+  type ClusterId,
+  type MemberId,
+  noMember,
+  type RaftIndex,
+  type Revision,
+} from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
+import { bumpRevision, type RevisionBump } from "../../../src/replication/raft/revision-bump.ts";
 import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
+import { afterBump, type HistoryState } from "../../../src/server/datadir/history-state.ts";
 import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
-import type { BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
+import type { Backend, BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
-import { emptyImage, openDurableStore } from "./durable-store.ts";
+import { type DurableStore, emptyImage, openDurableStore } from "./durable-store.ts";
+import { imagesAfterKill } from "./sim-backend-pair.ts";
 import type { SimMember } from "./sim-member.ts";
 
 export const backedUpKey = "key";
@@ -33,6 +43,8 @@ export class SimBackup {
   #latest: { readonly version: Version; readonly position: BackendPosition } | undefined;
   /** The cluster that made the latest upload. */
   #clusterId: ClusterId | undefined;
+  /** The generations that have been uploaded. */
+  readonly #generations = new Set<string>();
   isReachable = true;
 
   constructor(random: Prng) {
@@ -43,29 +55,80 @@ export class SimBackup {
     return this.#latest === undefined;
   }
 
+  /** The revision of the latest upload; 0 if there is none. */
+  get revision(): number {
+    return this.#latest?.position.revision ?? 0;
+  }
+
+  /** The value of the latest upload. */
+  get value(): Uint8Array | undefined {
+    return this.#latest?.version.value;
+  }
+
   /** Uploads what the leader's backend holds, if the target is reachable. */
   upload(leader: SimMember): void {
-    const backend = leader.stores!.current;
+    const backend = intactStoreOf(leader);
     const { position } = backend;
     const version = backend.versionAt(backedUpKey, position.revision);
-    const isLater = position.revision > (this.#latest?.position.revision ?? 0);
+    const isLater = position.revision > this.revision;
     if (!this.isReachable || version === undefined || !isLater) return;
 
     this.#latest = { version, position };
     this.#clusterId = leader.server!.cluster.id;
   }
 
+  /** Records that the next upload is the first of a generation. */
+  startGeneration(id: string): void {
+    this.#generations.add(id);
+  }
+
+  /** Whether the member's store has the backup's last write. */
+  isPartOf(member: SimMember): boolean {
+    if (this.#latest === undefined) return false;
+
+    const { modRevision, value } = this.#latest.version;
+    const store = intactStoreOf(member);
+    const revision = Math.max(modRevision, store.position.compactRevision) as Revision;
+    const own = revision <= store.position.revision ? store.versionAt(backedUpKey, revision) : undefined;
+    return own !== undefined && sameBytes(own.value!, value!);
+  }
+
   /** Never settles while the target is unreachable. */
-  compare({ clusterId, index }: VoterData): Promise<Comparison> {
+  compare(
+    data: Pick<VoterData, "clusterId" | "index" | "revision">,
+    { since, generation }: HistoryState,
+  ): Promise<Comparison> {
     if (!this.isReachable) return new Promise(() => {});
 
-    const end = clusterId === this.#clusterId ? this.#latest!.position : undefined;
-    if (end === undefined || end.appliedIndex <= index)
-      return Promise.resolve({ staleness: undefined, ofCluster: [] });
+    const isOwn = data.clusterId === this.#clusterId;
+    if (!isOwn) return Promise.resolve({ staleness: undefined, ofCluster: [] });
 
-    const reason = `the backup reaches entry ${end.appliedIndex}`;
-    const staleness = { reason, backupRevision: end.revision, requiredIndex: end.appliedIndex };
-    return Promise.resolve({ staleness, ofCluster: [] });
+    const { appliedIndex, revision } = this.#latest!.position;
+    const ofCluster = [{ end: { timeline: "latest", index: appliedIndex }, revision }];
+
+    // As in backup/compare.ts: chosen data replaces the backup, and a bump must not hide that the backup was
+    // ahead of the data before it.
+    const isUploaded = generation !== undefined && this.#generations.has(generation.id);
+    const isChosen = generation?.isChosen === true;
+    const end = (isChosen || !isUploaded ? since : undefined) ?? data;
+    const isStale = (appliedIndex > end.index || revision > end.revision) && (!isChosen || isUploaded);
+    if (!isStale) return Promise.resolve({ staleness: undefined, ofCluster });
+
+    const reason = `the backup reaches entry ${appliedIndex}`;
+    const staleness = { reason, backupRevision: revision, requiredIndex: appliedIndex };
+    return Promise.resolve({ staleness, ofCluster });
+  }
+
+  /** Replaces the data of a member that has closed it, and starts a new history. */
+  async restoreInto(member: SimMember): Promise<void> {
+    const { version } = this.#latest!;
+    const { incarnation } = member;
+    const { disk, image, position } = await restoredDisks(member, version, this.#latest!.position);
+    if (member.incarnation !== incarnation) return new Promise(() => {});
+
+    this.#latest = { version, position };
+    this.#clusterId = undefined;
+    member.replaceDisk(disk, { stores: [image], unfinished: undefined });
   }
 
   restorerOf(member: SimMember): SimRestorer {
@@ -98,6 +161,29 @@ export class SimBackup {
   }
 }
 
+const intactStoreOf = ({ stores }: SimMember): Backend => (stores!.current as DurableStore).intact;
+
+/** A model of the repair of a member whose WAL is lost: it keeps the store, and bumps the revision. */
+export async function rebuildWithoutWal(member: SimMember, generationId: string): Promise<void> {
+  const { incarnation, history } = member;
+  const [image] = imagesAfterKill(member.images).stores;
+  const store = await openDurableStore(image!, async () => {});
+  let made: RevisionBump | undefined;
+  const onBump = async (bump: RevisionBump) => {
+    made = bump;
+  };
+  await bumpRevision(store, member.node!.term, { onBump });
+
+  const { appliedIndex: index, appliedTerm: term } = store.position;
+  const ids = member.lastIds!;
+  const confState = { ...emptyConfState, voters: [ids.localId] };
+  const disk = await diskWithWalOf(ids, confState, { index, term }, member.clock!);
+  if (member.incarnation !== incarnation) return;
+
+  member.replaceDisk(disk, { stores: [image!], unfinished: undefined });
+  member.history = afterBump(history, made!, generationId);
+}
+
 async function restoredDisks(member: SimMember, version: Version, from: BackendPosition) {
   const image = emptyImage();
   const store = await openDurableStore(image, async () => {});
@@ -118,19 +204,28 @@ async function restoredDisks(member: SimMember, version: Version, from: BackendP
 }
 
 /** Returns a disk with the WAL of a member that was restored to `position`. */
-export async function diskWithWal(
+export function diskWithWal(
   { members, local, confState }: NewCluster,
-  { index, term, currentTerm = term }: Omit<FilledStore, "cluster">,
+  position: Omit<FilledStore, "cluster">,
   clock: Clock = systemClock,
 ): Promise<FaultDisk> {
-  const disk = new FaultDisk();
   const clusterId = computeClusterId(
     sha1,
     members.map(({ id }) => id),
   );
+  return diskWithWalOf({ localId: local.id, clusterId }, confState, position, clock);
+}
+
+async function diskWithWalOf(
+  { localId, clusterId }: { readonly localId: MemberId; readonly clusterId: ClusterId },
+  confState: NewCluster["confState"],
+  { index, term, currentTerm = term }: Omit<FilledStore, "cluster">,
+  clock: Clock,
+): Promise<FaultDisk> {
+  const disk = new FaultDisk();
   const options = {
     dir: "log",
-    metadata: encodeLogMetadata({ nodeId: local.id, clusterId }),
+    metadata: encodeLogMetadata({ nodeId: localId, clusterId }),
     disk,
     clock,
     segmentBytes: 32 * 1024,

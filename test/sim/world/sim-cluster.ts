@@ -1,9 +1,10 @@
 /** A cluster of simulated members, with its event queue and network. */
 
-import { createLogger, type Logger } from "../../../src/lib/logger.ts";
+import { createLogger, type LogFields, type Logger } from "../../../src/lib/logger.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
+import { isLostData } from "../../../src/recovery/failure.ts";
 import type { RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { Events } from "./events.ts";
 import { Network } from "./network.ts";
@@ -29,8 +30,12 @@ export class SimCluster {
   readonly network: Network;
   readonly witness: SimWitness | undefined;
   readonly members: SimMember[] = [];
-  /** Members that exited with a fatal error. */
+  /** The failures of members, unless a hook receives them. */
   readonly fatal: { readonly member: SimMember; readonly error: Error }[] = [];
+  /** How often each message has been logged. The messages mark the states that the members have reached. */
+  readonly messages = new Map<string, number>();
+  /** Called for each message, so that a fault can follow it. */
+  onMessage: (member: SimMember, message: string) => void = () => {};
   readonly #options: SimClusterOptions;
 
   constructor(options: SimClusterOptions) {
@@ -94,7 +99,7 @@ export class SimCluster {
     initialCluster: ReadonlyMap<string, readonly string[]>,
   ): SimMember {
     const { seed, settings = {}, hooks, log } = this.#options;
-    const member = new SimMember(
+    const member: SimMember = new SimMember(
       {
         name,
         peerUrl: urlOf(name),
@@ -102,7 +107,9 @@ export class SimCluster {
         events: this.events,
         network: this.network,
         witness: this.witness,
-        logger: log === undefined ? silentLogger : this.#loggerOf(name, log),
+        logger: observed(log === undefined ? silentLogger : this.#loggerOf(name, log), (message) =>
+          this.#onLog(member, message),
+        ),
         settings,
         initialClusterState,
         hooks: {
@@ -111,7 +118,10 @@ export class SimCluster {
           onStore() {},
           onServer() {},
           onRemoved() {},
-          onFatal: (at, error) => this.fatal.push({ member: at, error }),
+          onFatal: (at, error) => {
+            const rejoinsAtStart = initialClusterState === "auto" && !at.isUp && isLostData(error);
+            if (!rejoinsAtStart) this.fatal.push({ member: at, error });
+          },
           findByUrl: (url) => this.members.find((other) => other.peerUrl === url && other.isUp),
           others: (one) => this.members.filter((other) => other !== one),
           ...hooks,
@@ -121,6 +131,11 @@ export class SimCluster {
     );
     this.members.push(member);
     return member;
+  }
+
+  #onLog(member: SimMember, message: string): void {
+    this.messages.set(message, (this.messages.get(message) ?? 0) + 1);
+    this.onMessage(member, message);
   }
 
   #loggerOf(name: string, log: (line: string) => void): Logger {
@@ -160,6 +175,25 @@ export class SimCluster {
       await this.run(10);
     }
   }
+}
+
+/** Returns `logger`, and passes each of its messages to `onMessage`, whatever its level. */
+function observed(logger: Logger, onMessage: (message: string) => void): Logger {
+  const at =
+    (level: "debug" | "info" | "warn" | "error" | "fatal") => (message: string, fields?: LogFields) => {
+      logger[level](message, fields);
+      onMessage(message);
+    };
+  return {
+    enabled: (level) => logger.enabled(level),
+    debug: at("debug"),
+    info: at("info"),
+    warn: at("warn"),
+    error: at("error"),
+    fatal: at("fatal"),
+    at: (caller) => observed(logger.at(caller), onMessage),
+    named: (name) => observed(logger.named(name), onMessage),
+  };
 }
 
 export const urlOf = (name: string): string => `http://${name}:2380`;

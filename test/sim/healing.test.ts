@@ -1,0 +1,29 @@
+/** The simulation of a single member with a backup must detect each bug in healing-bugs.ts. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { HealingSimulation } from "./healing.ts";
+import { healingBugs } from "./healing-bugs.ts";
+
+/** The timeout is generous, for busy hosts. */
+const limitMs = 300_000;
+const seedsMax = 100;
+
+describe("the simulation of healing detects that", () => {
+  for (const { name, recovery, patchHost, found, firstSeed } of healingBugs) {
+    it(name, { timeout: limitMs }, async () => {
+      for (let seed = firstSeed; seed < firstSeed + seedsMax; seed++) {
+        const buggy = new HealingSimulation({ seed, recovery, patchHost });
+        const failure = await buggy.run().then(
+          () => undefined,
+          (error: Error) => error.message,
+        );
+        if (failure === undefined) continue;
+
+        assert.match(failure, found);
+        // Only the bug may cause the failure.
+        return new HealingSimulation({ seed, recovery }).run();
+      }
+      assert.fail(`not detected in ${seedsMax} seeds from ${firstSeed}`);
+    });
+  }
+});
