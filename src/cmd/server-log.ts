@@ -7,7 +7,7 @@ import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { waitAtMost } from "../lib/wait-at-most.ts";
 
 /** A write cannot be canceled, so the last lines must not wait behind a large one. This is a pipe's page. */
-const batchBytesMax = 4096;
+const slowBatchBytes = 4096;
 /** How long the exit waits for all lines. */
 const backlogMs = 2_000;
 /** How long it then waits for the last ones. */
@@ -30,7 +30,7 @@ export async function openServerLog({
   rotation,
 }: LoggingSettings): Promise<ServerLog> {
   const onDropped = (lines: number) => logger.warn("dropped log lines", { lines });
-  const output = await openLogOutput(outputs, { onDropped, rotation, batchBytesMax });
+  const output = await openLogOutput(outputs, { onDropped, rotation, slowBatchBytes });
   const logger = createLogger({
     sink: output,
     wallMs: preciseWallMs,

@@ -11,6 +11,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 /** The methods fail with the system's error. */
 export interface LogFile {
+  /** Set for a stream, where a write lasts until the reader has taken it. */
+  readonly hasReader?: true;
   /** Appends complete lines. Calls must not overlap. */
   append(lines: Buffer): Promise<void>;
   /** Like `append`, but blocks. For use at process exit. */
@@ -98,6 +100,7 @@ function writerOf(fd: number): Writer {
 
 function streamOf(writer: Writer, writeSome: (bytes: Uint8Array) => number): LogFile {
   return {
+    hasReader: true,
     async append(lines) {
       for (let at = 0; at < lines.length; ) {
         try {

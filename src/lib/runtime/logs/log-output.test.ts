@@ -11,6 +11,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -74,7 +75,7 @@ describe("log output", () => {
   it("keeps the urgent lines and the last batch of a backlog, after the report", async () => {
     const path = join(dir, "backlog.log");
     const onDropped = (lines: number) => output.write(`dropped ${lines}\n`, false);
-    const output: LogOutput = await openLogOutput([path], { onDropped, batchBytesMax: 4 });
+    const output: LogOutput = await openLogOutput([path], { onDropped, slowBatchBytes: 4 });
     output.write(`${"x".repeat(queuedBytesMax)}\n`, false);
     output.write("over the limit\n", false);
     for (const line of ["fatal\n", "a\n", "b\n"]) output.write(line, true);
@@ -82,6 +83,27 @@ describe("log output", () => {
     assert.equal(await output.close(60_000), 0);
     assert.equal(readFileSync(path, "utf8"), "dropped 2\nfatal\na\nb\n");
   });
+
+  for (const [kind, pathOf] of [
+    ["a file", () => join(dir, "busy.log")],
+    ["a fast reader", () => "/dev/null"],
+  ] as const) {
+    it(`drops nothing for ${kind} when each event-loop iteration logs many batches`, {
+      skip: process.platform === "win32" && "needs /dev/null",
+    }, async () => {
+      const output = await openLogOutput([pathOf()], { slowBatchBytes: 1024 });
+      const line = `${"x".repeat(1023)}\n`;
+      for (let writtenBytes = 0; writtenBytes < 3 * queuedBytesMax; writtenBytes += 16 * line.length) {
+        for (let i = 0; i < 16; i++) output.write(line, false);
+        // The call gives the output's write as much time as a call of its own needs, on any host.
+        await stat(dir);
+        await nextIteration();
+      }
+
+      await output.close(60_000);
+      assert.equal(output.droppedLines, 0);
+    });
+  }
 
   const needsFifo = { skip: process.platform === "win32" && "needs a FIFO" };
 

@@ -18,13 +18,21 @@ import { type LogRotation, RotatingFile } from "./rotating-file.ts";
 /** Buffer limit per output. Further lines are dropped, unless they are urgent. */
 export const queuedBytesMax = 4 * 1024 * 1024;
 
+/** A reader that takes a batch within this time is sent a larger one. */
+const promptWriteMs = 500;
+/** Batches grow slowly, because the buffer of a pipe makes the first writes to any reader prompt. */
+const batchGrowth = 1.125;
+
 export interface LogOutputOptions {
   /** Called with the number of dropped lines once their output has caught up. It may itself log. */
   readonly onDropped?: (lines: number) => void;
   /** Applies to the outputs that are regular files. */
   readonly rotation?: LogRotation | undefined;
-  /** The size in bytes at which a write takes no further line. Unlimited if omitted. */
-  readonly batchBytesMax?: number;
+  /**
+   * The size in bytes at which a write to a slow reader takes no further line, and the size of the batch that
+   * `dropBacklog` keeps. Unlimited if omitted.
+   */
+  readonly slowBatchBytes?: number;
 }
 
 export interface LogOutput extends LogSink {
@@ -163,8 +171,8 @@ class FileQueue {
   }
 
   dropBacklog(): void {
-    const { batchBytesMax = Number.POSITIVE_INFINITY } = this.#options;
-    const backlog = this.#take(this.#waitingBytes - batchBytesMax);
+    const { slowBatchBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const backlog = this.#take(this.#waitingBytes - slowBatchBytes);
     const lastBatch = this.#take(Number.POSITIVE_INFINITY);
     const urgent = backlog.filter((line) => this.#urgentLines.has(line));
     this.droppedLines += backlog.length - urgent.length;
@@ -192,12 +200,21 @@ class FileQueue {
     // The lines of one event-loop iteration share a write.
     await nextIteration();
 
-    const { batchBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+    const { slowBatchBytes = Number.POSITIVE_INFINITY } = this.#options;
+    const firstBatchBytes = this.#file.hasReader ? slowBatchBytes : Number.POSITIVE_INFINITY;
+    let batchBytes = firstBatchBytes;
     while (this.#waiting.length > 0) {
-      const lines = this.#take(batchBytesMax);
+      const lines = this.#take(batchBytes);
+      const hasBacklog = this.#waiting.length > 0;
+      const startMs = systemClock.monotonicMs();
       this.#reportIfCaughtUp();
       await this.#write(lines);
       this.#reportIfCaughtUp();
+
+      // A write takes an iteration of the event loop, in which a busy server logs many small batches.
+      const isPrompt = systemClock.monotonicMs() - startMs < promptWriteMs;
+      if (!isPrompt) batchBytes = firstBatchBytes;
+      else if (hasBacklog) batchBytes *= batchGrowth;
     }
     this.#draining = undefined;
   }
