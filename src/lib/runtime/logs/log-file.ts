@@ -22,7 +22,7 @@ export interface LogFile {
   close?(): Promise<void>;
 }
 
-/** How often a full pipe is polled if another process has made it non-blocking. */
+/** The pause when a non-blocking pipe is full, or no descriptor is free. */
 const retryMs = 5;
 
 interface Writer {
@@ -76,8 +76,23 @@ export async function openRegularFile(path: string): Promise<LogFile> {
   };
 }
 
-/** Opens, writes and closes a file. `mode` applies only if the file is created. */
+/**
+ * Opens, writes and closes a file. `mode` applies only if the file is created. It waits for a free
+ * descriptor, because the log must be able to report that there was none.
+ */
 export async function appendTo(path: string, bytes: Uint8Array, mode?: number): Promise<void> {
+  for (;;) {
+    try {
+      return await appendOnce(path, bytes, mode);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "EMFILE" && code !== "ENFILE") throw error;
+      await sleep(retryMs);
+    }
+  }
+}
+
+async function appendOnce(path: string, bytes: Uint8Array, mode: number | undefined): Promise<void> {
   if (deno === undefined) return appendFile(path, bytes, { mode });
 
   // Deno would apply the mode to an existing file too.

@@ -203,6 +203,37 @@ describe("log output", () => {
     assert.match(readFileSync(path, "utf8"), /^(x{99}\n)+x+\nnext\n$/);
   });
 
+  it("keeps the lines that are logged while no descriptor is free", {
+    skip: process.platform === "win32" && "needs ulimit",
+  }, async () => {
+    const path = join(dir, "exhausted.log");
+    const script = join(dir, "exhausted.mjs");
+    const module = new URL("./log-output.ts", import.meta.url).href;
+    writeFileSync(
+      script,
+      `import { closeSync, openSync } from "node:fs";
+       import { setTimeout as sleep } from "node:timers/promises";
+       import { openLogOutput } from ${JSON.stringify(module)};
+       const output = await openLogOutput([${JSON.stringify(path)}]);
+       output.write("started\\n", false);
+       await output.flush();
+       const descriptors = [];
+       try {
+         for (;;) descriptors.push(openSync("/dev/null", "r"));
+       } catch {}
+       output.write("too many open files\\n", true);
+       await Promise.race([output.flush(), sleep(200)]);
+       for (const fd of descriptors) closeSync(fd);
+       await output.close(60_000);`,
+    );
+    const limited = ["-c", 'ulimit -n 256; exec "$@"', "sh"];
+    const child = spawn("sh", [...limited, process.execPath, ...runtimeArguments(), script], {
+      stdio: "inherit",
+    });
+    assert.equal(await new Promise((resolve) => child.once("exit", resolve)), 0);
+    assert.equal(readFileSync(path, "utf8"), "started\ntoo many open files\n");
+  });
+
   it("survives a closed pipe", async () => {
     // The child writes far more than the pipe can hold, the reader closes it, and the child must still exit
     // normally.
