@@ -31,7 +31,7 @@ const idleMs = 10_000;
 /** A member that has never reached the store gives up after this long, because its URL may be wrong. */
 const firstConnectMs = 15_000;
 /** Every running member reads the log within this time. */
-const witnessMs = 1.5 * idleMs;
+const confirmationWaitMs = 1.5 * idleMs;
 
 /**
  * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a
@@ -108,17 +108,17 @@ export async function prepareMember(options: PrepareOptions): Promise<PreparedMe
 async function settleAtStart(options: PrepareOptions): Promise<void> {
   const { store, settings, clock, logger, signal } = options;
   const { appliedIndex } = options.stores.current.position;
-  const needsWitness = (move: Move | undefined) =>
+  const needsConfirmation = (move: Move | undefined) =>
     appliedIndex === 0 && (move === "promotion" || move === "rewrite");
   const readEnd = () => readAfter(store, Number.MAX_SAFE_INTEGER as RaftIndex, 0);
   const first = await readEnd();
   checkCluster(store, first.clusterId, options.clusterId);
   if (first.move === undefined) return;
-  if (needsWitness(first.move)) {
+  if (needsConfirmation(first.move)) {
     logger.info(
       "the log has moved in the database; waiting for a member that can confirm the end of the log",
     );
-    for (const endMs = clock.monotonicMs() + witnessMs; clock.monotonicMs() < endMs; ) {
+    for (const endMs = clock.monotonicMs() + confirmationWaitMs; clock.monotonicMs() < endMs; ) {
       await new Promise<void>((resolve) => clock.after(electionTimeoutMs(settings), resolve));
       signal?.throwIfAborted();
       const { move, end } = await readEnd();
@@ -126,7 +126,7 @@ async function settleAtStart(options: PrepareOptions): Promise<void> {
       if (move === undefined || end.index > first.end.index) return;
     }
   }
-  await settleMove(options, (tail) => showsRestore(tail, appliedIndex) || needsWitness(tail.move));
+  await settleMove(options, (tail) => showsRestore(tail, appliedIndex) || needsConfirmation(tail.move));
 }
 
 export interface SharedMemberOptions

@@ -3,7 +3,7 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { memoryShortText } from "../../codec/errors/reasons.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
-import { type Claim, type ClientMemory, claimWaitMs } from "./client-memory.ts";
+import { type ClientMemory, type MemoryRequest, requestWaitMs } from "./client-memory.ts";
 import type { ConnectionSendBudget, SendingConnection } from "./connection-send-budget.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";
 import {
@@ -102,7 +102,7 @@ export class Account extends RequestAccount {
   /** The number of open calls whose memory is kept. */
   keptCalls = 0;
   #keptBytes = 0;
-  /** Claims do not wait before this time, because one has just waited without success. */
+  /** Requests for memory do not wait before this time, because one has just waited without success. */
   #waitsFromMs = 0;
   readonly #host: AccountHost;
   readonly #authenticator: Authenticator | undefined;
@@ -179,17 +179,17 @@ export class Account extends RequestAccount {
     const { memory, clock } = this.#host;
     if (clock.monotonicMs() < this.#waitsFromMs) return undefined;
 
-    const claim: Claim = {
+    const request: MemoryRequest = {
       bytes,
       tryTake: () => this.tryKeep(bytes),
       done: (isKept) => {
-        if (!isKept) this.#waitsFromMs = clock.monotonicMs() + 5 * claimWaitMs;
+        if (!isKept) this.#waitsFromMs = clock.monotonicMs() + 5 * requestWaitMs;
         done(isKept);
       },
     };
-    const isQueued = memory.enqueue(claim);
+    const isQueued = memory.enqueue(request);
     if (!isQueued) return undefined;
-    return () => memory.withdraw(claim);
+    return () => memory.withdraw(request);
   }
 
   /** Counts a request for which there is no memory, and returns its error. */

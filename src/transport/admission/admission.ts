@@ -56,8 +56,8 @@ const burstConnections = 64;
 const identifiedShare = 15 / 16;
 /** While memory is short, a connection without a call is replaced once it has been idle for this long. */
 const unusedMs = 60_000;
-/** Limits the time that one claim spends on closing connections. */
-const closedPerClaimMax = 32;
+/** Limits the time that one request for memory spends on closing connections. */
+const closedPerRequestMax = 32;
 /** While new connections replace others, they are served at this interval. */
 const turnMs = 100;
 /** The longest wait for a turn. Shorter than the dial timeout of etcdctl. */
@@ -243,7 +243,7 @@ export class Admission implements AccountHost {
       if (requests.heldBytes > requests.maxBytes) requests.relieveLater();
 
       const isFlood = this.anonymousKeptBytes > memory.reserveBytes;
-      if (!isFlood || closed === closedPerClaimMax) return false;
+      if (!isFlood || closed === closedPerRequestMax) return false;
 
       const hasClosed = this.#closeAnonymous(idleGraceMs, memoryShortReason);
       if (!hasClosed) return false;

@@ -34,15 +34,15 @@ const levelsOf = (limitBytes: number) => ({
   guaranteed: limitBytes / 8,
 });
 
-/** A measurement is repeated after this time, or after claims of this size. */
+/** A measurement is repeated after this time, or after requests of this size. */
 const sample = { ms: 10, bytes: 256 * KiB };
 /**
- * How long a claim waits for a garbage collection or for a burst to pass. Shorter than the timeout of
- * etcdctl.
+ * How long a request for memory waits for a garbage collection or for a burst to pass. Shorter than the
+ * timeout of etcdctl.
  */
-export const claimWaitMs = 2_000;
+export const requestWaitMs = 2_000;
 const retryMs = 50;
-const claimsPerRetry = 128;
+const requestsPerRetry = 128;
 
 export interface MemoryLimit {
   readonly limitBytes: number;
@@ -51,7 +51,7 @@ export interface MemoryLimit {
 }
 
 /** A request for memory that has to wait. */
-export interface Claim {
+export interface MemoryRequest {
   readonly bytes: number;
   /** Takes the memory if it is available. */
   tryTake(): boolean;
@@ -61,7 +61,7 @@ export interface Claim {
 export class ClientMemory {
   /** The estimated size of all long-lived state. */
   keptBytes = 0;
-  /** Additional state for connections that keep little. It also limits the waiting claims. */
+  /** Additional state for connections that keep little. It also limits the waiting requests. */
   readonly reserveBytes: number;
   readonly #levels: ReturnType<typeof levelsOf>;
   readonly #measure: MemoryLimit["measure"];
@@ -74,9 +74,9 @@ export class ClientMemory {
   #usedBytes = 0;
   #sampledMs = Number.NEGATIVE_INFINITY;
   #unsampledBytes = 0;
-  /** Waiting claims and their deadlines, oldest first. */
-  readonly #claims = new Map<Claim, number>();
-  #claimedBytes = 0;
+  /** Waiting requests and their deadlines, oldest first. */
+  readonly #requests = new Map<MemoryRequest, number>();
+  #requestedBytes = 0;
   #isRetryScheduled = false;
 
   constructor(limit: MemoryLimit, clock: Pick<Clock, "monotonicMs" | "after">) {
@@ -90,9 +90,9 @@ export class ClientMemory {
     return this.#sample(0) > this.#levels.critical;
   }
 
-  /** Whether a measurement is below `level` and no claim is waiting. `bytes` are about to be used. */
+  /** Whether a measurement is below `level` and no request is waiting. `bytes` are about to be used. */
   isBelow(level: "short" | "high", bytes = 0): boolean {
-    if (this.#measure === undefined || this.#claims.size > 0) return false;
+    if (this.#measure === undefined || this.#requests.size > 0) return false;
     return this.#sample(bytes) < this.#levels[level];
   }
 
@@ -109,11 +109,11 @@ export class ClientMemory {
   }
 
   /** Returns a recent measurement, or 0 if there is none. */
-  #sample(claimedBytes: number): number {
+  #sample(requestedBytes: number): number {
     const measure = this.#measure;
     if (measure === undefined) return 0;
 
-    this.#unsampledBytes += claimedBytes;
+    this.#unsampledBytes += requestedBytes;
     const isRecent =
       this.#unsampledBytes < sample.bytes && this.#clock.monotonicMs() - this.#sampledMs < sample.ms;
     if (isRecent) return this.#usedBytes;
@@ -127,41 +127,41 @@ export class ClientMemory {
     return this.#usedBytes;
   }
 
-  /** Retries `claim` for `claimWaitMs`. Returns false instead if too many are waiting. */
-  enqueue(claim: Claim): boolean {
-    if (this.#claimedBytes > this.reserveBytes) return false;
-    this.#claims.set(claim, this.#clock.monotonicMs() + claimWaitMs);
-    this.#claimedBytes += claim.bytes;
+  /** Retries `request` for `requestWaitMs`. Returns false instead if too many are waiting. */
+  enqueue(request: MemoryRequest): boolean {
+    if (this.#requestedBytes > this.reserveBytes) return false;
+    this.#requests.set(request, this.#clock.monotonicMs() + requestWaitMs);
+    this.#requestedBytes += request.bytes;
     this.#retryLater();
     return true;
   }
 
-  withdraw(claim: Claim): void {
-    if (this.#claims.delete(claim)) this.#claimedBytes -= claim.bytes;
+  withdraw(request: MemoryRequest): void {
+    if (this.#requests.delete(request)) this.#requestedBytes -= request.bytes;
   }
 
   #retryLater(): void {
-    if (this.#isRetryScheduled || this.#claims.size === 0) return;
+    if (this.#isRetryScheduled || this.#requests.size === 0) return;
     this.#isRetryScheduled = true;
     this.#clock.after(retryMs, () => {
       this.#isRetryScheduled = false;
       this.#retryLater();
-      this.#retryClaims();
+      this.#retryRequests();
     });
   }
 
-  /** Ends those of the oldest claims that succeed now or have timed out. */
-  #retryClaims(): void {
+  /** Ends those of the oldest requests that succeed now or have timed out. */
+  #retryRequests(): void {
     let count = 0;
-    for (const [claim, deadlineMs] of this.#claims) {
-      if (count === claimsPerRetry) return;
+    for (const [request, deadlineMs] of this.#requests) {
+      if (count === requestsPerRetry) return;
       count++;
 
-      const isTaken = claim.tryTake();
+      const isTaken = request.tryTake();
       if (!isTaken && this.#clock.monotonicMs() < deadlineMs) continue;
 
-      this.withdraw(claim);
-      claim.done(isTaken);
+      this.withdraw(request);
+      request.done(isTaken);
     }
   }
 }
