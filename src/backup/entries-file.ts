@@ -10,6 +10,7 @@
  *
  * Entries are consecutive. The last entry is followed by a recovery point with its index.
  */
+
 import { crc32 } from "node:zlib";
 import { type EntryRun, encodeEntryRecord, entryRecordKind } from "../codec/entry-record.ts";
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
@@ -17,6 +18,7 @@ import { varintSize, writeVarint } from "../codec/protowire-write.ts";
 import { readEntry } from "../codec/raft-log.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import type { RecoveryPoint } from "./names.ts";
 import { type IsRejected, redactEntries } from "./redact-entries.ts";
 
@@ -186,7 +188,7 @@ export type EntriesRecord = { readonly entry: Entry } | { readonly recoveryPoint
 /**
  * Verifies the file's checksum, then yields its records in order. Entry data is a view into `bytes`.
  * @param checksum the CRC-32 of all but the last `checksumBytes`, if the caller has computed it.
- * @throws EntriesFileError
+ * @throws EntriesFileError or UnknownFormatError.
  */
 export function* readEntriesFile(
   name: string,
@@ -202,10 +204,9 @@ export function* readEntriesFile(
     throw new EntriesFileError(name, "the file is corrupt: its checksum does not match");
   }
   // Checked after the checksum, so that a corrupt byte is not reported as another version.
-  if (bytes[magic.length] !== version) {
-    const problem = `unsupported format version ${bytes[magic.length]}; expected version ${version}`;
-    throw new EntriesFileError(name, problem);
-  }
+  const stored = bytes[magic.length]!;
+  if (stored !== version) throw new UnknownFormatError(name, stored, version, "another backup target");
+
   yield* readRecords(name, new Reader(bytes.subarray(0, end)));
 }
 

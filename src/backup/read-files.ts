@@ -4,11 +4,11 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { type BackupTarget, BackupTargetError, type ListedFile, type ReadOptions } from "./target.ts";
-import { UnknownFormatError } from "./timeline-file.ts";
 
 export type SnapshotFile = SnapshotName & ListedFile;
 export type LogFile = EntriesName & ListedFile;

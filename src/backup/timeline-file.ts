@@ -2,7 +2,9 @@
  * A timeline's metadata, stored as `timeline.json`: its writer, its parent and its retention settings.
  * Written before its other files.
  */
+
 import type { RaftIndex } from "../lib/ids.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { formatName, isTimelineId } from "./names.ts";
 import { type BackupTarget, readAll } from "./target.ts";
 
@@ -66,14 +68,6 @@ export function describeTimeline({ id, info }: { id: string; info: TimelineInfo 
 /** It stands for the format of all files of the timeline. */
 const version = 2;
 
-/**
- * The timeline may be intact, so unlike a corrupt one, it must not be skipped, restored without its metadata,
- * or expired.
- */
-export class UnknownFormatError extends Error {
-  override readonly name = "UnknownFormatError";
-}
-
 /** A link as it is stored. */
 export const linkToJson = (link: TimelineLink | undefined) =>
   link && { timeline: link.timeline, index: link.index };
@@ -127,9 +121,7 @@ function decode(text: string, description: string): TimelineInfo | undefined {
 
   const stored = fields["version"];
   if (Number.isInteger(stored) && stored !== version) {
-    throw new UnknownFormatError(
-      `${description} has format ${stored}, but this version supports only format ${version}: use the version of etclite that wrote it, or another backup target`,
-    );
+    throw new UnknownFormatError(description, stored as number, version, "another backup target");
   }
 
   const { clusterId, memberId, memberName, host, begun, keyId } = fields;

@@ -2,7 +2,9 @@
  * The format of the small files in a data directory: one line of JSON, whose last field is a checksum of the
  * others.
  */
+
 import { crc32cOfView } from "./crc32c.ts";
+import { UnknownFormatError } from "./unknown-format-error.ts";
 import { encodeUtf8 } from "./utf8.ts";
 
 function checksumOf(fields: object): number {
@@ -21,4 +23,13 @@ export function decodeState<T>(text: string): T | undefined {
   } catch {
     return undefined;
   }
+}
+
+/**
+ * The first format has no field `version`, so a later one can identify itself by that.
+ * @throws UnknownFormatError if `text`, the content of `path`, is intact and has the field.
+ */
+export function rejectUnknownState(text: string, path: string): void {
+  const version = decodeState<{ version?: number }>(text)?.version;
+  if (version !== undefined) throw new UnknownFormatError(path, version, 1);
 }

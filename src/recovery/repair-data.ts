@@ -1,7 +1,9 @@
 /** The "repair" step, on a real data directory. Loaded only when a member heals itself. */
+
 import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
 import { DirInUseError } from "../lib/runtime/files/dir-lock.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import type { MemberDirs } from "../server/datadir/layout.ts";
@@ -12,10 +14,17 @@ import {
   type RepairReport,
   repairDataDir,
 } from "../server/datadir/offline/repair.ts";
+import { BackendFormatError } from "../storage/backend/errors.ts";
 import type { RepairFailure } from "./facts.ts";
 
 /** These do not show that the backup is the better copy. */
-const obstacles = [ClusterMemberError, DirInUseError, CopyTooLargeError];
+const obstacles = [
+  ClusterMemberError,
+  DirInUseError,
+  CopyTooLargeError,
+  UnknownFormatError,
+  BackendFormatError,
+];
 
 /**
  * Resolves with undefined if the database was replaced, and the old one kept beside it. Otherwise the data is

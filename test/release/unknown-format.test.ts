@@ -4,7 +4,13 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { crc32 } from "node:zlib";
+import { decodeJoinToken } from "../../src/cmd/init/join-token.ts";
+import { crc32c } from "../../src/lib/crc32c.ts";
+import { encodeState } from "../../src/lib/state-file.ts";
 import { eventually } from "../../src/lib/testing/eventually.ts";
+import { segmentName } from "../../src/storage/wal/segment-name.ts";
+import { encodeChecked, parseSecretFile } from "../../src/transport/tls/cluster-secret.ts";
 import { keysOf, MemberWithBackup, utl } from "../integration/recovery/member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));
@@ -20,6 +26,9 @@ function filesIn(dir: string): Record<string, string> {
 
 const uses: Record<string, (site: MemberWithBackup) => Promise<unknown>> = {
   "a member that would recover from its backup": (site) => site.start({ recovery: "automatic" }),
+  "a member that leaves its recovery to an operator": (site) => site.start({ recovery: "manual" }),
+  "a member without recovery": (site) => site.start({ recovery: "off" }),
+  "a member that would rejoin its cluster": (site) => site.start({ initialClusterState: "auto" }),
   "a forced start": (site) => site.start({ forceNewCluster: true }),
   "utl check": ({ dataDir }) => utl("check", "--data-dir", dataDir),
   "utl repair": ({ dataDir }) => utl("repair", "--data-dir", dataDir),
@@ -34,6 +43,25 @@ function setFormat({ dataDir }: MemberWithBackup, format: number): number {
   bytes.writeUInt32BE(format, 60);
   writeFileSync(file, bytes);
   return previous;
+}
+
+function latestSegment({ dataDir }: MemberWithBackup): string {
+  const dir = join(dataDir, "member", "wal");
+  return join(
+    dir,
+    readdirSync(dir)
+      .filter((name) => name.endsWith(".wal"))
+      .sort()
+      .at(-1)!,
+  );
+}
+
+/** Returns the segment with version 2 in its header, and a matching checksum. */
+function inLaterFormat(segment: string): Buffer {
+  const bytes = readFileSync(segment);
+  bytes.writeUInt32LE(2, 8);
+  bytes.writeUInt32LE(crc32c(bytes.subarray(0, 60)), 60);
+  return bytes;
 }
 
 /** Opening a database creates SQLite's temporary files. */
@@ -60,6 +88,78 @@ describe("a data directory", () => {
     }
 
     setFormat(site, current);
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["kept"]);
+  });
+
+  it("is rejected if a database of another format was copied while it was open", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    const etcd = await site.start();
+    await etcd.client.kv.put("later", "1");
+    const restoreImage = site.saveImage();
+    await etcd[Symbol.asyncDispose]();
+    restoreImage();
+
+    // The header may also be in the -wal file.
+    rmSync(`${site.database}-wal`);
+    setFormat(site, 8);
+
+    await assertAllRejected(site, /(?<!corrupt.*)unsupported database format 8(?!.*corrupt)/s);
+  });
+
+  const laterWal = /\.wal has format 2, .*use the version of etclite that wrote it/;
+
+  it("is rejected if its WAL has a later format, even if the database seems corrupt", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    writeFileSync(latestSegment(site), inLaterFormat(latestSegment(site)));
+    await assertAllRejected(site, laterWal);
+
+    site.zeroDatabaseHeader();
+    await assertAllRejected(site, laterWal);
+  });
+
+  it("is rejected if a segment that a start would delete unread has a later format", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    // The WAL of a repair leaves a gap in the sequence.
+    await utl("repair", "--data-dir", site.dataDir);
+    const detached = join(site.dataDir, "member", "wal", segmentName(0, 1).name);
+    writeFileSync(detached, inLaterFormat(latestSegment(site)));
+
+    await assertAllRejected(site, laterWal);
+  });
+
+  it("is recovered if the WAL's version fails its checksum", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    writeFileSync(latestSegment(site), readFileSync(latestSegment(site)).fill(2, 8, 9));
+
+    await assert.rejects(utl("check", "--data-dir", site.dataDir), /segment header checksum mismatch/);
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["kept"]);
+  });
+
+  it("is rejected if a small file has a version, unless that fails its checksum", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    const pathOf = (name: string) => join(site.dataDir, "member", "snap", "etclite", name);
+    const later = encodeState({ version: 2 });
+
+    for (const name of [
+      "bootstrap.json",
+      "history.json",
+      "solo.json",
+      "backup-position",
+      "shared-log.json",
+    ]) {
+      writeFileSync(pathOf(name), later);
+      await assertAllRejected(site, new RegExp(`${name} has format 2, .*use the version of etclite`));
+      rmSync(pathOf(name));
+    }
+
+    writeFileSync(pathOf("history.json"), later.replace('"version":2', '"version":3'));
     await using etcd = await site.start();
     assert.deepEqual(await keysOf(etcd), ["kept"]);
   });
@@ -109,6 +209,23 @@ describe("a backup in an unknown format", () => {
     assert.deepEqual(filesIn(site.backupTo), before);
   });
 
+  it("is not restored in part if only its entries have that format", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["first"]);
+    await site.write(["second"]);
+    for (const path of Object.keys(filesIn(site.backupTo)).filter((path) => path.includes("entries-"))) {
+      const bytes = readFileSync(path).fill(3, 8, 9);
+      bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4);
+      writeFileSync(path, bytes);
+    }
+    rmSync(site.dataDir, { recursive: true });
+    const before = filesIn(site.backupTo);
+
+    await assert.rejects(site.start(), rejection);
+    await assert.rejects(utl("restore", "--from", site.backupTo, "--data-dir", site.dataDir), rejection);
+    assert.deepEqual(filesIn(site.backupTo), before);
+  });
+
   it("is not continued by a member, which serves and logs the way out", limits, async () => {
     const site = await siteWithBackup();
     const before = filesIn(site.backupTo);
@@ -120,5 +237,20 @@ describe("a backup in an unknown format", () => {
     await eventually("the writer has failed", async () => lines.some(isFromWriter));
     assert.deepEqual(await keysOf(etcd), ["new", "old"]);
     assert.deepEqual(filesIn(site.backupTo), before);
+  });
+});
+
+describe("a line of text in a later format", () => {
+  const rejection = /has format 2, .*use the version of etclite that wrote it/;
+  const lineWith = (prefix: string) => encodeChecked(prefix, new Uint8Array(32));
+
+  it("is rejected as a join token", () => {
+    assert.throws(() => decodeJoinToken(lineWith("etclite-join-2:")), rejection);
+    assert.throws(() => decodeJoinToken(lineWith("etclite-secret-2:")), /expected a join token/);
+  });
+
+  it("is rejected in a secret file", () => {
+    for (const prefix of ["etclite-secret-2:", "etclite-rotation-2:"])
+      assert.throws(() => parseSecretFile(lineWith(prefix), "the file"), rejection);
   });
 });

@@ -1,6 +1,6 @@
 /** The encoding of a cluster's setup as one line of text. */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { decodeChecked, encodeChecked } from "../../transport/tls/cluster-secret.ts";
+import { decodeChecked, encodeChecked, rejectOtherFormat } from "../../transport/tls/cluster-secret.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 
 const prefix = "etclite-join-1:";
@@ -14,6 +14,8 @@ export const isPartialJoinToken = (text: string): boolean => text.trim().startsW
 
 /** Ignores the line breaks that a terminal adds. @throws Error, without the text, if the token is invalid. */
 export function decodeJoinToken(text: string): ClusterSetup {
+  rejectOtherFormat(prefix, text.trim(), "the join token");
+
   const bytes = bytesOf(text);
   if (bytes) return JSON.parse(inflateRawSync(bytes).toString());
   const problem = isPartialJoinToken(text)

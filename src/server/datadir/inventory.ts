@@ -2,15 +2,19 @@
  * Finds out what a data directory contains, without changing it. The server and the offline tools decide from
  * the result.
  */
-import { readdir, stat } from "node:fs/promises";
+
+import { readdir, readFile, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { readState } from "../../lib/runtime/files/read-state.ts";
+import { rejectUnknownState } from "../../lib/state-file.ts";
+import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
 import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/check/leftover-wal.ts";
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/format/schema.ts";
-import { parseSegmentName } from "../../storage/wal/segment-name.ts";
+import { parseSegmentName, type SegmentName } from "../../storage/wal/segment-name.ts";
+import { readSegmentStart } from "../../storage/wal/segment-reader.ts";
 import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
 import {
   type DataPaths,
@@ -83,7 +87,10 @@ export const hasEntry = ({ entries }: Pick<Inventory, "entries">, name: string):
 export const entriesOfKind = ({ entries }: Inventory, ...kinds: readonly EntryKind[]): Entry[] =>
   kinds.flatMap((kind) => entries.filter((entry) => entry.kind === kind));
 
-/** A missing directory counts as empty. @throws the system's error if one cannot be read. */
+/**
+ * A missing directory counts as empty.
+ * @throws the system's error if one cannot be read, or UnknownFormatError.
+ */
 export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<Inventory> {
   const member = memberDirOf(dataDir);
   const paths = await resolveDataPaths(dataDir, walDir);
@@ -93,6 +100,11 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     for (const name of await list(dir))
       entries.push({ path: join(dir, name), name, kind: kindOf(paths, dir, name) });
   }
+
+  const segments = entries
+    .filter(({ kind }) => kind === "WAL")
+    .flatMap(({ name }) => parseSegmentName(name) ?? []);
+  await rejectUnknownFormats(paths, entries, segments);
 
   const has = (path: string) => entries.some((entry) => entry.path === path);
   const present = databaseNames.map((name) => join(paths.stores, name)).filter(has);
@@ -120,11 +132,42 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     etcd,
     guard,
     operations,
-    hasWal: entries.some(({ kind, name }) => kind === "WAL" && parseSegmentName(name) !== undefined),
+    hasWal: segments.length > 0,
     isWalInside: walPathInMember({ dataDir, walDir }) !== undefined,
     hasRun: record.value?.hasRun === true || hasServerFile,
     isCache: has(join(paths.stores, names.sharedLogMarker)),
   };
+}
+
+const stateFileNames = [
+  names.bootstrapRecord,
+  names.historyState,
+  names.soloClaim,
+  names.backupPosition,
+  names.sharedLogMarker,
+];
+
+/**
+ * The readers of these files would be too late: a start skips old segments, and replaces a database that
+ * seems corrupt before it opens the WAL. Any other problem of a file is left to its reader.
+ */
+async function rejectUnknownFormats(
+  { log }: DataPaths,
+  entries: readonly Entry[],
+  segments: readonly SegmentName[],
+): Promise<void> {
+  const keepUnknownFormat = (error: unknown) => {
+    if (error instanceof UnknownFormatError) throw error;
+  };
+
+  for (const segment of segments) await readSegmentStart(nodeDisk, log, segment).catch(keepUnknownFormat);
+
+  const stateFiles = entries.filter(({ kind, name }) => kind === "identity" && stateFileNames.includes(name));
+  for (const { path } of stateFiles) {
+    await readFile(path, "utf8")
+      .then((text) => rejectUnknownState(text, path))
+      .catch(keepUnknownFormat);
+  }
 }
 
 export async function findOperations(dataDir: string): Promise<Operation[]> {

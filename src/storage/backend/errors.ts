@@ -60,6 +60,11 @@ export class BackendIoError extends Error {
   }
 }
 
+/**
+ * Another version has written the database. It may be intact, so a recovery must not repair or replace it.
+ */
+export class BackendFormatError extends BackendIoError {}
+
 /** Whether a write failed on a full disk. It was rolled back and can be retried. */
 export const isStoreFull = (error: unknown): error is BackendIoError =>
   error instanceof BackendIoError && error.diskFull;

@@ -1,7 +1,9 @@
 /**
  * The segment header and frame header formats; see the diagram in DESIGN.md. All numbers are little-endian.
  */
+
 import { crc32cOfView } from "../../lib/crc32c.ts";
+import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 
 const formatVersion = 1;
 
@@ -98,16 +100,30 @@ export function writeSegmentHeader(view: DataView, header: SegmentHeader): numbe
   return checksum;
 }
 
-/** Parses a segment header. Returns an error message if it is invalid. */
+const isHeaderIntact = (view: DataView): boolean => view.getUint32(60, true) === crc32cOfView(view, 0, 60);
+
+/**
+ * Every format must keep the magic number, the version and the header's checksum in place. Otherwise it could
+ * not be told from corruption.
+ * @param view The start of the segment `path`.
+ * @throws UnknownFormatError if the header is intact, and has another version.
+ */
+export function rejectUnknownFormat(view: DataView, path: string): void {
+  const hasHeader = view.byteLength >= segmentHeaderBytes && hasSegmentMagic(view);
+  if (!hasHeader || !isHeaderIntact(view)) return;
+
+  const version = view.getUint32(8, true);
+  if (version !== formatVersion)
+    throw new UnknownFormatError(`the WAL segment ${path}`, version, formatVersion);
+}
+
+/**
+ * Parses a segment header that has passed `rejectUnknownFormat`. Returns an error message if it is invalid.
+ */
 export function readSegmentHeader(view: DataView): { header: SegmentHeader; checksum: number } | string {
   if (view.byteLength < segmentHeaderBytes) return "truncated segment header";
   if (!hasSegmentMagic(view)) return "invalid segment magic number";
-  // The version has a fixed offset; a later format may move the checksum.
-  const version = view.getUint32(8, true);
-  const checksum = crc32cOfView(view, 0, 60);
-  const intact = view.getUint32(60, true) === checksum;
-  if (version !== formatVersion && intact) return `unsupported format version ${version}`;
-  if (!intact) return "segment header checksum mismatch";
+  if (!isHeaderIntact(view)) return "segment header checksum mismatch";
   const header: SegmentHeader = {
     salt: view.getUint32(12, true),
     sequence: Number(view.getBigUint64(16, true)),
@@ -115,7 +131,7 @@ export function readSegmentHeader(view: DataView): { header: SegmentHeader; chec
     previousEnd: Number(view.getBigUint64(32, true)),
     previousChain: view.getUint32(40, true),
   };
-  return { header, checksum };
+  return { header, checksum: view.getUint32(60, true) };
 }
 
 /**

@@ -1,9 +1,12 @@
 /** Tests for opening a WAL whose files were modified externally. */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { crc32c } from "../../lib/crc32c.ts";
+import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import { createSegment } from "./create-segment.ts";
 import { emptyLogState } from "./log-state.ts";
+import { salvageWal } from "./salvage.ts";
 import { segmentName } from "./segment-name.ts";
 import {
   assertCorrupt,
@@ -209,8 +212,13 @@ describe("openWal on a modified directory", () => {
     await assertCorruptFile(corrupted, /segment header checksum mismatch/);
     const later = content.slice();
     later[8] = 2;
+    await assertCorruptFile(later, /segment header checksum mismatch/);
+
     new DataView(later.buffer).setUint32(60, crc32c(later.subarray(0, 60)), true);
-    await assertCorruptFile(later, /unsupported format version 2/);
+    log.disk.put(log.disk.paths()[0]!, later);
+    await assert.rejects(log.open(), UnknownFormatError);
+    const files = { disk: log.disk, dir: logDir, clock: log.clock };
+    await assert.rejects(salvageWal(files, entry(1, 1)), UnknownFormatError);
   });
 
   it("truncates a torn tail with a warning, and keeps a copy until its segment is removed", async () => {

@@ -41,6 +41,7 @@ export interface OpenedWal {
  * The caller must hold the data directory lock, because two writers would corrupt the WAL.
  * @throws WalCorruptError if data is corrupt or missing.
  * @throws WalMetadataError if the WAL belongs to another member.
+ * @throws UnknownFormatError if another version has written a segment that is read.
  * @throws WalIoError if a file operation fails.
  */
 export async function openWal(options: WalOptions, from: RaftIndex): Promise<OpenedWal> {

@@ -12,6 +12,7 @@ import {
   frameHeaderBytes,
   readFrameHeader,
   readSegmentHeader,
+  rejectUnknownFormat,
   segmentHeaderBytes,
   unitBytes,
 } from "./format.ts";
@@ -56,7 +57,7 @@ export interface SalvagedLog {
  * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page
  * that stays unreadable counts as corrupt. Changes nothing.
  * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened
- * or no page read.
+ * or no page read; UnknownFormatError if another version has written a segment.
  */
 export async function salvageWal({ disk, dir, clock }: WalFiles, after: LogPosition): Promise<SalvagedLog> {
   const paths = (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
@@ -149,7 +150,10 @@ async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
 async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<void> {
   const unreadable = (offset: number, reason: string) =>
     sink.unreadable(new WalCorruptError(window.path, offset, reason));
-  const start = readSegmentHeader(viewOf(await window.bytes(0, segmentHeaderBytes)));
+  const head = viewOf(await window.bytes(0, segmentHeaderBytes));
+  rejectUnknownFormat(head, window.path);
+
+  const start = readSegmentHeader(head);
   let known = typeof start === "string" ? undefined : { salt: start.header.salt, chain: start.checksum };
 
   // Earlier segments may be missing, so every segment starts like the data after a corrupt frame.

@@ -10,6 +10,7 @@ import {
   paddingBytesMin,
   readFrameHeader,
   readSegmentHeader,
+  rejectUnknownFormat,
   type SegmentHeader,
   segmentHeaderBytes,
 } from "./format.ts";
@@ -40,7 +41,10 @@ export interface ReadSegmentResult {
   readonly torn: TornTail | undefined;
 }
 
-/** Reads and validates a segment's header. */
+/**
+ * Reads and validates a segment's header.
+ * @throws WalCorruptError, WalIoError or UnknownFormatError.
+ */
 export async function readSegmentStart(disk: Disk, dir: string, name: SegmentName): Promise<SegmentStart> {
   const path = `${dir}/${name.name}`;
   const bytes = new Uint8Array(segmentHeaderBytes);
@@ -52,7 +56,10 @@ export async function readSegmentStart(disk: Disk, dir: string, name: SegmentNam
     await file.close();
   }
 
-  const found = readSegmentHeader(viewOf(bytes.subarray(0, count)));
+  const view = viewOf(bytes.subarray(0, count));
+  rejectUnknownFormat(view, path);
+
+  const found = readSegmentHeader(view);
   if (typeof found === "string") throw new WalCorruptError(path, 0, found);
 
   const { header, checksum } = found;

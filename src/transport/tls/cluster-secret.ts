@@ -2,9 +2,11 @@
  * `--cluster-secret-file`: derives the CAs and the token key from one secret. DESIGN.md gives the reasons. No
  * error shows a secret.
  */
+
 import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { zlib } from "../../lib/runtime/lazy-builtins.ts";
+import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import { algorithm, type CertificateRequest, issue, type Subject } from "./issue.ts";
 import type { IssuedPems, TlsSettings } from "./tls-settings.ts";
 
@@ -65,6 +67,18 @@ export function decodeChecked(prefix: string, text: string): Uint8Array | undefi
   return encodeChecked(prefix, bytes) === text ? bytes : undefined;
 }
 
+/**
+ * @param prefix Has the form `NAME-FORMAT:`.
+ * @throws UnknownFormatError if `text` has a prefix with the same name and another format.
+ */
+export function rejectOtherFormat(prefix: string, text: string, subject: string): void {
+  const pattern = /^([a-z-]+)-(\d{1,3}):/;
+  const [, name, format] = pattern.exec(prefix)!;
+  const [, foundName, foundFormat] = pattern.exec(text) ?? [];
+  if (foundName === name && foundFormat !== format)
+    throw new UnknownFormatError(subject, Number(foundFormat), Number(format));
+}
+
 /** Returns a line of a secret file, with its newline. */
 const encodeSecret = (secret: Uint8Array): string => `${encodeChecked(secretPrefix, secret)}\n`;
 export const generateSecret = (): string => encodeSecret(randomBytes(secretBytes));
@@ -95,6 +109,8 @@ export function parseSecretFile(text: string, source: string): SecretFile {
 
   for (const [at, line] of text.split("\n").entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
+
+    for (const prefix of [secretPrefix, historyPrefix]) rejectOtherFormat(prefix, line.trim(), source);
 
     const secret = decodeSecret(line.trim());
     const record = decodeChecked(historyPrefix, line.trim());

@@ -1,6 +1,6 @@
 /** The reader of every small file that decides a start. */
 import { type Disk, readFile } from "../../disk.ts";
-import { decodeState } from "../../state-file.ts";
+import { decodeState, rejectUnknownState } from "../../state-file.ts";
 import { confirmRead } from "../disk/confirm-read.ts";
 
 /** `value` is undefined if the file is missing or corrupt. */
@@ -11,7 +11,7 @@ export interface StoredState<T> {
 
 /**
  * A file counts as corrupt only after a second read, or if it stays unreadable.
- * @throws the system's error, except ENOENT, ENOTDIR and EIO.
+ * @throws the system's error, except ENOENT, ENOTDIR and EIO, or UnknownFormatError.
  */
 export function readState<T>(
   disk: Disk,
@@ -19,7 +19,10 @@ export function readState<T>(
   decode: (text: string) => T | undefined = decodeState,
 ): Promise<StoredState<T>> {
   const read = async () => {
-    const value = decode(new TextDecoder().decode(await readFile(disk, path)));
+    const text = new TextDecoder().decode(await readFile(disk, path));
+    rejectUnknownState(text, path);
+
+    const value = decode(text);
     return { value, isCorrupt: value === undefined };
   };
   const codeOf = (error: unknown) => (error as NodeJS.ErrnoException).code ?? "";

@@ -232,7 +232,10 @@ export class WitnessRegister {
   async #read(signal: AbortSignal): Promise<void> {
     const stored = await this.#store.read(signal);
     const all = stored ? parseRecords(stored.value) : [];
-    if (all === undefined) throw new Error("it holds other data: choose a location that is not in use");
+    if (all === undefined)
+      throw new Error(
+        "it holds other data: choose a location that is not in use, or use the version of etclite that wrote it",
+      );
 
     const intact = all.filter(({ id, term }) => term >= (this.find(id)?.term ?? 0));
     if (intact.length === all.length) {

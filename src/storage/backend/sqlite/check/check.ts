@@ -15,10 +15,16 @@ import type {
 } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { BinaryKey } from "../../backend.ts";
-import { BackendCopyError, BackendCorruptError, unlessCorrupt } from "../../errors.ts";
+import { BackendCopyError, BackendCorruptError, BackendFormatError, unlessCorrupt } from "../../errors.ts";
 import { precedes } from "../../range-tombstone.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "../format/checksums.ts";
-import { openReader, pragmaValue, requireDiskSpace, verify } from "../format/connection.ts";
+import {
+  openReader,
+  pragmaValue,
+  rejectUnknownFormat,
+  requireDiskSpace,
+  verify,
+} from "../format/connection.ts";
 import { isCorrupt, toBackendError } from "../format/failures.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
 import { headerProblems } from "../format/header.ts";
@@ -75,6 +81,7 @@ const rowsPerReport = 4096;
 /**
  * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
  * problems, once a second check has confirmed them.
+ * @throws BackendFormatError
  */
 export function checkStore(
   dir: string,
@@ -115,6 +122,7 @@ export async function checkOnce(
       db.close();
     }
   } catch (error) {
+    if (error instanceof BackendFormatError) throw error;
     if (!(error instanceof ProblemLimitReached)) problems.push(toBackendError(error, file).message);
   }
 
@@ -127,7 +135,7 @@ export async function checkOnce(
  * or from a file system snapshot passes. So does a database whose only problems are corrupt rows, because
  * reads detect those. Call this before opening the database for writing, which would checkpoint the -wal file
  * into it. A store that `isSuspect` is checked in any case. Returns whether a check ran and found no problem.
- * @throws BackendCorruptError if the files are inconsistent.
+ * @throws BackendCorruptError if the files are inconsistent, or BackendFormatError.
  */
 export async function verifyBeforeOpen({ file, driver, isSuspect }: WorkerStart): Promise<boolean> {
   if (!existsSync(file)) return false;
@@ -164,9 +172,13 @@ async function errorTypeIfCopied(
   let db: SqliteDatabase | undefined;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    rejectUnknownFormat(db, file);
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
     return sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError;
   } catch (error) {
+    // The writer would checkpoint the -wal file when it closes the database.
+    if (error instanceof BackendFormatError) throw error;
+
     // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
     // -wal file).
     return walBytes !== undefined && isCorrupt(error) ? BackendCorruptError : undefined;

@@ -12,7 +12,7 @@ import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { BackendCorruptError, BackendIoError } from "../../errors.ts";
+import { BackendCorruptError, BackendFormatError, BackendIoError } from "../../errors.ts";
 import { suspendAccessTime } from "../page-cache/access-time.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";
 import { insertBlockTotals } from "./free-blocks.ts";
@@ -208,17 +208,14 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("COMMIT");
 }
 
-/**
- * Another version's database may be intact, so this is not reported as corruption, which a recovery would
- * repair or replace.
- */
-function rejectUnknownFormat(db: SqliteDatabase, file: string): void {
+/** @throws BackendFormatError. SQLite's header has no checksum, so a corrupt version has the same result. */
+export function rejectUnknownFormat(db: SqliteDatabase, file: string): void {
   const isEtclite = pragmaValue(db, "application_id") === applicationId;
   const version = Number(pragmaValue(db, "user_version"));
   if (!isEtclite || version === schemaVersion) return;
 
   const problem = `unsupported database format ${version}; expected format ${schemaVersion}`;
-  throw new BackendIoError(file, `${problem}: use the version of etclite that wrote it`, false);
+  throw new BackendFormatError(file, `${problem}: use the version of etclite that wrote it`, false);
 }
 
 /** Throws unless this is an etclite database of a supported format, with the expected schema. */
