@@ -7,6 +7,7 @@ import { after, describe, it } from "node:test";
 import { crc32 } from "node:zlib";
 import { decodeJoinToken } from "../../src/cmd/init/join-token.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
+import { sqliteDriver } from "../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { encodeState } from "../../src/lib/state-file.ts";
 import { eventually } from "../../src/lib/testing/eventually.ts";
 import { segmentName } from "../../src/storage/wal/segment-name.ts";
@@ -106,6 +107,19 @@ describe("a data directory", () => {
     setFormat(site, 8);
 
     await assertAllRejected(site, /(?<!corrupt.*)unsupported database format 8(?!.*corrupt)/s);
+  });
+
+  it("is rejected without a checkpoint if the later format is only in the -wal file", limits, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["kept"]);
+    const db = (await sqliteDriver()).open(site.database, { readOnly: false });
+    db.exec("ALTER TABLE meta RENAME TO later_meta");
+    db.exec("PRAGMA user_version = 8");
+    const restoreImage = site.saveImage();
+    db.close();
+    restoreImage();
+
+    await assertAllRejected(site, /unsupported database format 8/);
   });
 
   const laterWal = /\.wal has format 2, .*use the version of etclite that wrote it/;
