@@ -65,7 +65,7 @@ function inLaterFormat(segment: string): Buffer {
   return bytes;
 }
 
-/** Opening a database creates SQLite's temporary files. */
+/** Opening a database creates SQLite's temporary files, and a start rewrites its lock. */
 const dataIn = ({ dir }: MemberWithBackup) =>
   Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$/.test(path));
 
