@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { crc32 } from "node:zlib";
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import { concatBytes } from "../lib/bytes.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { type EntriesFile, EntriesFileError, EntriesWriter, readEntriesFile } from "./entries-file.ts";
 import type { RecoveryPoint } from "./names.ts";
 
@@ -64,6 +66,12 @@ describe("an entries file", () => {
     assert.throws(() => fileOf([entry(1, 1), point(2)]), /index 2 does not match the last entry, 1/);
     assert.throws(() => fileOf([entry(1, 1), point(1), entry(2, 1)]), /its recovery point/);
     assert.throws(() => fileOf([]), /its recovery point/);
+  });
+
+  it("is not reported as corrupt if it is intact and has another version", () => {
+    const bytes = Buffer.from(bytesOf(fileOf([entry(1, 3), point(1)]))).fill(2, 8, 9);
+    bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4);
+    assert.throws(() => read(bytes), UnknownFormatError);
   });
 
   it("is rejected after any bit flip or truncation", () => {

@@ -67,7 +67,7 @@ function inLaterFormat(segment: string): Buffer {
 
 /** Opening a database creates SQLite's temporary files, and a start rewrites its lock. */
 const dataIn = ({ dir }: MemberWithBackup) =>
-  Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$/.test(path));
+  Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$|lock\.pid$/.test(path));
 
 async function assertAllRejected(site: MemberWithBackup, expected: RegExp): Promise<void> {
   const before = dataIn(site);
@@ -109,17 +109,21 @@ describe("a data directory", () => {
     await assertAllRejected(site, /(?<!corrupt.*)unsupported database format 8(?!.*corrupt)/s);
   });
 
-  it("is rejected without a checkpoint if the later format is only in the -wal file", limits, async () => {
-    const site = new MemberWithBackup(root);
-    await site.write(["kept"]);
-    const db = (await sqliteDriver()).open(site.database, { readOnly: false });
-    db.exec("ALTER TABLE meta RENAME TO later_meta");
-    db.exec("PRAGMA user_version = 8");
-    const restoreImage = site.saveImage();
-    db.close();
-    restoreImage();
+  it("is rejected if the later format is only in the -wal file", limits, async () => {
+    for (const migration of ["ALTER TABLE meta RENAME TO later_meta", "DELETE FROM meta"]) {
+      const site = new MemberWithBackup(root);
+      await site.write(["kept"]);
+      const db = (await sqliteDriver()).open(site.database, { readOnly: false });
+      db.exec(migration);
+      db.exec("PRAGMA user_version = 8");
+      const restoreImage = site.saveImage();
+      db.close();
+      restoreImage();
 
-    await assertAllRejected(site, /unsupported database format 8/);
+      const wal = readFileSync(`${site.database}-wal`);
+      await assertAllRejected(site, /unsupported database format 8/);
+      assert.deepEqual(readFileSync(`${site.database}-wal`), wal);
+    }
   });
 
   const laterWal = /\.wal has format 2, .*use the version of etclite that wrote it/;

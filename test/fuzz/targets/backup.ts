@@ -19,6 +19,7 @@ import { encode } from "../../../src/codec/messages.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
+import { UnknownFormatError } from "../../../src/lib/unknown-format-error.ts";
 import { Replay } from "../../../src/replication/raft/start/replay.ts";
 import { requestKinds } from "../../../src/state/requests/all-kinds.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";
@@ -86,7 +87,7 @@ export async function open(): Promise<Target> {
         files.delete(name);
         files.set(Buffer.from(bytes).toString("latin1"), entries);
       } else {
-        catchExpected([EntriesFileError], () => [...readEntriesFile(name, bytes)]);
+        catchExpected([EntriesFileError, UnknownFormatError], () => [...readEntriesFile(name, bytes)]);
         files.set(name, bytes);
       }
       const isRestored = await restore(files);

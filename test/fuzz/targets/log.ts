@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { crc32cOfView } from "../../../src/lib/crc32c.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { UnknownFormatError } from "../../../src/lib/unknown-format-error.ts";
 import { frameHeaderBytes, segmentHeaderBytes, writeFrameHeader } from "../../../src/storage/wal/format.ts";
 import { applyMask } from "../../../src/storage/wal/mask.ts";
 import {
@@ -47,7 +48,7 @@ async function check(path: string, input: Uint8Array): Promise<void> {
   try {
     found = await log.open(0, anyMetadata);
   } catch (error) {
-    if (error instanceof WalCorruptError) return;
+    if (error instanceof WalCorruptError || error instanceof UnknownFormatError) return;
     throw error;
   }
   for (const [at, entry] of found.entries.entries()) {

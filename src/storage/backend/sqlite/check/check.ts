@@ -18,13 +18,7 @@ import type { BinaryKey } from "../../backend.ts";
 import { BackendCopyError, BackendCorruptError, BackendFormatError, unlessCorrupt } from "../../errors.ts";
 import { precedes } from "../../range-tombstone.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "../format/checksums.ts";
-import {
-  openReader,
-  pragmaValue,
-  rejectUnknownFormat,
-  requireDiskSpace,
-  verify,
-} from "../format/connection.ts";
+import { openReader, pragmaValue, requireDiskSpace, verify } from "../format/connection.ts";
 import { isCorrupt, toBackendError } from "../format/failures.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
 import { headerProblems } from "../format/header.ts";
@@ -172,13 +166,9 @@ async function errorTypeIfCopied(
   let db: SqliteDatabase | undefined;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
-    rejectUnknownFormat(db, file);
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
     return sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError;
   } catch (error) {
-    // The writer would checkpoint the -wal file when it closes the database.
-    if (error instanceof BackendFormatError) throw error;
-
     // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
     // -wal file).
     return walBytes !== undefined && isCorrupt(error) ? BackendCorruptError : undefined;

@@ -5,7 +5,7 @@
 import { statSync } from "node:fs";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { openReader, requireDiskSpace } from "../format/connection.ts";
+import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
 import { isCorrupt } from "../format/failures.ts";
 import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "../format/seal.ts";
 
@@ -27,7 +27,11 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
 
   try {
     requireDiskSpace(file);
-    return !readOnce(openReader(driver, file, 0), (db) => continuesClosedFile(db, file, closedState));
+    return readOnce(openReader(driver, file, 0), (db) => {
+      // The seal of another format proves nothing. Opening the database reports this error again.
+      rejectUnknownFormat(db, file);
+      return !continuesClosedFile(db, file, closedState);
+    });
   } catch (error) {
     return isCorrupt(error);
   }
