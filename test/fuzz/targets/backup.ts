@@ -90,7 +90,12 @@ export async function open(): Promise<Target> {
         catchExpected([EntriesFileError, UnknownFormatError], () => [...readEntriesFile(name, bytes)]);
         files.set(name, bytes);
       }
-      const isRestored = await restore(files);
+      const isRestored = await restore(files).catch((error: unknown) => {
+        if (!(error instanceof UnknownFormatError)) throw error;
+        return undefined;
+      });
+      if (isRestored === undefined) return;
+
       assert.ok(isRestored || kind !== metadataContent, "bad metadata must not prevent a restore");
     },
   };
