@@ -61,7 +61,7 @@ const single: readonly Situation[] = [
 const healing: readonly Situation[] = [
   ["A repair would lose a key or the last writes", factsOf(failed({ repair: unrepaired("loses keys") }))],
   [
-    "The backup is no better, and a repair keeps every key",
+    "The backup is no better or is unreachable, and a repair keeps every key",
     factsOf(failed({ repair: unrepaired("loses last writes"), restore })),
   ],
   [

@@ -277,10 +277,7 @@ export class HealingSimulation {
         this.#nextUploadMs = this.cluster.events.nowMs + random.below(60_000);
         break;
       case "disk image":
-        this.#whileIntact(() => {
-          member.keepImage();
-          this.#imageFloor = this.#floor;
-        });
+        this.#keepImage();
         break;
       case "rollback":
         this.#whileIntact(() => {
@@ -297,6 +294,17 @@ export class HealingSimulation {
       case "corrupt WAL":
         this.#corruptAtStart(kind === "corrupt WAL");
     }
+  }
+
+  #keepImage(): void {
+    // A rollback to an image without data would be a lost disk.
+    const hasData = this.#member.isUp || this.#member.history.kind === "behind";
+    if (!hasData) return;
+
+    this.#whileIntact(() => {
+      this.#member.keepImage();
+      this.#imageFloor = this.#floor;
+    });
   }
 
   #loseDisk(): void {

@@ -101,8 +101,14 @@ export async function runWithLie(seed: number, lie: (typeof lies)[number] | unde
   const [winner, loser] = before[0] ? [leader, follower] : [follower, leader];
   network.heal();
   await cluster.run(8_000);
-  await client.call(winner, "memberRemove", { ID: loser.id! });
-  await cluster.until("the removed member to exit", () => !loser.isRunning);
+
+  // A member that has not been ready since its start rejoins without an exit.
+  const removedId = loser.id!;
+  await client.call(winner, "memberRemove", { ID: removedId });
+  await cluster.until(
+    "the removed member to exit or rejoin",
+    () => !loser.isRunning || loser.id !== removedId,
+  );
   loser.start();
   await pair.redundant();
   return true;

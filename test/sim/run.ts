@@ -73,7 +73,8 @@ if (variant === undefined) {
   process.exit(2);
 }
 
-const required = [...variant.required.common, ...variant.required.rare];
+/** A given number of seeds is a replay, which need not reach anything. */
+const required = values.seeds === undefined ? [...variant.required.common, ...variant.required.rare] : [];
 const reportedCounts = [
   "events",
   "completed",
@@ -109,9 +110,7 @@ function add({ states, report, counts: further = {} }: Outcome): void {
   for (const [kind, count] of report.faults) addTo(faults, kind, count);
 }
 
-/** A given number of seeds is a replay, which need not reach anything. */
-const missingStates = () =>
-  values.seeds === undefined ? required.filter((state) => !reached.has(state)) : [];
+const missingStates = () => required.filter((state) => !reached.has(state));
 
 const endMs = performance.now() + minutes * 60_000;
 const isSearching = () => performance.now() < endMs || (missingStates().length > 0 && seeds < searchSeedsMax);

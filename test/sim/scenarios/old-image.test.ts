@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { openClaimFile } from "../../../src/embed/witness/witness.ts";
 import { bytesOf } from "../clients/workload.ts";
-import type { SimMember } from "../world/sim-member.ts";
+import { claimDir, type SimMember } from "../world/sim-member.ts";
 import { logOf, solo, started, witnessOf } from "./sim-witnessed-cluster.ts";
 
 type World = Awaited<ReturnType<typeof started>>;
@@ -60,8 +60,14 @@ async function assertSplit(world: World, winner: SimMember): Promise<void> {
   await assert.rejects(client.put(loser, "a", "4"));
   assert.equal(loser.server!.availability.absence, undefined, "the operator must be able to read its data");
   assert.deepEqual([await has(follower, "before"), await has(leader, "after")], [true, true]);
-  await client.call(winner, "memberRemove", { ID: loser.id! });
-  await cluster.until("the removed member to exit", () => !loser.isRunning);
+
+  // A member that has not been ready since its start rejoins without an exit.
+  const removedId = loser.id!;
+  await client.call(winner, "memberRemove", { ID: removedId });
+  await cluster.until(
+    "the removed member to exit or rejoin",
+    () => !loser.isRunning || loser.id !== removedId,
+  );
   loser.start();
   await pair.redundant();
 }
@@ -115,9 +121,9 @@ describe("an old disk image in a pair", () => {
       await cluster.run(13_000);
     }
     leader.crash("kill");
-    const { initial: claim } = await openClaimFile(leader.disk, "log");
+    const { initial: claim } = await openClaimFile(leader.disk, claimDir);
     leader.rollBack();
-    await (await openClaimFile(leader.disk, "log")).save(claim!);
+    await (await openClaimFile(leader.disk, claimDir)).save(claim!);
     for (const member of cluster.members) member.start();
     await pair.redundant();
     for (const member of cluster.members) await client.put(member, "a", "2");
