@@ -16,9 +16,21 @@ import { readOnlyTrials } from "./read-only-trials.ts";
 import { recoveryTrials } from "./recovery-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
+import { syscallTrials } from "./syscall-trials.ts";
 import { walTrials } from "./wal-trials.ts";
 
-const groups = ["kill", "damage", "sweep", "wal", "recovery", "stall", "full", "budget", "read-only"];
+const groups = [
+  "kill",
+  "damage",
+  "sweep",
+  "wal",
+  "recovery",
+  "syscalls",
+  "stall",
+  "full",
+  "budget",
+  "read-only",
+];
 const { options, binary, dir } = setUpSuite(
   "crash",
   {
@@ -27,17 +39,24 @@ const { options, binary, dir } = setUpSuite(
     kills: { type: "string", default: "100" },
     "sweep-step": { type: "string", default: "64" },
     damages: { type: "string", default: "60" },
+    calls: { type: "string", default: "all" },
+    call: { type: "string", default: "" },
+    verbose: { type: "boolean", default: false },
     seed: { type: "string" },
     flag: { type: "string", multiple: true, default: [] },
   },
   `  --only REGEX    the groups that match, of ${groups.join()}
                   (default: the first three; stall needs Linux and strace, and the last three need root on Linux, to mount disks)
                   wal crashes the WAL alone; recovery tests the ways out of a lost or corrupt WAL or database;
+                  syscalls fails the file system calls of ten operations, one at a time (needs Linux 5.19 and Go);
                   stall, full and read-only are those disk failures; budget checks the disk space that a member needs
   --run REGEX     only checks whose name matches
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
   --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
+  --calls N       how many system calls of each operation fail (default: all)
+  --call REGEX    only the system calls that match, such as "^lookup .*/snap/db 2$"
+  --verbose       print each failed system call, and the error that it caused
   --seed S        reproduces a run's random choices, but not its timing
   --flag F        a flag for the server; may be repeated`,
 );
@@ -85,6 +104,11 @@ if (parts.includes("damage")) {
 }
 if (parts.includes("wal")) await walTrials(report, seed, Number(options.kills));
 if (parts.includes("recovery")) await recoveryTrials(report, common);
+if (parts.includes("syscalls")) {
+  const calls = options.calls === "all" ? Number.POSITIVE_INFINITY : Number(options.calls);
+  const callFilter = new RegExp(options.call);
+  await syscallTrials(report, { binary, dir, seed, calls, callFilter, isVerbose: options.verbose });
+}
 if (parts.includes("stall")) {
   // The kill trials have left their data in `dir`.
   const stallDir = mkdtempSync(join(dir, "stall-"));

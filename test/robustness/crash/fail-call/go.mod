@@ -1,0 +1,3 @@
+module etclite.test/robustness/crash/fail-call
+
+go 1.26.0
