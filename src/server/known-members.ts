@@ -42,9 +42,17 @@ export function membersFileOf({ name, clusterSecretFile }: RecordOwner): string 
   return join(recordDirOf(clusterSecretFile), `${encodeURIComponent(name)}.members.json`);
 }
 
-/** Resolves with undefined if the file is missing, unreadable, corrupt or another cluster's. */
+/**
+ * Resolves with undefined if the file is missing, corrupt, another cluster's or another user's.
+ * @throws the system's other errors: without its peers, a member that has no data could start a new cluster.
+ */
 export async function readMembersRecord(owner: RecordOwner): Promise<MembersRecord | undefined> {
-  const state = await readState<MembersRecord>(nodeDisk, membersFileOf(owner)).catch(() => undefined);
+  const state = await readState<MembersRecord>(nodeDisk, membersFileOf(owner)).catch(
+    (error: NodeJS.ErrnoException) => {
+      if (error.code !== "EACCES") throw error;
+      return undefined;
+    },
+  );
   return state?.value?.initialClusterToken === owner.initialClusterToken ? state.value : undefined;
 }
 

@@ -2,13 +2,13 @@
  * Persists a member's recovery points, so that entries not yet backed up keep their timestamps across a
  * restart. Writes are best-effort: a lost line only reduces the precision of point-in-time recovery.
  */
-import { readFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { appendFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { readState } from "../../lib/runtime/files/read-state.ts";
 import type { RecoveryPoint } from "../names.ts";
 
 /** A recovery point with its entry's term, which the log reader uses to verify the entry. */
@@ -19,7 +19,7 @@ const staleLinesMax = 4096;
 
 /** A small text file. Tests use an in-memory implementation. */
 export interface TextFile {
-  /** Returns an empty string if the file does not exist. */
+  /** Returns an empty string if the file does not exist or stays unreadable (EIO). */
   read(): Promise<string>;
   /** Does not sync. */
   append(text: string): Promise<void>;
@@ -28,7 +28,7 @@ export interface TextFile {
 }
 
 export const textFileAt = (path: string): TextFile => ({
-  read: () => readFile(path, "utf8").catch(() => ""),
+  read: async () => (await readState(nodeDisk, path, (text) => text)).value ?? "",
   append: (text) => appendFile(path, text, { mode: 0o600 }),
   replace: (text) => replaceFile(nodeDisk, dirname(path), basename(path), text),
 });
@@ -45,7 +45,7 @@ export class RecoveryPointsFile {
     this.#header = `recovery points of ${owner}\n`;
   }
 
-  /** Never rejects. */
+  /** Rejects as `TextFile.read` does. */
   async read(): Promise<AppliedPoint[]> {
     const text = await this.#text.read();
     if (!text.startsWith(this.#header)) {

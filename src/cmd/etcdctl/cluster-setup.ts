@@ -3,10 +3,11 @@
  * matches it.
  */
 import { createHash } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
+import { unlessMissing } from "../../lib/runtime/files/exists.ts";
+import { readText } from "../../lib/runtime/files/read-text.ts";
 import { decodeState, encodeState } from "../../lib/state-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { type HostConfig, knownMembers, listOf } from "./host-config.ts";
@@ -51,7 +52,7 @@ export async function currentSetup(host: HostConfig): Promise<ClusterSetup> {
 
   for (const [key, value] of Object.entries(host.settings)) {
     if (key in carriedFiles) {
-      if (value) files[key] = await readFile(resolve(dirname(host.file), String(value)), "utf8");
+      if (value) files[key] = await readText(resolve(dirname(host.file), String(value)));
     } else if (optionalListeners.includes(key)) {
       const urls = listOf(value).filter(isPortableUrl);
       if (urls.length > 0) settings[key] = urls.join();
@@ -89,11 +90,11 @@ interface TokenRecord extends Digests {
 
 const replacedSettingsMax = 32;
 
-/** Undefined if the record is missing, unreadable or corrupt. */
+/** Undefined if the record is missing or corrupt. @throws the system's error if it is unreadable. */
 async function readTokenRecord(configFile: string): Promise<TokenRecord | undefined> {
   const path = join(dirname(configFile), tokenRecordName);
-  const text = await readFile(path, "utf8").catch(() => "");
-  return decodeState(text);
+  const text = await unlessMissing(readText(path));
+  return decodeState(text ?? "");
 }
 
 /** Records that the operator has a token with `setup`. */
@@ -119,7 +120,7 @@ export async function hasReplacedSettings(configFile: string, setup: ClusterSetu
  * Returns a notice if the recorded token lacks a later change. Undefined also if there is no readable record.
  */
 export async function staleTokenNotice(host: HostConfig): Promise<string | undefined> {
-  const recorded = await readTokenRecord(host.file);
+  const recorded = await readTokenRecord(host.file).catch(() => undefined);
   if (recorded === undefined) return undefined;
 
   const current = digestsOf(await currentSetup(host));

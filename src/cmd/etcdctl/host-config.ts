@@ -2,9 +2,10 @@
  * Reads the configuration that `etclite init` or `etclite join` has written on this host, and the members
  * that the host knows.
  */
-import { existsSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parse } from "yaml";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { readTextBlocking } from "../../lib/runtime/files/read-text.ts";
 import {
   hasMember,
   type KnownMember,
@@ -27,10 +28,10 @@ export interface HostConfig {
  * parser's error.
  */
 export function readHostConfig(file: string): HostConfig {
-  if (!existsSync(file))
+  if (!existsBlocking(file))
     throw new Error(`${file} does not exist: run this on a member's host, or set --config-file`);
 
-  const settings = parse(readFileSync(file, "utf8"), { prettyErrors: false });
+  const settings = parse(readTextBlocking(file), { prettyErrors: false });
   if (!settings?.["cluster-secret-file"])
     throw new Error(`${file} does not set cluster-secret-file; \`etclite init\` writes a file that does`);
 

@@ -1,10 +1,12 @@
 /** Creates and replaces a host's files durably. */
 
-import { existsSync } from "node:fs";
-import { chmod, chown, open, readFile, realpath, rename, rm, stat } from "node:fs/promises";
+import { chmod, chown, open, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { readText } from "../../lib/runtime/files/read-text.ts";
+import { withPath } from "../../lib/runtime/files/system-error.ts";
 
 export interface NewFile {
   readonly name: string;
@@ -18,12 +20,12 @@ export async function requireSameOrMissing(
   files: readonly NewFile[],
   remedy: string,
 ): Promise<NewFile[]> {
-  const existing = files.filter(({ name }) => existsSync(join(dir, name)));
+  const existing = files.filter(({ name }) => existsBlocking(join(dir, name)));
 
   const others: string[] = [];
   for (const { name, text } of existing) {
     const path = join(dir, name);
-    const oldText = await readFile(path, "utf8");
+    const oldText = await readText(path);
     if (oldText !== text) others.push(path);
   }
 
@@ -49,7 +51,7 @@ export async function createFiles(
   const existing = await requireSameOrMissing(dir, files, remedy);
   const missing = files.filter((file) => !existing.includes(file));
 
-  const isNewDir = !existsSync(dir);
+  const isNewDir = !existsBlocking(dir);
   await nodeDisk.makeDir(dir);
   if (isNewDir) await chmod(dir, 0o755);
 
@@ -62,6 +64,8 @@ export async function createFiles(
         if (ownerId !== undefined) await file.chown(ownerId, 0);
         await file.writeFile(text);
         await syncHandle(file);
+      } catch (error) {
+        throw withPath(error, join(dir, name));
       } finally {
         await file.close();
       }

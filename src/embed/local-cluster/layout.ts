@@ -1,8 +1,9 @@
 /** Assigns the names, ports and data directories of a local cluster's members. */
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject, libraryConfig, type SettingsInput } from "../../config/from-object.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import type { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
 
@@ -26,7 +27,7 @@ export async function layOut(
   const { members = 3, dataDir } = options;
 
   // An existing cluster may grow but not shrink, because fewer members might not form a quorum.
-  const entries = dataDir && existsSync(dataDir) ? readdirSync(dataDir) : [];
+  const entries = dataDir && existsBlocking(dataDir) ? readdirSync(dataDir) : [];
   const known = entries.filter((name) => /^m\d$/.test(name)).length;
   if (known > members) {
     const option = spellingOf(options)("members");

@@ -1,7 +1,7 @@
 /** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
 import { access, constants, stat } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { makeDir } from "../../lib/runtime/disk/disk.ts";
 import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
 
 /** Owner-only access, as in etcd. */
@@ -22,7 +22,10 @@ export async function ensureAccessibleDir(
     });
   const found = await stat(dir).catch(() => undefined);
   if (found && !found.isDirectory()) throw accessError("open", dir, { code: "ENOTDIR" });
-  await nodeDisk.makeDir(dir).catch((cause) => {
+
+  const onUnsynced = (error: Error) =>
+    logger.at("datadir").warn("failed to sync the parent of a directory", { dir, error: error.message });
+  await makeDir(dir, onUnsynced).catch((cause) => {
     throw accessError("mkdir", dir, cause);
   });
   await access(dir, constants.W_OK | constants.X_OK).catch((cause) => {

@@ -9,7 +9,7 @@ import { stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
+import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 
 /** The first line of the guard file, by which a copy of it is recognized. */
 export const guardTitle = "This is an etclite data directory. etcd cannot use it.";
@@ -64,10 +64,12 @@ const isDirectory = async (path: string): Promise<boolean> => (await stat(path))
  */
 export async function hasOnlyGuardFile(member: string): Promise<boolean> {
   const path = databaseIn(member);
-  const found = await nodeDisk.list(snapDirIn(member)).catch((): string[] => []);
+  const found = await listIfExists(snapDirIn(member));
   if (found.length !== 1 || found[0] !== basename(path)) return false;
 
-  const head = await readHead(path, guardTitle.length).catch(() => undefined);
+  if (await isDirectory(path)) return false;
+
+  const head = await readHead(path, guardTitle.length);
   return new TextDecoder().decode(head) === guardTitle;
 }
 

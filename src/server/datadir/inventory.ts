@@ -2,11 +2,10 @@
  * Finds out what a data directory contains, without changing it. The server and the offline tools decide from
  * the result.
  */
-
-import { readdir, readFile, stat } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
+import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 import { readState } from "../../lib/runtime/files/read-state.ts";
 import { rejectUnknownState } from "../../lib/state-file.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
@@ -176,10 +175,7 @@ export async function findOperations(dataDir: string): Promise<Operation[]> {
 }
 
 async function list(dir: string): Promise<string[]> {
-  const found = await readdir(dir).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== "ENOENT" && error.code !== "ENOTDIR") throw error;
-    return [];
-  });
+  const found = await listIfExists(dir);
   return found.sort();
 }
 

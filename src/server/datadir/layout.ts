@@ -8,11 +8,11 @@
  * the subdirectory `etclite` in it.
  */
 
-import { lstat, readdir, stat } from "node:fs/promises";
+import { lstat, stat } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { lockFileName } from "../../lib/runtime/files/dir-lock.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
+import { exists, listIfExists, unlessMissing } from "../../lib/runtime/files/exists.ts";
 import { holderFileName } from "../../lib/runtime/files/second-lock.ts";
 import { hasSegmentMagic, segmentHeaderBytes } from "../../storage/wal/format.ts";
 import { brokenSuffix, parseSegmentName, temporarySuffix } from "../../storage/wal/segment-name.ts";
@@ -161,7 +161,7 @@ async function resolveWalDir(member: string, walDir: string | undefined): Promis
  * it.
  */
 async function rejectOtherLayout(member: string): Promise<void> {
-  const files = await readdir(member).catch((): string[] => []);
+  const files = await listIfExists(member);
   const misplaced = Object.values(layout)
     .filter(([name, parent, kind]) => parent === "stores" && kind !== "derived" && files.includes(name))
     .map(([name]) => name);
@@ -178,21 +178,21 @@ async function rejectOtherLayout(member: string): Promise<void> {
  * names.
  */
 export async function hasEtcdWal(dir: string): Promise<boolean> {
-  const files = await readdir(dir).catch((): string[] => []);
+  const files = await listIfExists(dir);
   const segments = files.filter((name) => parseSegmentName(name) !== undefined);
   if (segments.length === 0 || files.includes(names.walId)) return false;
 
   for (const name of segments) {
     // A running server may have removed the segment.
-    const head = await readHead(join(dir, name), segmentHeaderBytes).catch(() => new Uint8Array(0));
-    if (hasSegmentMagic(head)) return false;
+    const head = await unlessMissing(readHead(join(dir, name), segmentHeaderBytes));
+    if (head !== undefined && hasSegmentMagic(head)) return false;
   }
   return true;
 }
 
 /** Returns true if `dir` is a symlink or is on a different device than its parent. */
 export async function isSeparateDisk(dir: string): Promise<boolean> {
-  const found = await lstat(dir).catch(() => undefined);
+  const found = await unlessMissing(lstat(dir));
   if (found === undefined) return false;
   if (found.isSymbolicLink()) return true;
 

@@ -9,7 +9,7 @@ import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { claimOf } from "../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
+import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";
@@ -140,7 +140,7 @@ export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
 /** Returns a name that none of `dirs` has yet. It gets a counter if the name for this second is taken. */
 export async function freeQuarantineName(dirs: readonly string[], now: Date): Promise<string> {
   const name = `${quarantinePrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
-  const listings = await Promise.all(dirs.map((dir) => nodeDisk.list(dir).catch(() => [])));
+  const listings = await Promise.all(dirs.map(listIfExists));
   const taken = new Set(listings.flat());
 
   for (let count = 1; ; count++) {

@@ -1,6 +1,14 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -39,6 +47,19 @@ async function usesDsync(dir: string): Promise<boolean> {
   assert.ok(flags.length > 0);
   return flags.some((flag) => (flag & 0o10000) !== 0);
 }
+
+it("names the file in the error of a call on its descriptor", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "etclite-disk-"));
+  const path = join(dir, "read-only");
+  writeFileSync(path, "");
+  const file = await nodeDisk.open(path, "read");
+  const namesFile = (error: Error) => error.message.includes(path);
+
+  await assert.rejects(file.write(new Uint8Array(1), 0), namesFile);
+  await assert.rejects(file.truncate(0), namesFile);
+  await file.close();
+  rmSync(dir, { recursive: true });
+});
 
 describe("nodeDisk", () => {
   let root = "";

@@ -16,6 +16,7 @@ import { close, constants, fstat, ftruncate, mkdir, open, read, readdir, rename,
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../../disk.ts";
+import { withPath } from "../files/system-error.ts";
 import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
 import { syncData } from "./drive-cache.ts";
@@ -105,8 +106,13 @@ class NodeFile implements DiskFile {
     this.#claim = claimOf(path);
   }
 
+  readonly #fail = (error: unknown): never => {
+    throw withPath(error, this.#path);
+  };
+
   async size(): Promise<number> {
-    return (await promisified<{ size: number }>((done) => fstat(this.#fd, done))).size;
+    const { size } = await promisified<{ size: number }>((done) => fstat(this.#fd, done)).catch(this.#fail);
+    return size;
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
@@ -114,7 +120,7 @@ class NodeFile implements DiskFile {
     while (total < into.length) {
       const count = await promisified<number>((done) =>
         read(this.#fd, into, total, into.length - total, position + total, done),
-      );
+      ).catch(this.#fail);
       if (count === 0) break;
       total += count;
     }
@@ -123,7 +129,7 @@ class NodeFile implements DiskFile {
 
   write(bytes: Uint8Array, position: number): Promise<void> {
     this.#claim?.noteWrite();
-    return writeAll(writerOf(this.#fd), bytes, position);
+    return writeAll(writerOf(this.#fd), bytes, position).catch(this.#fail);
   }
 
   async writeDurably(bytes: Uint8Array, position: number): Promise<void> {
@@ -137,27 +143,27 @@ class NodeFile implements DiskFile {
     this.#claim?.noteWrite();
     if (SectorWriter.takes(bytes, position) && (await this.#writeSectors(bytes, position))) return;
     this.#durableFd ??= await openFile(this.#path, constants.O_WRONLY | constants.O_DSYNC);
-    await writeAll(writerOf(this.#durableFd), bytes, position);
+    await writeAll(writerOf(this.#durableFd), bytes, position).catch(this.#fail);
   }
 
   /** Returns false if the caller must fall back to a buffered write. */
   async #writeSectors(bytes: Uint8Array, position: number): Promise<boolean> {
     if (this.#sectors === undefined) this.#sectors = (await claimed(SectorWriter.open)(this.#path)) ?? null;
     if (this.#sectors === null) return false;
-    if (await this.#sectors.write(bytes, position)) return true;
+    if (await this.#sectors.write(bytes, position).catch(this.#fail)) return true;
     await this.#sectors.close();
     this.#sectors = null;
     return false;
   }
 
   sync(): Promise<void> {
-    return syncData(this.#fd);
+    return syncData(this.#fd).catch(this.#fail);
   }
 
   async truncate(sizeBytes: number): Promise<void> {
     await promisified<void>((done) =>
       ftruncate(this.#fd, sizeBytes, done as (error: NodeJS.ErrnoException | null) => void),
-    );
+    ).catch(this.#fail);
   }
 
   async close(): Promise<void> {
@@ -171,18 +177,26 @@ class NodeFile implements DiskFile {
   }
 }
 
+const diskFailures: readonly unknown[] = ["EIO", "ENOSPC", "EDQUOT", "ESTALE"];
+
 /**
  * Creates a directory durably. A directory entry is durable only once its parent is synced, so the parent of
  * every new directory is synced. The parent of an existing directory is synced too, in case its creator was
  * killed before doing so.
+ * @param onUnsynced Receives a disk's failure to sync that parent. Default: the call rejects with it.
  */
-async function makeDir(dir: string): Promise<void> {
+export async function makeDir(dir: string, onUnsynced?: (error: Error) => void): Promise<void> {
   const first = await promisified<string | undefined>((done) =>
     mkdir(dir, { recursive: true, mode: dirMode }, done),
   );
   if (first === undefined) {
-    // A user who did not create the directory may lack permission to open its parent.
-    await syncDir(dirname(resolve(dir))).catch(() => {});
+    await syncDir(dirname(resolve(dir))).catch((error: NodeJS.ErrnoException) => {
+      // A user who did not create the directory may lack permission to open its parent, which may also be on
+      // a file system that has no sync.
+      if (!diskFailures.includes(error.code)) return;
+      if (onUnsynced === undefined) throw error;
+      onUnsynced(error);
+    });
     return;
   }
   const top = dirname(resolve(first));

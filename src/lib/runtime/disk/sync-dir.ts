@@ -9,6 +9,7 @@
 
 import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { withPath } from "../files/system-error.ts";
 import { flushDriveCacheBlocking, syncHandle } from "./drive-cache.ts";
 
 const isWindows = process.platform === "win32";
@@ -20,7 +21,7 @@ export async function syncDir(dir: string): Promise<void> {
     const handle = await open(dir, openFlags);
     await syncHandle(handle).finally(() => handle.close());
   } catch (error) {
-    if (!isWindows) throw error;
+    if (!isWindows) throw withPath(error, dir);
   }
 }
 
@@ -32,7 +33,7 @@ export function syncDirBlocking(dir: string): void {
     fsyncSync(descriptor);
     flushDriveCacheBlocking(descriptor);
   } catch (error) {
-    if (!isWindows) throw error;
+    if (!isWindows) throw withPath(error, dir);
   } finally {
     if (descriptor !== undefined) closeSync(descriptor);
   }

@@ -42,6 +42,9 @@ export class DirInUseError extends Error {
   }
 }
 
+/** It is unknown whether the directory is in use. */
+export class LockFailedError extends Error {}
+
 function holderAndRemedy(pid: number | undefined): string {
   if (pid === undefined) return ": stop that server first";
   if (pid !== process.pid) return `: stop that server first (process ${pid})`;
@@ -53,7 +56,8 @@ function holderAndRemedy(pid: number | undefined): string {
 
 /**
  * Locks an existing directory without waiting. With `isEmbedded`, also takes its second lock.
- * @throws DirInUseError if it is already locked, or the system error if the lock file cannot be created.
+ * @throws DirInUseError if it is already locked, the system error if the lock file cannot be created, or
+ *   LockFailedError.
  */
 export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise<DirLock> {
   const driver = await sqliteDriver();
@@ -71,7 +75,7 @@ export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise
     if (isBusy(error)) throw new DirInUseError(dir, secondLockHolder(path));
     const failure = diagnoseDatabaseAccess(path);
     const reason = failure?.reason ?? messageOf(error);
-    throw new Error(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
+    throw new LockFailedError(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
   }
   const lock = database;
 

@@ -2,6 +2,7 @@
 import { type Disk, readFile } from "../../disk.ts";
 import { decodeState, rejectUnknownState } from "../../state-file.ts";
 import { confirmRead } from "../disk/confirm-read.ts";
+import { isMissing } from "./exists.ts";
 
 /** `value` is undefined if the file is missing or corrupt. */
 export interface StoredState<T> {
@@ -31,7 +32,8 @@ export function readState<T>(
     findingOf: ({ isCorrupt }) => (isCorrupt ? "corrupt" : undefined),
     isFinal: (error) => codeOf(error) !== "EIO",
   }).catch((error: unknown) => {
-    if (!["ENOENT", "ENOTDIR", "EIO"].includes(codeOf(error))) throw error;
-    return { isCorrupt: codeOf(error) === "EIO" };
+    if (isMissing(error)) return { isCorrupt: false };
+    if (codeOf(error) === "EIO") return { isCorrupt: true };
+    throw error;
   });
 }

@@ -4,10 +4,11 @@
  * tests.
  */
 
-import { existsSync, rmSync, statSync } from "node:fs";
+import { rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noLease } from "../../../../lib/ids.ts";
+import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type {
   SqliteDatabase,
   SqliteDriverName,
@@ -96,7 +97,7 @@ export async function checkOnce(
   onProgress: OnCheckProgress = () => {},
 ): Promise<StoreReport> {
   const file = join(dir, fileName);
-  if (!existsSync(file))
+  if (!existsBlocking(file))
     return { problems: [`${file} is missing`], versions: 0, keys: 0, state: undefined, meta: new Map() };
 
   const problems: string[] = [];
@@ -132,7 +133,7 @@ export async function checkOnce(
  * @throws BackendCorruptError if the files are inconsistent, or BackendFormatError.
  */
 export async function verifyBeforeOpen({ file, driver, isSuspect }: WorkerStart): Promise<boolean> {
-  if (!existsSync(file)) return false;
+  if (!existsBlocking(file)) return false;
   const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size;
   try {
     const ErrorType = await errorTypeIfCopied(file, driver, walBytes);

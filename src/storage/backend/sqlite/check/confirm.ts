@@ -1,10 +1,11 @@
 /** Confirms the errors and findings of a store that is not in use. */
 
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
 import { dropCachedPages } from "../../../../lib/runtime/disk/page-cache.ts";
+import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { openReader, pragmaValue } from "../format/connection.ts";
 import { readState } from "../format/state.ts";
@@ -12,7 +13,7 @@ import { valueFileOf } from "../format/value-file.ts";
 
 /** The existing files of the store whose database is `file`. */
 export const filesOf = (file: string): string[] =>
-  [file, `${file}-wal`, valueFileOf(file)].filter(existsSync);
+  [file, `${file}-wal`, valueFileOf(file)].filter(existsBlocking);
 
 /**
  * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read

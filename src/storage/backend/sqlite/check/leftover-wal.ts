@@ -3,6 +3,7 @@
  * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
  */
 import { statSync } from "node:fs";
+import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
@@ -11,30 +12,28 @@ import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } fro
 
 /**
  * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
- * unknown, it is false.
+ * unknown, it is false. Only an error that recurs counts, because either result can discard transactions.
  */
 export async function hasLeftoverWal(file: string): Promise<boolean> {
   if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return false;
 
   const driver = await sqliteDriver();
-  let closedState: number | undefined;
-  try {
-    closedState = readOnce(driver.open(file, { readOnly: true, ignoresWal: true }), closedStateOf);
-  } catch {
-    // A crash during a checkpoint leaves a file that is readable only together with its -wal file.
-  }
+  const readClosedState = async () =>
+    readOnce(driver.open(file, { readOnly: true, ignoresWal: true }), closedStateOf);
+
+  // A crash during a checkpoint leaves a file that is readable only together with its -wal file.
+  const closedState = await confirmRead(readClosedState).catch(() => undefined);
   if (closedState === undefined) return false;
 
-  try {
+  const isLeftover = async () => {
     requireDiskSpace(file);
     return readOnce(openReader(driver, file, 0), (db) => {
       // The seal of another format proves nothing. Opening the database reports this error again.
       rejectUnknownFormat(db, file);
       return !continuesClosedFile(db, file, closedState);
     });
-  } catch (error) {
-    return isCorrupt(error);
-  }
+  };
+  return confirmRead(isLeftover).catch(isCorrupt);
 }
 
 /**
@@ -42,12 +41,11 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
  */
 export async function originOf(file: string): Promise<FileOrigin | undefined> {
   const driver = await sqliteDriver();
-  try {
+  const readOrigin = async () => {
     requireDiskSpace(file);
     return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
-  } catch {
-    return undefined;
-  }
+  };
+  return confirmRead(readOrigin).catch(() => undefined);
 }
 
 function readOnce<T>(db: SqliteDatabase, read: (db: SqliteDatabase) => T): T {
