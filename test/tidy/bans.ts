@@ -89,6 +89,13 @@ const bans: readonly Ban[] = [
     in: "code and strings",
   },
   {
+    pattern: /\bexistsSync\b/,
+    reason: "use existsBlocking, because a failed lookup must not count as a missing file",
+    where: (source) =>
+      product(source) && /^src\/(?:storage|recovery|cmd\/(?:init|etcdutl))\//.test(source.path),
+    in: "code",
+  },
+  {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
     reason: "pass the time as an argument",
     where: pure,

@@ -2,13 +2,13 @@
  * Writes the files of a host that has no configuration yet. `init` and `join` differ only in where the setup
  * comes from.
  */
-import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { stringify } from "yaml";
 import type { Config } from "../../config/config.ts";
 import { loadConfig } from "../../config/load.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { takeInventory } from "../../server/datadir/inventory.ts";
 import { membersFileOf, readMembersRecord } from "../../server/known-members.ts";
 import { type ClusterSetup, carriedFiles } from "../etcdctl/cluster-setup.ts";
@@ -25,11 +25,16 @@ import {
   serviceUserId,
 } from "./service-access.ts";
 
+/** As in etcd, the server reads YAML 1.1, in which a string such as `n` or `on` needs quotes. */
+export const yamlOptions = { compat: "yaml-1.1" } as const;
+
+const toYaml = (settings: object): string => stringify(settings, yamlOptions);
+
 export function configFileOf({ flags }: CommandCall): string {
   const given = flags.string("config-file");
   if (given !== "") return resolve(given);
 
-  const hasServiceDir = existsSync(dirname(service.configFile));
+  const hasServiceDir = existsBlocking(dirname(service.configFile));
   return resolve(hasServiceDir ? service.configFile : "etclite.yml");
 }
 
@@ -48,12 +53,12 @@ export async function configureHost(setup: ClusterSetup, local: Placement, call:
     .map(([key, name]) => ({ key, name, text: setup.files[key]! }));
   const text = [
     "# This member. `etclite help flags` describes all settings. Restart the server after a change.\n",
-    stringify({ name: local.name, "data-dir": dataDir, ...urlsOf(local) }),
+    toYaml({ name: local.name, "data-dir": dataDir, ...urlsOf(local) }),
     "\n# The same on every member. Remove auto-compaction-retention under Kubernetes, which compacts by itself.\n",
     "# The member follows later changes of the membership, so initial-cluster needs no edits.\n",
-    stringify({ ...setup.settings, "initial-cluster": initialClusterFor(setup, local) }),
+    toYaml({ ...setup.settings, "initial-cluster": initialClusterFor(setup, local) }),
     "\n# The cluster secret provides TLS and authentication. Anyone who can read it has full access.\n",
-    stringify(Object.fromEntries(carried.map(({ key, name }) => [key, join(dir, name)]))),
+    toYaml(Object.fromEntries(carried.map(({ key, name }) => [key, join(dir, name)]))),
   ].join("");
 
   // The configuration is last, so that it exists only if the set is complete.
@@ -105,7 +110,7 @@ export async function parseConfig(configFile: string, text: string): Promise<Con
  */
 async function writeMember(configFile: string, config: Config, files: readonly NewFile[]): Promise<string[]> {
   const isService = configFile === service.configFile;
-  const isNew = !existsSync(configFile);
+  const isNew = !existsBlocking(configFile);
   try {
     // A host that has left this cluster keeps its data, which the member moves aside when it joins again.
     const wasMember = (await readMembersRecord(config)) !== undefined;

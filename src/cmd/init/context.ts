@@ -2,14 +2,14 @@
  * The context with which `etclite ctl` connects to this host's cluster. It is named after the cluster's
  * token.
  */
-import { existsSync } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { type Document, parseDocument } from "yaml";
 import { messageOf } from "../../lib/caught.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { readText } from "../../lib/runtime/files/read-text.ts";
 import { contextPath, hostConfigKey } from "../etcdctl/context-file.ts";
 import { endpointsOf, type HostConfig } from "../etcdctl/host-config.ts";
 import { processIo } from "../etcdctl/io.ts";
@@ -57,8 +57,11 @@ export async function removeContext({
   const path = contextPath(processIo());
   if (path === undefined) return;
 
-  const document = await readDocument(path);
-  if (document.getIn(["contexts", name, secretKey]) !== clusterSecretFile) return;
+  // Under `sudo -u`, the home directory may be another user's, to which `addContext` has added nothing.
+  const document = await readDocument(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "EACCES") throw error;
+  });
+  if (!document || document.getIn(["contexts", name, secretKey]) !== clusterSecretFile) return;
 
   document.deleteIn(["contexts", name]);
   if (document.get("current-context") === name) document.delete("current-context");
@@ -66,7 +69,7 @@ export async function removeContext({
 }
 
 const readDocument = async (path: string): Promise<Document> =>
-  parseDocument(existsSync(path) ? await readFile(path, "utf8") : "");
+  parseDocument(existsBlocking(path) ? await readText(path) : "");
 
 async function writeDocument(path: string, document: Document): Promise<void> {
   await nodeDisk.makeDir(dirname(path));

@@ -1,8 +1,11 @@
 /** `etclite init`. */
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { targetKindOf } from "../../backup/open-target.ts";
+import { isMissing } from "../../lib/runtime/files/exists.ts";
+import { readTextBlocking } from "../../lib/runtime/files/read-text.ts";
+import { systemErrorOf } from "../../lib/runtime/files/system-error.ts";
 import { formatMembers, mergeMembers, parseMembers } from "../../server/known-members.ts";
 import { generateSecret } from "../../transport/tls/cluster-secret.ts";
 import { readPair } from "../../transport/tls/load-material.ts";
@@ -92,9 +95,11 @@ function existingIdentity(call: CommandCall): ReturnType<typeof newIdentity> | u
     const host = readHostConfig(configFileOf(call));
     return {
       clusterToken: host.initialClusterToken,
-      secretText: readFileSync(host.clusterSecretFile, "utf8"),
+      secretText: readTextBlocking(host.clusterSecretFile),
     };
-  } catch {
+  } catch (error) {
+    const isUnreadable = systemErrorOf(error) !== undefined && !isMissing(error);
+    if (isUnreadable) throw error;
     return undefined;
   }
 }
@@ -163,7 +168,7 @@ async function readWitnessFiles(dir: string): Promise<Record<string, string>> {
     );
   const pair = await readPair(resolve(dir, keyName.replace(/key$/, "crt")), resolve(dir, keyName));
   return {
-    "witness-cacert": readFileSync(resolve(dir, "ca.crt"), "utf8"),
+    "witness-cacert": readTextBlocking(resolve(dir, "ca.crt")),
     "witness-cert": pair.cert,
     "witness-key": `${pair.key}\n`,
   };

@@ -1,8 +1,8 @@
 /** `etclite join` and `etclite utl join-token`. */
 
-import { existsSync } from "node:fs";
 import { isatty } from "node:tty";
 import { isLoopback } from "../../lib/loopback.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import {
   type ClusterSetup,
   currentSetup,
@@ -73,7 +73,7 @@ export const joinToken = (call: CommandCall): Promise<void> => printToken(call);
 
 /** Undefined only if a configured host changes its address. */
 async function readOptionalToken(call: CommandCall): Promise<ClusterSetup | undefined> {
-  const isMove = call.flags.string("address") !== "" && existsSync(configFileOf(call));
+  const isMove = call.flags.string("address") !== "" && existsBlocking(configFileOf(call));
   if (isMove && isatty(0)) return undefined;
 
   const text = await readTokenText();

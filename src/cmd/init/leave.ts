@@ -1,5 +1,4 @@
 /** `etclite leave`. */
-import { existsSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -10,6 +9,7 @@ import type { ClusterStateResponse } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { hasMember } from "../../server/known-members.ts";
 import { trustRecordOf } from "../../server/trust/trust-record.ts";
 import { carriedFiles, tokenRecordName } from "../etcdctl/cluster-setup.ts";
@@ -53,7 +53,7 @@ export async function leave(call: CommandCall): Promise<void> {
   // the cluster.
   const leftFile = `${configFile}.left`;
 
-  const isResumed = !existsSync(configFile) && existsSync(leftFile);
+  const isResumed = !existsBlocking(configFile) && existsBlocking(leftFile);
   const host = readHostConfig(isResumed ? leftFile : configFile);
   const [name = host.name] = args;
   if (name !== host.name) return removeDeadHost(host, name, call);

@@ -3,13 +3,12 @@
  * otherwise deny.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
 import { chmod, chown, rm } from "node:fs/promises";
 import { dirname, isAbsolute, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { existingDir } from "../../lib/runtime/files/exists.ts";
+import { existingDir, existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { isWithin, mountPointsOf, requireDisks, resolveLinks } from "../../lib/runtime/files/mounts.ts";
 
 /** As in deploy/systemd/etclite.service. */
@@ -38,7 +37,8 @@ export interface ServiceAccess {
   readonly settings: readonly string[];
 }
 
-export const isUnitInstalled = (): boolean => unitDirs.some((dir) => existsSync(`${dir}/etclite.service`));
+export const isUnitInstalled = (): boolean =>
+  unitDirs.some((dir) => existsBlocking(`${dir}/etclite.service`));
 
 /** Undefined unless the user exists, and this process can give it files. */
 export function serviceUserId(flag: "-u" | "-g" = "-u"): number | undefined {
@@ -53,7 +53,7 @@ export function serviceUserId(flag: "-u" | "-g" = "-u"): number | undefined {
 export async function planServiceAccess(config: Config): Promise<ServiceAccess> {
   for (const file of filesOf(config)) {
     await resolveVisible(file);
-    if (existsSync(file)) requirePermission(file, "read");
+    if (existsBlocking(file)) requirePermission(file, "read");
   }
 
   const dirs: string[] = [];
@@ -86,7 +86,7 @@ export async function planServiceAccess(config: Config): Promise<ServiceAccess> 
 export async function grantServiceAccess({ dirs, settings }: ServiceAccess): Promise<string[]> {
   const notes: string[] = [];
   for (const dir of dirs) {
-    if (existsSync(dir)) continue;
+    if (existsBlocking(dir)) continue;
     await makeServiceDir(dir);
     const disk = (await mountPointsOf(dir)).at(-1);
     notes.push(`Created ${dir} on ${disk === undefined ? "the root file system" : `the disk at ${disk}`}.`);
@@ -96,14 +96,14 @@ export async function grantServiceAccess({ dirs, settings }: ServiceAccess): Pro
   await rm(service.mountRecord, { force: true });
 
   const path = `${dropIn.dir}/${dropIn.name}`;
-  if (settings.length === 0 && !existsSync(path)) return notes;
+  if (settings.length === 0 && !existsBlocking(path)) return notes;
   if (settings.length === 0) await rm(path);
   else {
     await writeDropIn(settings);
     notes.push(`Wrote ${path}, which gives the service access to its directories and ports.`);
   }
 
-  const isSystemdRunning = existsSync("/run/systemd/system");
+  const isSystemdRunning = existsBlocking("/run/systemd/system");
   if (isSystemdRunning && spawnSync("systemctl", ["daemon-reload"]).status !== 0)
     notes.push("Failed to reload systemd. Run: systemctl daemon-reload");
   return notes;
@@ -176,7 +176,7 @@ async function makeServiceDir(dir: string): Promise<void> {
 }
 
 async function makePublicDir(dir: string): Promise<void> {
-  if (existsSync(dir)) return;
+  if (existsBlocking(dir)) return;
   await makePublicDir(dirname(dir));
   await nodeDisk.makeDir(dir);
   await chmod(dir, 0o755);

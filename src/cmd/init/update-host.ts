@@ -3,13 +3,14 @@
  * server.
  */
 
-import { existsSync } from "node:fs";
-import { readFile, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { parseDocument } from "yaml";
 import type { Config } from "../../config/config.ts";
 import { isLoopback } from "../../lib/loopback.ts";
+import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { readText } from "../../lib/runtime/files/read-text.ts";
 import {
   formatMembers,
   hasMember,
@@ -31,7 +32,7 @@ import {
 import { createFiles, replaceOwnedFile } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { formatPlacements, isSamePlacement, type Placement, placementsIn, urlsOf } from "./addresses.ts";
-import { configFileOf, hasData, initialClusterFor, parseConfig } from "./configure-host.ts";
+import { configFileOf, hasData, initialClusterFor, parseConfig, yamlOptions } from "./configure-host.ts";
 import { addContext } from "./context.ts";
 import {
   grantServiceAccess,
@@ -67,7 +68,7 @@ export function readConfiguredHost(
   call: CommandCall,
 ): HostConfig | undefined {
   const configFile = configFileOf(call);
-  if (!existsSync(configFile)) return undefined;
+  if (!existsBlocking(configFile)) return undefined;
 
   const host = readHostConfig(configFile);
   if (setup !== undefined && host.initialClusterToken !== setup.settings["initial-cluster-token"]) {
@@ -109,7 +110,7 @@ export async function updateHost(
     );
   }
 
-  const oldText = await readFile(host.file, "utf8");
+  const oldText = await readText(host.file);
   const takesList = await takesListFromToken(host, setup, isRebuild);
   const files = await fileChanges(host, setup);
 
@@ -125,7 +126,7 @@ export async function updateHost(
   );
 
   // Editing the document keeps the operator's comments.
-  const document = parseDocument(oldText);
+  const document = parseDocument(oldText, yamlOptions);
   for (const [key, value] of changes) document.set(key, value);
   const text = document.toString({ lineWidth: 0 });
   const config = await parseConfig(host.file, text);
@@ -248,7 +249,7 @@ async function fileChanges(host: HostConfig, { files }: ClusterSetup): Promise<F
     if (offered === undefined) continue;
 
     const path = resolve(dir, String(host.settings[key] || join(dir, name)));
-    const oldText = existsSync(path) ? await readFile(path, "utf8") : undefined;
+    const oldText = existsBlocking(path) ? await readText(path) : undefined;
     const hasSecret = key === secretKey && oldText !== undefined && hasValidSecret(oldText);
     const text = hasSecret ? secretFileAfterJoin(oldText, offered) : offered;
 

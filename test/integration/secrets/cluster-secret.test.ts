@@ -107,6 +107,16 @@ describe("init and join", () => {
     assert.match(read("c", "etclite.yml"), /^advertise-client-urls: https:\/\/192.0.2.1:4000$/m);
   });
 
+  it("quote a string that the server would read as a boolean", { timeout: 120_000 }, async () => {
+    const { stdout: token } = await run("quoted", "init n=127.0.0.1 b=192.0.2.1");
+    assert.match(read("quoted", "etclite.yml"), /^name: "n"$/m);
+
+    await run("updated", "join --name b --address 192.0.2.1", token);
+    appendFileSync(join(root, "quoted", "etclite.yml"), 'recovery: "off"\n');
+    await run("updated", "join", (await run("quoted", "utl join-token")).stdout);
+    assert.match(read("updated", "etclite.yml"), /^recovery: "off"$/m);
+  });
+
   it("update a configured host, and keep its own settings and its old key", {
     timeout: 120_000,
   }, async () => {
