@@ -92,6 +92,14 @@ export class PersistentStore {
       settings.isOffline ? Promise.reject(error) : diskSpace.whenFull(error);
     const spareBytes = () =>
       diskSpace.isFull ? 0 : (backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY);
+    const onWritesStopped = (error: Error, retry: Retry) =>
+      error instanceof BackendCorruptError ? options.onCorruptWrite(error, retry, "write") : onFatal(error);
+
+    // Otherwise the member would stay ready, and acknowledge writes, until the next memtable is due.
+    void backend.failed?.then((error) => {
+      if (!this.#isHalted) onWritesStopped(error, () => backend.sync());
+    });
+
     this.backend = backend;
     this.store = store;
     this.#clock = clock;
@@ -108,8 +116,7 @@ export class PersistentStore {
       isSoleVoter: options.isSoleVoter,
       whenFull,
       beforeWrite: (bytes) => diskSpace.waitForWalHeadroom(bytes),
-      onFatal: (error, retry) =>
-        error instanceof BackendCorruptError ? options.onCorruptWrite(error, retry, "write") : onFatal(error),
+      onFatal: onWritesStopped,
       onFull: () => options.onBackpressure(true),
       onCapacity: () => options.onBackpressure(false),
       onWritten: (applied) => {

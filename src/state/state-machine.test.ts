@@ -31,9 +31,13 @@ const settings = {
 };
 const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearners: 1, minLeaseTtlSeconds: 1 };
 
-function setUp(storeLimits: StoreWriterLimits = settings.storeLimits) {
+function setUp(
+  storeLimits: StoreWriterLimits = settings.storeLimits,
+  backendFailure?: Promise<Error>,
+  failed: (error: Error) => void = assert.ifError,
+) {
   const clock = new FakeClock();
-  const stores = new MemoryBackendPair(() => new MemoryBackend());
+  const stores = new MemoryBackendPair(() => Object.assign(new MemoryBackend(), { failed: backendFailure }));
   const options = {
     state: finish(openState(stores.current, { ...member, settings, logger })),
     stores,
@@ -44,7 +48,7 @@ function setUp(storeLimits: StoreWriterLimits = settings.storeLimits) {
     metrics: createServerMetrics(new Metrics()),
     random64: () => 0n,
   };
-  const machine = new StateMachine(options, { failed: assert.ifError });
+  const machine = new StateMachine(options, { failed });
   const log = { isFull: false };
   machine.attach({ applyConfChange: () => emptyConfState, isLogFull: () => log.isFull });
   return { machine, clock, stores, log, diskSpace: options.diskSpace };
@@ -62,6 +66,31 @@ async function startRestore() {
   assert.equal(stores.current, next);
   return { machine, clock, next, restored };
 }
+
+describe("a backend that fails by itself", () => {
+  async function reportedErrors(error: Error, before: (machine: StateMachine) => unknown = () => {}) {
+    const failure = Promise.withResolvers<Error>();
+    const reported: Error[] = [];
+    const { machine } = setUp(undefined, failure.promise, (cause) => reported.push(cause));
+
+    await before(machine);
+    failure.resolve(error);
+    await settle();
+    return reported;
+  }
+
+  it("is fatal without a write", async () => {
+    const error = new Error("sync failed");
+    assert.deepEqual(await reportedErrors(error), [error]);
+  });
+
+  it("is ignored after the stop", async () => {
+    assert.deepEqual(
+      await reportedErrors(new Error("sync failed"), (machine) => machine.stop({ flush: true })),
+      [],
+    );
+  });
+});
 
 describe("a snapshot whose store is closed while it is being loaded", () => {
   it("is abandoned without an error during shutdown", async () => {

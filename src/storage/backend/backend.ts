@@ -296,6 +296,11 @@ export interface Backend {
    * called at once with the latest error.
    */
   onCorruption?(listener: (error: BackendCorruptError, retry: Retry) => void): void;
+  /**
+   * Resolves as soon as the backend accepts no more writes, for example after a failed sync, whether a call
+   * or its own maintenance has caused that. It does not resolve for `close`. Absent if that cannot happen.
+   */
+  readonly failed?: Promise<Error> | undefined;
   /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
   dropCaches?(): Promise<void>;
   /** Frees the caches and buffers in this process. */

@@ -65,6 +65,17 @@ export class BackendIoError extends Error {
  */
 export class BackendFormatError extends BackendIoError {}
 
+/**
+ * Converts the error of an operation that builds a database in `dir`. A failed read of that one looks like
+ * corruption, but shows nothing about the data that it is built from.
+ */
+export function fromNewDatabase(error: unknown, dir: string): unknown {
+  const isInNewDatabase = error instanceof BackendCorruptError && error.file.startsWith(dir);
+  if (!isInNewDatabase) return error;
+
+  return new BackendIoError(error.file, `cannot read the new database (${error.location})`, false, error);
+}
+
 /** Whether a write failed on a full disk. It was rolled back and can be retried. */
 export const isStoreFull = (error: unknown): error is BackendIoError =>
   error instanceof BackendIoError && error.diskFull;

@@ -4,13 +4,20 @@ import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatem
 /** SQLITE_OPEN_READONLY and SQLITE_OPEN_URI. */
 const readOnlyUriFlags = 0x01 | 0x40;
 
+/**
+ * In a compiled binary, Bun responds to a failed read-only open by loading the file into memory. That copy
+ * lacks the -wal file and all later writes. Bun finds no file under a URI, and then reports the error.
+ */
+const uriOf = (file: string): string => `file:${encodeURIComponent(file)}`;
+
 export async function openDriver(): Promise<SqliteDriver> {
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
   return {
     name: "bun:sqlite",
     open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
-      const mode = readOnly ? { readonly: true } : { readwrite: true, create: true };
-      const db = ignoresWal ? new Database(immutableUri(file), readOnlyUriFlags) : new Database(file, mode);
+      const db = readOnly
+        ? new Database(ignoresWal ? immutableUri(file) : uriOf(file), readOnlyUriFlags)
+        : new Database(file, { readwrite: true, create: true });
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,

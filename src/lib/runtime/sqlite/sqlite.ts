@@ -73,8 +73,14 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
   ["SQLITE_NOTADB", SqliteCode.notADatabase],
 ]);
 
-/** SQLITE_IOERR_SHMSIZE: the -shm file could not be extended, which indicates a full disk. */
-const ioErrorShmSize = 4874;
+/**
+ * Whether `error` is SQLITE_IOERR_SHMSIZE: the -shm file could not be extended. SQLite does not report why,
+ * and the usual reason is a full disk.
+ */
+export function isShmGrowthError(error: object): boolean {
+  const { code, errno, errcode } = error as { code?: unknown; errno?: unknown; errcode?: unknown };
+  return errcode === 4874 || errno === 4874 || code === "SQLITE_IOERR_SHMSIZE";
+}
 
 /**
  * Failed reads. SQLite itself reports most of them as SQLITE_CORRUPT, so these codes are treated in the same
@@ -95,8 +101,7 @@ export function sqliteCodeOf(error: unknown): number | undefined {
   const { code, errno, errcode } = error as { code?: unknown; errno?: unknown; errcode?: unknown };
   // node:sqlite has the (extended) code as `errcode`, bun:sqlite as `errno`; better-sqlite3 has only the
   // name.
-  if (errcode === ioErrorShmSize || errno === ioErrorShmSize) return SqliteCode.full;
-  if (code === "SQLITE_IOERR_SHMSIZE") return SqliteCode.full;
+  if (isShmGrowthError(error)) return SqliteCode.full;
   if (errcode === SqliteCode.shmMap || code === "SQLITE_IOERR_SHMMAP") return SqliteCode.shmMap;
   if (readErrors.includes(errcode ?? code)) return SqliteCode.corrupt;
   if (code === "ERR_SQLITE_ERROR" && typeof errcode === "number") return errcode & 0xff;

@@ -16,8 +16,9 @@ import { dirname, join } from "node:path";
 import type { Logger } from "../../../lib/logger.ts";
 import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
-import { exists } from "../../../lib/runtime/files/exists.ts";
+import { exists, unlessMissing } from "../../../lib/runtime/files/exists.ts";
 import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
+import { fromNewDatabase } from "../../../storage/backend/errors.ts";
 import {
   databaseIn,
   importMarker,
@@ -116,7 +117,7 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
     preserved = await replaceDatabase(database);
   } catch (error) {
     await finalizeTakeover(takeover).catch(() => {});
-    throw error;
+    throw fromNewDatabase(error, store);
   }
   await finalizeTakeover(takeover);
   logger.info("kept the original", { database: preserved, "wal-dir": from.wal });
@@ -183,7 +184,7 @@ async function preserveDatabase(database: string): Promise<string> {
   const { ino } = await stat(database, { bigint: true });
   for (let number = 1; ; number++) {
     const name = number === 1 ? `${database}.etcd` : `${database}.etcd.${number}`;
-    const other = await stat(name, { bigint: true }).catch(() => undefined);
+    const other = await unlessMissing(stat(name, { bigint: true }));
     // An earlier attempt may already have created the link.
     if (other?.ino === ino) return name;
     if (other !== undefined) continue;

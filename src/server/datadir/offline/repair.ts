@@ -19,7 +19,7 @@ import {
   termOf,
 } from "../../../replication/raft/start/reconcile.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
-import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import { BackendCorruptError, fromNewDatabase } from "../../../storage/backend/errors.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/corruption-journal.ts";
 import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
@@ -95,6 +95,8 @@ export async function repairDataDir(locked: LockedDataDir, options: RepairOption
     for (const [name, path] of oldSegments)
       await nodeDisk.rename(path, join(quarantine, name)).catch(() => {});
     return { ...report, quarantine };
+  } catch (error) {
+    throw fromNewDatabase(error, staging);
   } finally {
     await rm(staging, { recursive: true, force: true });
   }

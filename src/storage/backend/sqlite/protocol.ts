@@ -68,6 +68,11 @@ export interface CheckpointNotice {
   readonly isCheckpointBlocked: boolean;
 }
 
+/** Sent once, when the writer has stopped all writes. It precedes the reply to a request that caused this. */
+export interface FailureNotice {
+  readonly fatal: Failure;
+}
+
 export type Reply =
   | {
       readonly ok: true;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, it } from "node:test";
@@ -18,6 +18,7 @@ import { importSuite } from "../testing/import-suite.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { propertySuite } from "../testing/property-suite.ts";
 import { checkStore } from "./check/check.ts";
+import { originOf } from "./check/leftover-wal.ts";
 import { toBackendError } from "./format/failures.ts";
 import { fileName } from "./format/schema.ts";
 import { openSqliteBackend, SqliteBackend } from "./sqlite-backend.ts";
@@ -207,6 +208,37 @@ it("becomes a regular durable store after a bulk load", async () => {
   await assert.rejects(openSqliteBackend({ dir, isBulkLoad: true }), /bulk load requires a new database/);
 });
 
+it("reports why a bulk load cannot create its database", async () => {
+  const dir = mkdtempSync(join(tempDir, "full-"));
+  await assert.rejects(openSqliteBackend({ dir, isBulkLoad: true, fileBytesMax: 4096 }), {
+    message: `backend: no space left on the disk in ${join(dir, fileName)}`,
+    diskFull: true,
+  });
+});
+
+const movesOpenDirs = {
+  skip: process.platform === "win32" && "cannot move an open directory",
+  timeout: 60_000,
+};
+
+it("reports a failure of its maintenance without a further request", movesOpenDirs, async () => {
+  const dir = mkdtempSync(join(tempDir, "moved-"));
+  const store = await openSqliteBackend({ dir });
+  renameSync(dir, `${dir}.old`);
+
+  // This message has no reply.
+  store.releaseMemory();
+  assert.match((await store.failed!).message, /store\.db was moved, deleted or replaced/);
+  await store.close();
+});
+
+it("names the file in the error of a call on a descriptor", () => {
+  const cause = Object.assign(new Error("EIO: i/o error, fsync"), { code: "EIO", syscall: "fsync" });
+  const error = toBackendError(cause, "store.db");
+  assert.ok(error instanceof BackendIoError);
+  assert.deepEqual([error.message, error.cause], ["backend: EIO: i/o error, fsync in store.db", cause]);
+});
+
 it("rejects a regular write during an import", async () => {
   const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isBulkLoad: true });
   const builder = new HistoryBuilder().put("a");
@@ -244,4 +276,24 @@ it("detects a corrupt column that the concatenated records of a batch would hide
     assert.throws(read, /fails its checksum/, change);
     await corrupted.close();
   }
+});
+
+it("makes a copied database the original without a write", async () => {
+  const dir = mkdtempSync(join(tempDir, "original-"));
+  const store = await openSqliteBackend({ dir });
+  await store.write(new HistoryBuilder().put("a").memtable());
+  await store.close();
+
+  const copy = `${dir}.copy`;
+  cpSync(dir, copy, { recursive: true });
+  assert.equal(await originOf(join(copy, fileName)), "copy");
+
+  await (await openSqliteBackend({ dir: copy })).close();
+  assert.equal(await originOf(join(copy, fileName)), "original");
+});
+
+it("opens a database whose path has the special characters of a URI", async () => {
+  const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "a #%41&ü-")) });
+  await store.write(new HistoryBuilder().put("a").memtable());
+  await store.close();
 });

@@ -282,6 +282,10 @@ export class SqliteBackend implements Backend {
     return this.#timer.slowReads;
   }
 
+  get failed(): Promise<Error> | undefined {
+    return this.#client.failed;
+  }
+
   onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
     this.#onCorruption = listener;
     if (this.#lastCorruption !== undefined) listener(...this.#lastCorruption);
@@ -531,8 +535,10 @@ export class SqliteBackend implements Backend {
   }
 
   async #closeConnections(): Promise<void> {
-    const reply = await this.#request({ kind: "checkpoint" }).catch(() => undefined);
-    if (reply !== undefined && (statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
+    const isWalEmpty = await this.#request({ kind: "checkpoint" })
+      .then(() => !statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size)
+      .catch(() => false);
+    if (isWalEmpty) {
       this.#db.close();
       await this.#client.close();
       return;

@@ -10,6 +10,7 @@ import { fromFailure } from "./format/failures.ts";
 import { encodeMemtable } from "./format/memtable-buffer.ts";
 import type {
   CheckpointNotice,
+  FailureNotice,
   ReleaseMemory,
   Reply,
   Request,
@@ -35,6 +36,8 @@ export type SuccessReply = Extract<Reply, { ok: true }>;
 export interface WriterClient {
   /** The status from the last reply. */
   readonly status: WriterStatus;
+  /** @see Backend.failed */
+  readonly failed?: Promise<Error>;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
   releaseMemory?(): void;
@@ -56,6 +59,8 @@ export class WorkerClient implements WriterClient {
   /** Whether the entire store was checked when it was opened, and had no problem. */
   readonly wasIntact: boolean;
   #exitError: Error | undefined;
+  readonly #failed = Promise.withResolvers<Error>();
+  #isClosing = false;
 
   private constructor(worker: WorkerThread, { status, isIntact = false }: SuccessReply) {
     this.wasIntact = isIntact;
@@ -84,12 +89,18 @@ export class WorkerClient implements WriterClient {
       throw fromFailure(first.failure);
     }
     const client = new WorkerClient(worker, first);
-    worker.on("message", (message: Reply | CheckpointNotice) =>
-      "ok" in message ? client.#onReply(message) : onNotice?.(message),
-    );
+    worker.on("message", (message: Reply | CheckpointNotice | FailureNotice) => {
+      if ("ok" in message) client.#onReply(message);
+      else if ("fatal" in message) client.#fail(fromFailure(message.fatal));
+      else onNotice?.(message);
+    });
     worker.on("error", (error: Error) => client.#end(error));
     worker.on("exit", () => client.#end(new BackendClosedError()));
     return client;
+  }
+
+  get failed(): Promise<Error> {
+    return this.#failed.promise;
   }
 
   async write(memtable: SealedMemtable): Promise<SuccessReply> {
@@ -132,6 +143,7 @@ export class WorkerClient implements WriterClient {
   }
 
   async close(): Promise<void> {
+    this.#isClosing = true;
     try {
       await this.request({ kind: "close" });
     } finally {
@@ -149,8 +161,13 @@ export class WorkerClient implements WriterClient {
     waiter.resolve(reply);
   }
 
+  #fail(error: Error): void {
+    if (!this.#isClosing) this.#failed.resolve(error);
+  }
+
   #end(error: Error): void {
     this.#exitError ??= error;
+    this.#fail(error);
     for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#exitError);
   }
 }

@@ -12,6 +12,7 @@ import { isCorrupt, toBackendError, toFailure } from "./format/failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
 import type {
   CheckpointNotice,
+  FailureNotice,
   ReleaseMemory,
   Reply,
   Request,
@@ -44,17 +45,19 @@ let writer: SqliteWriter | undefined;
 let claim: DirClaim;
 /** As last sent to the main thread. */
 let isCheckpointBlocked = false;
+let isFailureReported = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-const send = connectToParent<WorkerStart | Request | SharedWrite | ReleaseMemory, Reply | CheckpointNotice>(
-  (message) => {
-    if (!("kind" in message)) return void open(message);
-    if (message.kind === "release memory") return releaseMemory();
-    if (message.kind !== "shared write") return handle(message);
-    if (message.buffer) sharedBuffers[message.slot] = message.buffer;
-    handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
-  },
-);
+const send = connectToParent<
+  WorkerStart | Request | SharedWrite | ReleaseMemory,
+  Reply | CheckpointNotice | FailureNotice
+>((message) => {
+  if (!("kind" in message)) return void open(message);
+  if (message.kind === "release memory") return releaseMemory();
+  if (message.kind !== "shared write") return handle(message);
+  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
+  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
+});
 
 async function open(message: WorkerStart): Promise<void> {
   start = message;
@@ -64,14 +67,16 @@ async function open(message: WorkerStart): Promise<void> {
     const pacer = new DiskPacer(new WalActivity(start.walActivity));
     const writeBack = start.options.sync ? await loadWriteBack(start.suspensions, pacer) : undefined;
     isIntact = await verifyBeforeOpen(start);
-    writer = await confirmStoreRead(start.file, async () => {
+    const openWriter = async () => {
       const recovered = await recoverWal(driver, start.file);
       try {
         return new SqliteWriter(driver, start.file, { ...start.options, writeBack });
       } finally {
         recovered?.close();
       }
-    });
+    };
+    // A bulk load has no data to confirm, and a second attempt would fail on the file of the first.
+    writer = await (start.options.isBulkLoad ? openWriter() : confirmStoreRead(start.file, openWriter));
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
     return;
@@ -79,6 +84,7 @@ async function open(message: WorkerStart): Promise<void> {
   claim = new DirClaim([dirname(start.file)]);
   claim.pin(start.file);
   send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
+  runMaintenance(() => writer?.resealIfCopied());
   for (const request of pending.splice(0)) handle(request);
 }
 
@@ -92,6 +98,7 @@ function handle(request: Request): void {
   try {
     send(request.kind === "close" ? close(writer) : handleClaimed(writer, request));
   } catch (error) {
+    reportFailure();
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
   }
   // The main thread terminates the worker after this reply.
@@ -145,10 +152,15 @@ function releaseMemory(): void {
   collectNow();
 }
 
-/**
- * Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed
- * read is left to recur.
- */
+function reportFailure(): void {
+  const error = writer?.fatalError;
+  if (error === undefined || isFailureReported) return;
+
+  isFailureReported = true;
+  send({ fatal: toFailure(error) });
+}
+
+/** Runs a maintenance task. A failure stops the writer, except that a failed read is left to recur. */
 function runMaintenance(action: () => void): void {
   try {
     claim.checkBlocking();
@@ -156,6 +168,8 @@ function runMaintenance(action: () => void): void {
   } catch (error) {
     if (!isCorrupt(error)) writer?.fail(error);
   }
+  reportFailure();
+
   if (writer === undefined || writer.isCheckpointBlocked === isCheckpointBlocked) return;
   isCheckpointBlocked = writer.isCheckpointBlocked;
   send({ isCheckpointBlocked });

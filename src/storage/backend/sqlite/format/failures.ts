@@ -1,6 +1,6 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
 import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
-import { SqliteCode, sqliteCodeOf } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { isShmGrowthError, SqliteCode, sqliteCodeOf } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
 import {
   BackendClosedError,
@@ -13,6 +13,9 @@ import {
 /** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
 
+const fullText = "no space left on the disk";
+const shmGrowthText = "cannot extend the -shm file (the disk is full or has failed)";
+
 /** Whether a write found the disk full. This excludes a failed fsync, after which data may be lost. */
 export const isDiskFull = (error: unknown): boolean =>
   sqliteCodeOf(error) === SqliteCode.full || isStoreFull(error);
@@ -21,7 +24,9 @@ export const isDiskFull = (error: unknown): boolean =>
 export const isCorrupt = (error: unknown): boolean =>
   toBackendError(error, "") instanceof BackendCorruptError;
 
-/** Converts an SQLite error to a backend error. Other errors are returned unchanged. */
+/**
+ * Converts an error of SQLite or of a system call to a backend error. Other errors are returned unchanged.
+ */
 export function toBackendError(error: unknown, file: string): Error {
   if (!(error instanceof Error)) return new Error(String(error));
   switch (sqliteCodeOf(error)) {
@@ -33,7 +38,7 @@ export function toBackendError(error: unknown, file: string): Error {
     case SqliteCode.notADatabase:
       return new BackendCorruptError(file, error.message, "the file is not a database", error);
     case SqliteCode.full:
-      return new BackendIoError(file, "no space left on the disk", true, error);
+      return new BackendIoError(file, isShmGrowthError(error) ? shmGrowthText : fullText, true, error);
     case SqliteCode.readOnly:
     case SqliteCode.cannotOpen: {
       const accessError = diagnoseDatabaseAccess(file);
@@ -55,15 +60,21 @@ export function toBackendError(error: unknown, file: string): Error {
     case SqliteCode.busy:
       return new BackendIoError(file, error.message, false, error);
     default:
-      if (unsupported.test(error.message)) {
-        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
-      }
-      // node:sqlite throws on integers outside the safe range, and the backend never stores one.
-      if ((error as { code?: unknown }).code === "ERR_OUT_OF_RANGE") {
-        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
-      }
-      return error;
+      return fromUncodedError(error, file);
   }
+}
+
+/** Converts an error that has none of the result codes above. */
+function fromUncodedError(error: Error, file: string): Error {
+  // node:sqlite throws on integers outside the safe range, and the backend never stores one.
+  const isOutOfRange = (error as { code?: unknown }).code === "ERR_OUT_OF_RANGE";
+  if (isOutOfRange || unsupported.test(error.message)) {
+    return new BackendCorruptError(file, error.message, "the database is corrupt", error);
+  }
+
+  // The error of a call on a descriptor names no file, and only a backend error keeps its class when it is
+  // passed to another thread.
+  return "syscall" in error ? new BackendIoError(file, error.message, false, error) : error;
 }
 
 /** The file system cannot map files for writing, as on JFFS2. */

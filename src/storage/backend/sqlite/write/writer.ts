@@ -19,7 +19,7 @@ import { isCorrupt, isDiskFull, toBackendError } from "../format/failures.ts";
 import { KeyCollector } from "../format/known-keys.ts";
 import { MemtableReader } from "../format/memtable-buffer.ts";
 import { MetaWriter } from "../format/meta-writer.ts";
-import { type SealOccasion, SealWriter } from "../format/seal.ts";
+import { type SealOccasion, SealWriter, sealedOrigin } from "../format/seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "../format/state.ts";
 import { blockBytes, ReadEpoch } from "../format/value-file.ts";
 import type { RowId } from "../format/verify-row.ts";
@@ -317,6 +317,18 @@ export class SqliteWriter {
   #estimateSlack(): void {
     const biasBytes = Math.ceil(this.#slackBias * this.#usedPages() * this.#pageSize);
     this.#slackBytes = Math.max(0, this.#pages.estimateSlack() - biasBytes);
+  }
+
+  /**
+   * Makes a database that was copied here the original, as its first write would. Otherwise a start would
+   * take it for an operator's copy beside the database that a leader's snapshot has created.
+   */
+  resealIfCopied(): void {
+    try {
+      if (sealedOrigin(this.#db, this.file) === "copy") this.#transaction(() => this.#state);
+    } catch (error) {
+      if (!this.#canContinueAfter(error)) throw error;
+    }
   }
 
   /** Starts building the Bloom filter of keys. */
@@ -618,6 +630,11 @@ export class SqliteWriter {
       this.#pages.close();
       this.#walWriteBack?.close();
     }
+  }
+
+  /** The error that has stopped all writes, if any. */
+  get fatalError(): Error | undefined {
+    return this.#fatalError;
   }
 
   /** Stops all writes; later attempts throw `error`. */
