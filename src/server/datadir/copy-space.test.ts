@@ -45,7 +45,10 @@ describe("the space for a new database", () => {
     const { run } = await setUp(19 * MB);
     const failing = (isFull: boolean) =>
       run(() => Promise.reject(new BackendIoError("store", "failed", isFull)));
-    await assert.rejects(failing(true), /more than 20 MB are needed/);
+    await assert.rejects(
+      failing(true),
+      /the 20 MB that were free in .* did not suffice \(backend: failed in store\)/,
+    );
     await assert.rejects(failing(false), BackendIoError);
   });
 });

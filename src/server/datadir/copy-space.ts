@@ -5,6 +5,7 @@
 
 import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
@@ -77,11 +78,17 @@ export async function withSpaceFor<T>(
   const free = unreservedBytes + reservedBytes;
   const needed = spaceForCopy(Math.max(bytes, beside ? databaseBytes(beside) : 0));
 
-  const tooLarge = async () => {
-    const bound = needed > free ? "about" : "more than";
-    const figures = describeShortage(beside?.dataDir ?? parent, Math.max(needed, free), free);
+  const tooLarge = async (cause?: unknown) => {
+    const where = beside?.dataDir ?? parent;
+    // If the estimate fits, the need is unknown: the disk may have a quota, other users or a fault.
+    const figures =
+      needed > free
+        ? `about ${describeShortage(where, needed, free)}`
+        : `the ${humanBytes(free)} that were free in ${where} did not suffice`;
+    const reason = cause === undefined ? figures : `${figures} (${messageOf(cause)})`;
+
     const remedy = `use a larger disk, or ${await howToFreeSpace(beside)}`;
-    return new CopyTooLargeError(`not enough disk space to ${purpose}: ${bound} ${figures}; ${remedy}`);
+    return new CopyTooLargeError(`not enough disk space to ${purpose}: ${reason}; ${remedy}`, { cause });
   };
 
   const mayFit = free >= spaceForCopy(bytesMin);
@@ -97,7 +104,7 @@ export async function withSpaceFor<T>(
     const bytesLeft = await freeBytes(parent);
     if (bytesLeft >= spaceForCopy(0)) return result;
   } catch (error) {
-    if (!isOutOfSpace(error)) throw error;
+    throw isOutOfSpace(error) ? await tooLarge(error) : error;
   }
   throw await tooLarge();
 }

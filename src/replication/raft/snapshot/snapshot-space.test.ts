@@ -62,3 +62,15 @@ it("a snapshot that filled the disk is tried again after longer and longer delay
   free.availableBytes = 40 * MB;
   assert.equal(await space.admit(25 * MB), true);
 });
+
+it("a snapshot that ran out of space although it fitted is reported with its error, not with a guess", async () => {
+  const { space } = member(70_000 * MB);
+  assert.equal(await space.admit(0.3 * MB), true);
+  space.failed(Object.assign(new Error("cannot write store.db"), { code: "ENOSPC" }));
+
+  const expected =
+    /snapshot: an attempt has failed with 70 GB free \(cannot write store\.db\); free disk space/;
+  assert.match(space.problem!, expected);
+  assert.equal(await space.admit(0.3 * MB), false);
+  assert.match(space.problem!, expected);
+});

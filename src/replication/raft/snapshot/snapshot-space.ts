@@ -2,6 +2,7 @@
  * Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred.
  */
 
+import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { RawNode } from "../../../raft/raw-node.ts";
 import { isOutOfSpace, spaceForCopy } from "../../../storage/backend/space.ts";
@@ -20,14 +21,23 @@ export interface SnapshotSpaceOptions
   readonly node: Pick<RawNode, "commitIndex">;
 }
 
+/** Follows a snapshot that has run out of space although its estimate fitted. */
+interface Distrust {
+  /** How much too low the estimate was at least, if the disk was really full. */
+  readonly factor: number;
+  readonly untilMs: number;
+  readonly forMs: number;
+  /** Describes the failure, since the real need is unknown. */
+  readonly reason: string;
+}
+
 export class SnapshotSpace {
   readonly #options: SnapshotSpaceOptions;
   #shortage: { readonly message: string; readonly commitIndex: number } | undefined;
   #logAtMs = 0;
   /** The snapshot that was admitted last. */
   #attempt = { bytes: 1, freeBytes: 0 };
-  /** Set after a snapshot has filled the disk: the factor by which its estimate was at least too low. */
-  #distrust: { readonly factor: number; readonly untilMs: number; readonly forMs: number } | undefined;
+  #distrust: Distrust | undefined;
 
   constructor(options: SnapshotSpaceOptions) {
     this.#options = options;
@@ -44,9 +54,9 @@ export class SnapshotSpace {
    */
   async admit(bytes: number): Promise<boolean> {
     const { diskSpace, clock } = this.#options;
-    const distrust = this.#distrust;
-    const factor = distrust !== undefined && clock.monotonicMs() < distrust.untilMs ? distrust.factor : 1;
-    const neededBytes = spaceForCopy(bytes * factor);
+    const isDistrusted = this.#distrust !== undefined && clock.monotonicMs() < this.#distrust.untilMs;
+    const distrust = isDistrusted ? this.#distrust : undefined;
+    const neededBytes = spaceForCopy(bytes * (distrust?.factor ?? 1));
     await diskSpace.measure();
     if (diskSpace.freeBytes.store < neededBytes) {
       const hasReclaimed = await diskSpace.reclaim();
@@ -55,7 +65,7 @@ export class SnapshotSpace {
 
     const freeBytes = diskSpace.freeBytes.store;
     if (freeBytes < neededBytes) {
-      this.#report(neededBytes, freeBytes);
+      this.#report(neededBytes, freeBytes, distrust?.reason);
       return false;
     }
     this.#attempt = { bytes: Math.max(bytes, 1), freeBytes };
@@ -69,8 +79,9 @@ export class SnapshotSpace {
     if (!isOutOfSpace(error) || !Number.isFinite(freeBytes)) return;
     const forMs = Math.min(2 * (this.#distrust?.forMs ?? distrustMsMin / 2), distrustMsMax);
     const factor = (1.1 * freeBytes) / bytes;
-    this.#distrust = { factor, forMs, untilMs: this.#options.clock.monotonicMs() + forMs };
-    this.#report(spaceForCopy(bytes * factor), freeBytes);
+    const reason = `an attempt has failed with ${humanBytes(freeBytes)} free (${messageOf(error)})`;
+    this.#distrust = { factor, forMs, untilMs: this.#options.clock.monotonicMs() + forMs, reason };
+    this.#report(spaceForCopy(bytes * factor), freeBytes, reason);
   }
 
   /** Call when a snapshot has been installed. */
@@ -89,16 +100,18 @@ export class SnapshotSpace {
     this.#options.metrics.snapshotMissingBytes.set(0);
   }
 
-  #report(neededBytes: number, freeBytes: number): void {
+  #report(neededBytes: number, freeBytes: number, reason?: string): void {
     const { clock, logger, metrics, node } = this.#options;
+    const figures = `${humanBytes(neededBytes)} are needed and ${humanBytes(freeBytes)} are free`;
     const message =
-      `not enough disk space for the leader's snapshot: ${humanBytes(neededBytes)} are needed and ` +
-      `${humanBytes(freeBytes)} are free; free disk space, or compact and defragment the leader`;
+      `not enough disk space for the leader's snapshot: ${reason ?? figures}; ` +
+      "free disk space, or compact and defragment the leader";
     this.#shortage = { message, commitIndex: node.commitIndex };
     metrics.snapshotMissingBytes.set(neededBytes - freeBytes);
     if (clock.monotonicMs() < this.#logAtMs) return;
     this.#logAtMs = clock.monotonicMs() + logIntervalMs;
-    const fields = { error: message, "needed-bytes": neededBytes, "available-bytes": freeBytes };
+    const knownNeed = reason === undefined ? { "needed-bytes": neededBytes } : {};
+    const fields = { error: message, ...knownNeed, "available-bytes": freeBytes };
     logger.error("cannot catch up with the leader", fields);
   }
 }
