@@ -2,11 +2,14 @@
 
 import { messageOf } from "../lib/caught.ts";
 import type { Logger } from "../lib/logger.ts";
-import { DirInUseError } from "../lib/runtime/files/dir-lock.ts";
+import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
+import { DirInUseError, LockFailedError } from "../lib/runtime/files/dir-lock.ts";
+import { isMissing } from "../lib/runtime/files/exists.ts";
+import { systemErrorOf } from "../lib/runtime/files/system-error.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
-import { takeInventory } from "../server/datadir/inventory.ts";
-import type { MemberDirs } from "../server/datadir/layout.ts";
+import { hasEntry, takeInventory } from "../server/datadir/inventory.ts";
+import { type MemberDirs, names } from "../server/datadir/layout.ts";
 import { lockStopped } from "../server/datadir/offline/open-stopped.ts";
 import {
   ClusterMemberError,
@@ -14,23 +17,40 @@ import {
   type RepairReport,
   repairDataDir,
 } from "../server/datadir/offline/repair.ts";
-import { BackendFormatError } from "../storage/backend/errors.ts";
+import { BackendIoError } from "../storage/backend/errors.ts";
 import type { RepairFailure } from "./facts.ts";
 
-/** These do not show that the backup is the better copy. */
-const obstacles = [
-  ClusterMemberError,
-  DirInUseError,
-  CopyTooLargeError,
-  UnknownFormatError,
-  BackendFormatError,
-];
+const obstacles = [ClusterMemberError, DirInUseError, LockFailedError, CopyTooLargeError, BackendIoError, UnknownFormatError];
+
+/** Whether a repair has failed for a reason that does not show that the backup is the better copy. */
+function isObstacle(error: unknown): boolean {
+  if (obstacles.some((obstacle) => error instanceof obstacle)) return true;
+
+  const failedCall = systemErrorOf(error);
+  if (failedCall === undefined) return false;
+
+  // A read that keeps failing with EIO means that the data is lost.
+  const isUnreadable = failedCall.code === "EIO" && failedCall.syscall === "read";
+  return !isUnreadable && !isMissing(failedCall);
+}
 
 /**
  * Resolves with undefined if the database was replaced, and the old one kept beside it. Otherwise the data is
  * unchanged. Never rejects.
  */
-export async function repairData(
+export function repairData(
+  dirs: MemberDirs,
+  mayLoseLastWrites: boolean,
+  logger: Logger,
+): Promise<RepairFailure | undefined> {
+  // A loss leads to a restore, which discards the writes after the backup. One failed call must not cause
+  // that.
+  const lossIn = (failure: RepairFailure | undefined) =>
+    failure?.kind === "blocked" ? undefined : failure?.reason;
+  return confirmRead(() => repairOnce(dirs, mayLoseLastWrites, logger), { findingOf: lossIn });
+}
+
+async function repairOnce(
   dirs: MemberDirs,
   mayLoseLastWrites: boolean,
   logger: Logger,
@@ -39,6 +59,9 @@ export async function repairData(
     const found = await takeInventory(dirs);
     if (!found.isWalInside && !found.isBound) {
       return { kind: "blocked", reason: `the disk of ${found.log} or ${found.stores} may not be mounted` };
+    }
+    if (hasEntry(found, names.repaired)) {
+      return { kind: "blocked", reason: "the next start installs the repaired database" };
     }
   } catch (error) {
     return { kind: "blocked", reason: messageOf(error) };
@@ -55,8 +78,7 @@ export async function repairData(
     logger.warn("repaired the database", { revision, "old-database": quarantine, "wal-loss": walLoss });
     return undefined;
   } catch (error) {
-    const isBlocked = obstacles.some((obstacle) => error instanceof obstacle);
-    return { kind: isBlocked ? "blocked" : "loses keys", reason: messageOf(error) };
+    return { kind: isObstacle(error) ? "blocked" : "loses keys", reason: messageOf(error) };
   }
 }
 

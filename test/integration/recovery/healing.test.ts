@@ -1,6 +1,6 @@
 /** A single member with `recovery: automatic` repairs unusable data, or replaces it with its own history. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -15,6 +15,24 @@ const slow = { timeout: 120_000 };
 
 const repair = ({ dataDir }: MemberWithBackup, mayLoseLastWrites = true, walDir?: string) =>
   repairData({ dataDir, walDir }, mayLoseLastWrites, silentLogger);
+
+describe("a repair that a failed call has ended", {
+  skip: process.platform === "win32" && "needs symlinks",
+}, () => {
+  for (const path of ["member/lock", "member/wal/00000000000000ff-00000000000000ff.wal"]) {
+    it(`is blocked, and does not call for a restore: ${path}`, slow, async () => {
+      const site = new MemberWithBackup(root);
+      await site.write(["a"]);
+      site.zeroDatabaseHeader();
+
+      const link = join(site.dataDir, path);
+      rmSync(link, { force: true });
+      symlinkSync(link, link);
+      const failure = await repair(site);
+      assert.equal(failure?.kind, "blocked", failure?.reason);
+    });
+  }
+});
 
 describe("an embedded member with unusable data", () => {
   it("rebuilds its database from the WAL, without a restore", slow, async () => {
