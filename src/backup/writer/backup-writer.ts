@@ -286,7 +286,9 @@ export class BackupWriter {
     const source = isLater ? latest : (peers.find(hasOwnTimeline) ?? own);
     const target = adoptIdentity(this.#deps.directory, own.target, source.target);
     if (isLater) {
-      await this.#deps.history?.clear().catch(() => {});
+      await this.#deps.history?.clear().catch((error: Error) => {
+        this.#deps.logger.warn("failed to clear the history state", { error: error.message });
+      });
       await this.#savePosition({ ...latest, target, isFromPeer: true, hasKey: undefined });
     } else if (source.verified?.last !== own.verified?.last) {
       await this.#savePosition({ ...own, verified: source.verified });
@@ -444,7 +446,9 @@ export class BackupWriter {
     this.#position = position;
     const write = () => this.#deps.position.replace(encodePosition(position));
     // A full data disk must not stop the backup.
-    this.#positionWrite = this.#positionWrite.then(write).catch(() => {});
+    this.#positionWrite = this.#positionWrite.then(write).catch((error: Error) => {
+      this.#deps.logger.warn("failed to save the backup position", { error: error.message });
+    });
     return this.#positionWrite;
   }
 

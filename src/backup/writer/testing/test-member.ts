@@ -54,6 +54,8 @@ export class TestMember {
   /** The content of the recovery points file, which survives restarts. */
   pointsText = "";
   positionText = "";
+  /** If set, writes of the position fail with it. */
+  positionError: Error | undefined;
   #index = 0;
   #term = 1;
   #writer: BackupWriter | undefined;
@@ -111,6 +113,7 @@ export class TestMember {
       position: {
         read: async () => this.positionText,
         replace: async (text) => {
+          if (this.positionError) throw this.positionError;
           this.positionText = text;
         },
       },
