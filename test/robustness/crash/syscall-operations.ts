@@ -54,9 +54,11 @@ function lastErrorOf(server: ServerProcess): string {
 async function errorUnless(server: ServerProcess, isDone: () => Promise<boolean>) {
   let error: string | undefined;
   const hasOutcome = async () => {
-    if (await isDone()) return true;
+    // Calls to a member that is still starting would take much of the sweep's CPU time.
+    const log = server.log();
+    if (log.includes("ready to serve client requests") && (await isDone())) return true;
 
-    const hasFailed = server.exit !== undefined || gaveUp.test(server.log());
+    const hasFailed = server.exit !== undefined || gaveUp.test(log);
     if (hasFailed) error = lastErrorOf(server);
     return hasFailed;
   };
@@ -191,7 +193,9 @@ async function restore(site: Site): Promise<Operation> {
 async function automaticRestore(site: Site): Promise<Operation> {
   const { member, flags, keys } = await backedUpMember(site);
   rmSync(member.dataDir, { recursive: true });
-  return starting(site, member, flags, keys);
+
+  // The member first watches the target for three times this delay.
+  return starting(site, member, [...flags, "--backup-delay=300ms"], keys);
 }
 
 async function repair(site: Site): Promise<Operation> {

@@ -115,7 +115,7 @@ func record(name string, counts map[string]int) bool {
 // describe returns "CALL PATH", or "" if the call does not count.
 func describe(request *notification) string {
 	call := calls[uintptr(request.number)]
-	if request.number == syscall.SYS_FCNTL && !lockCommands[request.args[1]] {
+	if request.number == syscall.SYS_FCNTL && !requestsLock(request) {
 		return ""
 	}
 
@@ -125,6 +125,12 @@ func describe(request *notification) string {
 	}
 	relative := "." + strings.TrimSuffix(path[len(*root):], " (deleted)")
 	return call.name + " " + varyingPart.ReplaceAllString(relative, "#")
+}
+
+// requestsLock returns whether a call of fcntl takes or tests a lock. Like close, a release must take effect.
+func requestsLock(request *notification) bool {
+	// The first field of struct flock is the type.
+	return lockCommands[request.args[1]] && readMemory(request.pid, request.args[2], 1)[0] != syscall.F_UNLCK
 }
 
 func pathOf(request *notification, target target) string {
@@ -155,15 +161,19 @@ func pathOf(request *notification, target target) string {
 }
 
 func readString(pid uint32, address uint64) string {
+	text, _, _ := bytes.Cut(readMemory(pid, address, 1024), []byte{0})
+	return string(text)
+}
+
+// readMemory returns zeros in place of the bytes that it cannot read.
+func readMemory(pid uint32, address uint64, length int) []byte {
+	buffer := make([]byte, length)
 	memory, err := syscall.Open(fmt.Sprintf("/proc/%d/mem", pid), syscall.O_RDONLY, 0)
 	if err != nil {
-		return ""
+		return buffer
 	}
 	defer syscall.Close(memory)
 
-	// A short read leaves zeros.
-	buffer := make([]byte, 1024)
 	syscall.Pread(memory, buffer, int64(address))
-	text, _, _ := bytes.Cut(buffer, []byte{0})
-	return string(text)
+	return buffer
 }
