@@ -5,7 +5,7 @@ import type { Logger } from "../lib/logger.ts";
 import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
 import { DirInUseError, LockFailedError } from "../lib/runtime/files/dir-lock.ts";
 import { isMissing } from "../lib/runtime/files/exists.ts";
-import { systemErrorOf } from "../lib/runtime/files/system-error.ts";
+import { systemErrorOf } from "../lib/system-error.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { hasEntry, takeInventory } from "../server/datadir/inventory.ts";

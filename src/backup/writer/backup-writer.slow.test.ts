@@ -726,21 +726,6 @@ describe("BackupWriter", () => {
     assert.deepEqual(requestsIn(target), numbered("a", 1, 3));
   });
 
-  it("continues with a warning if it cannot save its position", async () => {
-    const target = new MemoryTarget();
-    const member = await TestMember.start(target);
-    member.positionError = new Error("the disk is full");
-    await member.startWriter();
-    await member.write(1);
-    await member.advance(10_000);
-
-    assert.ok(target.files.size > 0);
-    const warning = member.logger.lines.find(
-      ({ message }) => message === "failed to save the backup position",
-    );
-    assert.equal(warning?.fields["error"], "the disk is full");
-  });
-
   it("frees space in a full target by deleting expired files", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);

@@ -6,7 +6,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { readText } from "../../lib/runtime/files/read-text.ts";
-import { withPath } from "../../lib/runtime/files/system-error.ts";
+import { withPath } from "../../lib/system-error.ts";
 
 export interface NewFile {
   readonly name: string;

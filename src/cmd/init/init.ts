@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { targetKindOf } from "../../backup/open-target.ts";
 import { isMissing } from "../../lib/runtime/files/exists.ts";
 import { readTextBlocking } from "../../lib/runtime/files/read-text.ts";
-import { systemErrorOf } from "../../lib/runtime/files/system-error.ts";
+import { systemErrorOf } from "../../lib/system-error.ts";
 import { formatMembers, mergeMembers, parseMembers } from "../../server/known-members.ts";
 import { generateSecret } from "../../transport/tls/cluster-secret.ts";
 import { readPair } from "../../transport/tls/load-material.ts";

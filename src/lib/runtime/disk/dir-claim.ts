@@ -23,7 +23,6 @@ import {
 } from "node:fs";
 import { stat } from "node:fs/promises";
 import { resolve, sep } from "node:path";
-import { isMissing } from "../files/exists.ts";
 
 /**
  * A write through an open descriptor needs no check, but the process must notice soon that it writes to the
@@ -141,7 +140,8 @@ function isReplaced({ path, descriptor, stats }: Pin): boolean {
     found = statSync(path, { bigint: true });
   } catch (error) {
     // Any other error is the disk's, and fails the operation itself.
-    return isMissing(error);
+    const { code } = error as NodeJS.ErrnoException;
+    return code === "ENOENT" || code === "ENOTDIR";
   }
   return !isSameInode(found, stats) && !leadsTo(path, descriptor);
 }

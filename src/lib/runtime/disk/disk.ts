@@ -16,7 +16,7 @@ import { close, constants, fstat, ftruncate, mkdir, open, read, readdir, rename,
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../../disk.ts";
-import { withPath } from "../files/system-error.ts";
+import { withPath } from "../../system-error.ts";
 import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
 import { syncData } from "./drive-cache.ts";

@@ -9,7 +9,7 @@
 
 import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { withPath } from "../files/system-error.ts";
+import { withPath } from "../../system-error.ts";
 import { flushDriveCacheBlocking, syncHandle } from "./drive-cache.ts";
 
 const isWindows = process.platform === "win32";

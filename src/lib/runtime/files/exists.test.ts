@@ -24,8 +24,8 @@ describe("a lookup", () => {
     const loop = join(root, "loop");
     symlinkSync(loop, loop);
 
-    await assert.rejects(exists(loop), /loop/);
+    await assert.rejects(exists(join(loop, "file")), /loop/);
     await assert.rejects(listIfExists(loop), /loop/);
-    assert.throws(() => existsBlocking(loop), /loop/);
+    assert.throws(() => existsBlocking(join(loop, "file")), /loop/);
   });
 });

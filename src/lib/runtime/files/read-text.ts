@@ -1,7 +1,7 @@
 /** Reads UTF-8 files. Unlike the errors of `readFile`, every error names the file. */
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { withPath } from "./system-error.ts";
+import { withPath } from "../../system-error.ts";
 
 /** Rejects with `node:fs` errors. */
 export function readText(path: string): Promise<string> {
