@@ -78,9 +78,9 @@ async function sweep(name: string, site: Site, operation: Operation, options: Sy
   await site.reset(undefined);
   assert.equal(await operation(), undefined, "the operation fails without a fault");
   const calls = site.calls();
-  assert.ok(calls.length > 0, "no call was seen");
-
   const matching = calls.filter((call) => callFilter.test(call));
+  assert.ok(matching.length > 0, `none of ${calls.length} calls matches ${callFilter}`);
+
   const chosen = inSamplingOrder(matching, `${name} ${seed}`).slice(0, options.calls);
   const violations: string[] = [];
   let failedCalls = 0;
