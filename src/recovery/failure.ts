@@ -4,10 +4,9 @@ import { LostEntriesError } from "../lib/assert.ts";
 import { LostDataError } from "../lib/lost-data-error.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
-import { WalCorruptError } from "../storage/wal/wal.ts";
 import type { Failed } from "./facts.ts";
 
-const lostDataErrors = [LostDataError, LostEntriesError, WalCorruptError, CorruptionError];
+const lostDataErrors = [LostDataError, LostEntriesError, CorruptionError];
 
 /** Whether `error` means that this member's data is unusable, although its peers may have an intact copy. */
 export function isLostData(error: unknown): error is Error {

@@ -20,7 +20,14 @@ import {
 import { BackendIoError } from "../storage/backend/errors.ts";
 import type { RepairFailure } from "./facts.ts";
 
-const obstacles = [ClusterMemberError, DirInUseError, LockFailedError, CopyTooLargeError, BackendIoError, UnknownFormatError];
+const obstacles = [
+  ClusterMemberError,
+  DirInUseError,
+  LockFailedError,
+  CopyTooLargeError,
+  BackendIoError,
+  UnknownFormatError,
+];
 
 /** Whether a repair has failed for a reason that does not show that the backup is the better copy. */
 function isObstacle(error: unknown): boolean {

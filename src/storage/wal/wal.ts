@@ -8,6 +8,7 @@ import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
+import { LostDataError } from "../../lib/lost-data-error.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface WalOptions {
@@ -150,7 +151,7 @@ export interface WalReader {
 }
 
 /** Corruption that is not a torn tail. The message includes the file and the byte offset. */
-export class WalCorruptError extends Error {
+export class WalCorruptError extends LostDataError {
   readonly file: string;
   readonly offset: number;
   constructor(file: string, offset: number, reason: string) {
