@@ -241,16 +241,21 @@ export class HealingSimulation {
     const [member, backup, { nowMs }] = [this.#member, this.#backup, this.cluster.events];
     if (nowMs - this.#progressMs < operatorMs) return;
 
+    const { history, repairOutcome } = member;
     const isWaiting = member.staleReason !== undefined;
-    const isStale = isWaiting && member.history.kind === "behind";
-    const needsRepair = member.hasUnusableData && member.recovery !== "automatic";
+    const isStale = isWaiting && history.kind === "behind";
+
+    // Only its own history in the backup can replace keys that a repair loses.
+    const hasNoCopy = member.isHalted && repairOutcome === "loses keys" && history.kind !== "in sync";
+    const needsRepair = member.hasUnusableData && (member.recovery !== "automatic" || hasNoCopy);
     const needsRestore = isWaiting && member.recovery === "manual" && backup.isReachable;
     if (!isStale && !needsRepair && !needsRestore) return;
 
     this.#progressMs = Math.min(nowMs, faultyMs);
     member.crash("kill");
     if (needsRepair) member.repairData();
-    else if (isStale && this.#random.chance(0.5)) member.history = newGeneration(`kept at ${nowMs}`);
+    else if (isStale && this.#random.chance(0.5))
+      member.history = newGeneration(`kept at ${nowMs}`, history.staleness.backupRevision);
     else if (!backup.isEmpty) {
       this.#mayLoseAfter(this.#backedUpValue);
       void backup.restoreInto(member);
