@@ -42,6 +42,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,
     leaseCheckpointMs: config.featureGates.LeaseCheckpoint ? leaseCheckpointMs : undefined,
+    hasExpiryTimes: config.library !== undefined,
     prioritizesRevokes: config.featureGates.PriorityRequest,
     warningApplyDurationMs: config.warningApplyDurationMs,
     corruption: {

@@ -13,7 +13,7 @@ export interface Timer {
 export interface Clock {
   /** Monotonic milliseconds since an arbitrary origin. Use it for durations and deadlines. */
   monotonicMs(): number;
-  /** Unix time in milliseconds. Use it only for human-readable timestamps. */
+  /** Unix time in milliseconds. It can step, so use it only for times that outlast the process. */
   wallMs(): number;
   /**
    * Runs `callback` once, after at least `delayMs` and after pending input has been read. Does not keep the

@@ -171,6 +171,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.leases = new LeaseManager({
       ...shared,
       logger: logger.at("lease"),
+      store: () => this.store,
       revocations: new CommittedRevocations(shared),
       proposer: this.#proposer,
       auth: this.auth,

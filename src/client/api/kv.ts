@@ -27,7 +27,8 @@ import { Update } from "./update.ts";
 export interface PutOptions extends CallOptions, LeaseOption {
   /**
    * Deletes the key after this many seconds, unless a later put replaces it. `update` keeps the expiry. The
-   * server raises a TTL below its minimum, which is 2 s by default, and a leader change can extend it. Not
+   * server raises a TTL below its minimum, which is 2 s by default. For the clients of an embedded store,
+   * it sets a time of expiry. With `connect()`, each restart or leader change starts the TTL again. Not
    * allowed with `lease`.
    */
   readonly ttlSeconds?: number | undefined;
@@ -104,8 +105,8 @@ export class KeyValues {
     if (lease !== undefined)
       throw new TypeError("expected either options.ttlSeconds or options.lease, got both");
     // The put is sent later, and the caller may reuse its arrays.
-    const write = { key: new Uint8Array(request.key), value: new Uint8Array(request.value) };
-    const { header } = await putExpiring(space, write, ttlSeconds, space.start(options));
+    const write = { key: new Uint8Array(request.key), value: new Uint8Array(request.value), ttlSeconds };
+    const { header } = await putExpiring(space, write, space.start(options));
     return numberOf(header!.revision);
   }
 

@@ -11,7 +11,7 @@ import { check, checkOptions, int64Of, type LeaseId, rule } from "./arguments.ts
 import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";
 
 const grantOnce = withRepeatable(methods.leaseGrant, false);
-const revokeOnce = withRepeatable(methods.leaseRevoke, false);
+export const revokeOnce = withRepeatable(methods.leaseRevoke, false);
 /**
  * How long a cleanup delays its caller if the cluster does not respond. It then continues in the background.
  */

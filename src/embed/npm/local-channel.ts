@@ -34,6 +34,7 @@ export function inProcessClient(server: LocalServer, user: User | undefined): Et
 class LocalChannel implements CallChannel {
   readonly endpoints = ["in-process"];
   readonly connectError = undefined;
+  readonly sharesClock = true;
   latest: CallChannel["latest"];
   readonly #server: LocalServer;
   readonly #calls = new Set<ListenedCall>();

@@ -11,6 +11,7 @@ import { encodeLeaseId } from "../../codec/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replication/log.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
@@ -23,6 +24,7 @@ import type { Authentication } from "../auth/authentication.ts";
 import type { Proposer } from "../propose/proposer.ts";
 import type { EtcdServerSettings } from "../server-options.ts";
 import type { CommittedRevocations } from "./committed-revocations.ts";
+import { ExpiryTimes, type ExpiryTimesOptions } from "./expiry-times.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
@@ -36,11 +38,14 @@ const revocationsMax = 512;
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
+/** How long `revokeExpiredAtStart` may delay a start. */
+const startWaitMsMax = 2000;
 
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
+  readonly store: ExpiryTimesOptions["store"];
   readonly clock: Clock;
-  readonly settings: Timing & Pick<EtcdServerSettings, "leaseCheckpointMs">;
+  readonly settings: Timing & Pick<EtcdServerSettings, "leaseCheckpointMs" | "hasExpiryTimes">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
   readonly log: Pick<ReplicatedLog, "verifyLeader" | "stalledMs" | "stallsBlockReads">;
   readonly revocations: CommittedRevocations;
@@ -67,6 +72,7 @@ interface CheckpointReset {
 export class LeaseManager {
   readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
+  readonly #expiryTimes: ExpiryTimes | undefined;
   #nextPollMs = 0;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
   readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
@@ -83,6 +89,9 @@ export class LeaseManager {
     const { clock, settings, log } = options;
     const isLogStalled = () => log.stallsBlockReads === true && log.stalledMs > electionTimeoutMs(settings);
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });
+    if (settings.hasExpiryTimes) {
+      this.#expiryTimes = new ExpiryTimes({ ...options, leaseClockMs: () => this.nowMs() });
+    }
   }
 
   /** The time to pass to the lessor, in milliseconds: see `LeaseClock`. */
@@ -111,6 +120,30 @@ export class LeaseManager {
       onFatal,
       () => false,
     );
+    this.#expiryTimes?.promoted();
+  }
+
+  /**
+   * Revokes the leases whose time of expiry has passed, without the rate limit. Resolves when that is done,
+   * when a revocation has failed, or after `startWaitMsMax`. Only the sole voter may call it, because it does
+   * not confirm its leadership.
+   */
+  async revokeExpiredAtStart(): Promise<void> {
+    if (this.#expiryTimes === undefined) return;
+
+    const revoked = this.#expiryTimes.findExpired().then((ids) => this.#revokeAll(ids));
+    await waitAtMost(this.#options.clock, startWaitMsMax, revoked);
+  }
+
+  /** Stops at the first failure. The lessor returns the remaining leases as usual. */
+  async #revokeAll(ids: readonly LeaseId[]): Promise<void> {
+    for (let at = 0; at < ids.length; at += revocationsMax) {
+      const batch = ids.slice(at, at + revocationsMax);
+      const results = await Promise.all(
+        batch.map((id) => new Promise<boolean>((resolve) => this.#revoke(id, resolve))),
+      );
+      if (results.includes(false)) return;
+    }
   }
 
   demote(): void {
@@ -140,6 +173,7 @@ export class LeaseManager {
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#renewWaiting();
+    this.#expiryTimes?.poll();
     this.#revokeExpired(nowMs);
     this.#checkpoint(nowMs);
   }
@@ -181,6 +215,7 @@ export class LeaseManager {
   }
 
   stop(): void {
+    this.#expiryTimes?.stop();
     const error = errors.stopped();
     for (const { done } of this.#takeWaiters()) done(error, 0);
   }
@@ -206,6 +241,7 @@ export class LeaseManager {
     switch (renewal.kind) {
       case "renewed":
         this.#options.metrics.leasesRenewed.inc();
+        this.#expiryTimes?.renewed(id);
         if (!renewal.clearFirst) done(undefined, renewal.ttlSeconds);
         else this.#resetCheckpoint(id, renewal.ttlSeconds, done);
         return;
@@ -322,19 +358,26 @@ export class LeaseManager {
     );
   }
 
-  #revoke(id: LeaseId): void {
+  /** `done` receives false if the revocation has failed. */
+  #revoke(id: LeaseId, done?: (isOk: boolean) => void): void {
     const { lessor, logger, metrics } = this.#options;
     // Leadership may have been lost and regained, and another leader may have renewed the lease in between.
     if (!lessor.isExpired(id, this.nowMs())) {
       this.#revoking.delete(id);
+      done?.(true);
       return;
     }
+
+    this.#revoking.add(id);
     this.#propose({ kind: leaseRevoke, request: id, bytes: encodeLeaseId(id) }, (error) => {
       this.#revoking.delete(id);
       if (!error) metrics.leasesExpired.inc();
-      else if (error.reason !== "leaseNotFound") {
+
+      const hasFailed = error !== undefined && error.reason !== "leaseNotFound";
+      if (hasFailed) {
         logger.warn("failed to revoke lease", { "lease-id": id.toString(16), error: error.message });
       }
+      done?.(!hasFailed);
     });
   }
 

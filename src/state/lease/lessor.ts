@@ -94,6 +94,11 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
+  /** Iterates over the lease IDs in no particular order. Leases may come and go in the meantime. */
+  ids(): Iterable<LeaseId> {
+    return this.#leases.keys();
+  }
+
   /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
   *list(): Steps<LeaseId[]> {
     const primary = this.#primary;
@@ -263,6 +268,19 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined || this.#primary === undefined) return false;
     return this.#primary.deadlineMs(lease) <= nowMs;
+  }
+
+  /** Whether the lease's deadline is later than `timeMs`. Always false unless this member is the leader. */
+  outlasts(id: LeaseId, timeMs: number): boolean {
+    const lease = this.#leases.get(id);
+    if (lease === undefined || this.#primary === undefined) return false;
+    return this.#primary.deadlineMs(lease) > timeMs;
+  }
+
+  /** Moves the lease's deadline to `deadlineMs`, if that is earlier and this member is the leader. */
+  shorten(id: LeaseId, deadlineMs: number): void {
+    const lease = this.#leases.get(id);
+    if (lease !== undefined) this.#primary?.shorten(lease, deadlineMs);
   }
 
   /**

@@ -104,6 +104,15 @@ export class Primary {
     return lease.isClearing;
   }
 
+  /** Moves a lease's deadline to `deadlineMs`, if that is earlier. */
+  shorten(lease: Lease, deadlineMs: number): void {
+    this.adopt(lease);
+    if (deadlineMs >= lease.deadlineMs) return;
+
+    lease.deadlineMs = deadlineMs;
+    this.#expiry.rekey(lease.expiry!, deadlineMs);
+  }
+
   /** Returns up to `limit` leases that are past their deadline, earliest first. */
   expired(nowMs: number, limit: number): ExpiredLeases {
     const leases: LeaseId[] = [];

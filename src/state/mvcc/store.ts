@@ -462,6 +462,18 @@ export class MvccStore {
     }
   }
 
+  /** Returns the key of a lease that has exactly one. Reads at most a page of the keys of any other. */
+  *soleKeyOfLease(lease: LeaseId): Steps<Uint8Array | undefined> {
+    const layers = this.#layers;
+    const found: BinaryKey[] = [];
+    for (const keys of leaseKeys(new ReadView(layers, layers.revision), lease)) {
+      if (keys === undefined) yield;
+      else found.push(...keys);
+      if (found.length > 1) return undefined;
+    }
+    return found[0] === undefined ? undefined : fromBinaryKey(found[0]);
+  }
+
   readMeta(bucket: string): Steps<Map<string, Uint8Array>> {
     return readMeta(this.#layers, bucket);
   }

@@ -1,0 +1,53 @@
+/**
+ * The layout of the lease IDs that etclite's client chooses. To etcd, they are ordinary positive IDs.
+ *
+ *     bit 63    bits 62 to 32    bits 31 to 0
+ *     0         payload          checksum of the kind, the payload and the subject
+ *
+ * The subject is what the lease belongs to, such as a key. It is not in the ID, so only a reader who knows it
+ * can recognize the lease. Any other ID passes that test with a probability of 2^-32. An ID of another kind
+ * with the same subject never does, because each step of FNV-1a is a bijection.
+ *
+ * These IDs are stored, so neither the layout nor a kind's number may change. See state/lease/DESIGN.md.
+ */
+import type { LeaseId } from "../lib/ids.ts";
+
+/** The offset basis of each kind's checksum. */
+export const LeaseKind = {
+  /** The lease of one key, which is the subject. The payload is random. */
+  key: 0x811c9dc5,
+  /** The same, but the payload is the key's time of expiry: see `timedPayloadOf`. */
+  timedKey: 0x5bd1e995,
+} as const;
+export type LeaseKind = (typeof LeaseKind)[keyof typeof LeaseKind];
+
+/** A payload is an integer from 1 to this value. */
+export const payloadMax = 2 ** 31 - 1;
+
+/** A time of expiry is counted in seconds from 2025, so it ends in 2093. */
+const epochMs = 1_735_689_600_000;
+
+export function leaseIdOf(kind: LeaseKind, subject: Uint8Array, payload: number): LeaseId {
+  let hash = kind ^ payload;
+  for (const byte of subject) hash = Math.imul(hash ^ byte, 0x01000193);
+  return ((BigInt(payload) << 32n) | BigInt(hash >>> 0)) as LeaseId;
+}
+
+const payloadOf = (id: bigint): number => Number(id >> 32n);
+
+export function isLeaseOf(kind: LeaseKind, subject: Uint8Array, id: bigint): boolean {
+  const payload = payloadOf(id);
+  return payload > 0 && id === leaseIdOf(kind, subject, payload);
+}
+
+/** Returns the payload for a Unix time in milliseconds, which is rounded up to a whole second. */
+export const timedPayloadOf = (wallMs: number): number => Math.ceil((wallMs - epochMs) / 1000);
+
+/** Whether a payload can hold this Unix time in milliseconds. A clock that shows another has not been set. */
+export function isInPayloadRange(wallMs: number): boolean {
+  const payload = timedPayloadOf(wallMs);
+  return payload > 0 && payload <= payloadMax;
+}
+
+/** Returns the Unix time in milliseconds at which a lease expires, provided that its kind is `timedKey`. */
+export const expiryMsOf = (id: bigint): number => epochMs + payloadOf(id) * 1000;

@@ -1,0 +1,128 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  newWal,
+  startTestServer,
+  type TestServerOptions,
+  testSettings,
+} from "../../../test/framework/test-server.ts";
+import { LeaseKind, leaseIdOf, timedPayloadOf } from "../../codec/lease-id.ts";
+import type { LeaseId } from "../../lib/ids.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
+
+const hourMs = 3_600_000;
+
+async function setUp(options: TestServerOptions = {}) {
+  const test = await startTestServer({ settings: { ...testSettings, hasExpiryTimes: true }, ...options });
+  const { clock } = test;
+  const trueWallMs = clock.wallMs.bind(clock);
+
+  return {
+    ...test,
+    /** Makes the wall clock differ from the true time by `errorMs`. */
+    setClock(errorMs: number) {
+      clock.wallMs = () => trueWallMs() + errorMs;
+    },
+    async putTimed(key: string, ttlSeconds: number, kind: LeaseKind = LeaseKind.timedKey): Promise<LeaseId> {
+      const id = leaseIdOf(kind, encodeUtf8(key), timedPayloadOf(clock.wallMs() + ttlSeconds * 1000));
+      await test.grant(id, ttlSeconds);
+      await test.put(key, "v", id);
+      return id;
+    },
+    existing: (...keys: string[]) => keys.filter((key) => test.get(key) !== undefined),
+  };
+}
+
+describe("a lease with a time of expiry", () => {
+  it("is not extended by a promotion, unlike other leases", async () => {
+    const test = await setUp();
+    await test.putTimed("timed", 3);
+    await test.putTimed("other kind", 3, LeaseKind.key);
+    await test.put("shared 2", "v", await test.putTimed("shared 1", 3));
+    const keys = ["timed", "other kind", "shared 1", "shared 2"];
+
+    await test.pass(2000);
+    test.server.leases.promote(undefined);
+    await test.pass(900);
+    assert.deepEqual(test.existing(...keys), keys);
+    await test.pass(1000);
+    assert.deepEqual(test.existing(...keys), keys.slice(1));
+  });
+
+  it("is not extended by a pause of the process", async () => {
+    const test = await setUp();
+    await test.putTimed("short", 60);
+    await test.putTimed("long", 7200);
+    test.clock.pause(hourMs);
+    await test.pass(1200);
+    assert.deepEqual(test.existing("short", "long"), ["long"]);
+  });
+
+  it("is not extended by a renewal", async () => {
+    const test = await setUp();
+    const id = await test.putTimed("k", 3);
+    await test.pass(2000);
+    await test.keepAlive(id);
+    await test.pass(1900);
+    assert.deepEqual(test.existing("k"), []);
+  });
+
+  it("is an ordinary lease in a server that is not embedded", async () => {
+    const test = await setUp({ settings: testSettings });
+    await test.putTimed("k", 60);
+    test.clock.pause(hourMs);
+    await test.pass(1200);
+    assert.deepEqual(test.existing("k"), ["k"]);
+  });
+
+  it("gets no more than its TTL when the clock steps back", async () => {
+    const test = await setUp();
+    await test.putTimed("k", 3);
+    test.setClock(-hourMs);
+    await test.pass(2900);
+    assert.deepEqual(test.existing("k"), ["k"]);
+    await test.pass(1000);
+    assert.deepEqual(test.existing("k"), []);
+  });
+
+  for (const year of [1970, 2100]) {
+    it(`ignores a clock that shows ${year}, until it is set`, async () => {
+      const test = await setUp();
+      await test.putTimed("short", 60);
+      await test.putTimed("long", 7200);
+      test.setClock(Date.UTC(year, 0) - test.clock.wallMs());
+      test.server.leases.promote(undefined);
+      await test.pass(1200);
+      assert.deepEqual(test.existing("short", "long"), ["short", "long"]);
+
+      test.setClock(hourMs);
+      await test.pass(1200);
+      assert.deepEqual(test.existing("short", "long"), ["long"]);
+    });
+  }
+
+  it("delays a start by 2 s if its revocation stalls", async () => {
+    let isStalled = false;
+    const openWal = newWal({
+      sizeBytes: 0,
+      save(_batch, done) {
+        if (!isStalled) queueMicrotask(() => done());
+      },
+      release() {},
+      close: async () => {},
+    });
+    const test = await setUp({ openWal });
+    await test.putTimed("k", 60);
+    test.setClock(hourMs);
+    isStalled = true;
+
+    let hasStarted = false;
+    void test.server.leases.revokeExpiredAtStart().then(() => {
+      hasStarted = true;
+    });
+    await test.pass(1900);
+    assert.equal(hasStarted, false);
+    await test.pass(100);
+    assert.equal(hasStarted, true);
+  });
+});
