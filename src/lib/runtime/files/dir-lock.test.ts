@@ -18,6 +18,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
+import { Worker } from "node:worker_threads";
 import { DirInUseError, lockDir, lockFileName } from "./dir-lock.ts";
 import { holderFileName } from "./second-lock.ts";
 
@@ -127,6 +128,32 @@ describe("lockDir", () => {
 
     const reader = openSync(join(dir, lockFileName), "r");
     assert.equal(await tryInAnotherProcess(dir).finally(() => closeSync(reader)), "locked");
+  });
+
+  it("ignores the ID of a killed holder that one of its own threads has now", {
+    skip: process.platform !== "linux" && "needs /proc",
+  }, async () => {
+    const dir = createDir("thread-id");
+    (await lockDir(dir)).release();
+    const threadIds = readdirSync("/proc/self/task");
+    assert.ok(threadIds.length > 1);
+
+    for (const id of threadIds) {
+      writeFileSync(join(dir, holderFileName), `${id}\n`);
+      (await lockDir(dir, { isEmbedded: true })).release();
+    }
+  });
+
+  it("rejects another thread, also after the process has read the lock file", async () => {
+    const dir = createDir("two-threads");
+    const lock = await lockDir(dir, { isEmbedded: true });
+    readFileSync(join(dir, lockFileName));
+
+    const worker = new Worker(new URL("../testing/lock-in-thread.ts", import.meta.url), { workerData: dir });
+    const [output] = await once(worker, "message");
+    await worker.terminate();
+    lock.release();
+    assert.match(output, /in use by another server in this process/);
   });
 
   it("takes only the first lock if the holder cannot be recorded", async () => {

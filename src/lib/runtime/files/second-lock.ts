@@ -4,7 +4,8 @@
  * every file of its project. This lock survives that.
  *
  * The holder writes its process ID to a file. That alone never blocks a start: the kernel must confirm it.
- * - On Linux, /proc must show that this process has the lock file open for writing.
+ * - On Linux, /proc must show that the ID belongs to a process, and that it has the lock file open for
+ * writing.
  * - On macOS, the file with the ID must have the flock(2) lock that O_EXLOCK takes.
  * - On Windows, the first lock belongs to a handle, and cannot be lost.
  *
@@ -69,9 +70,25 @@ export function secondLockHolder(lockFile: string): number | undefined {
   const pid = Number(unlessError(() => readFileSync(holderFile, "utf8")));
   if (!(pid > 0)) return undefined;
 
-  if (process.platform === "linux") return hasOpenForWriting(pid, lockFile) ? pid : undefined;
+  if (process.platform === "linux") return confirmedByProc(pid, lockFile);
   if (process.platform === "darwin") return hasFlock(holderFile) ? pid : undefined;
   return pid === process.pid ? pid : undefined;
+}
+
+function confirmedByProc(pid: number, lockFile: string): number | undefined {
+  // /proc also has a directory for each thread, which lists the files of its process. A stale ID may name a
+  // thread of the caller, which has just opened the lock file.
+  if (processIdOf(pid) !== pid || !hasOpenForWriting(pid, lockFile)) return undefined;
+
+  // The caller has another ID there if /proc belongs to an outer PID namespace.
+  return pid === processIdOf("self") ? process.pid : pid;
+}
+
+/** Returns the ID of the process that an entry of /proc belongs to. */
+function processIdOf(entry: number | "self"): number | undefined {
+  const status = unlessError(() => readFileSync(`/proc/${entry}/status`, "utf8"));
+  const id = status?.match(/^Tgid:\s*(\d+)$/m)?.[1];
+  return id === undefined ? undefined : Number(id);
 }
 
 function hasOpenForWriting(pid: number, path: string): boolean {
