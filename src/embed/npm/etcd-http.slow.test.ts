@@ -191,6 +191,25 @@ describe("Etcd.fetch", () => {
     assert.equal((await post(etcd, "/v3/kv/put", { body, duplex: "half" })).status, 413);
   });
 
+  it("rejects a body that is shorter than its Content-Length", slow, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    const headers = { "content-length": `${put.length + 1}` };
+    for (const [path, body] of [
+      ["kv/txn", null],
+      ["kv/txn", ""],
+      ["kv/put", put.slice(0, 10)],
+      ["watch", ""],
+    ] as const) {
+      const response = await post(etcd, `/v3/${path}`, { headers, body });
+      const text = await response.text().catch(String);
+      assert.match(text, /Content-Length is 24: mount etcd.fetch before any body parser/, path);
+      if (path !== "watch") assert.equal(response.status, 400);
+    }
+    assert.equal(await etcd.client.kv.get("k"), undefined);
+
+    assert.equal((await post(etcd, "/v3/kv/put", { headers, body: `${put} ` })).status, 200);
+  });
+
   it("holds back a watch that is not read, and loses no event", slow, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const events = await post(etcd, "/v3/watch", { body: watch });

@@ -4,7 +4,7 @@ import type { Peer } from "../grpc.ts";
 import { type CompleteResponse, HeaderMap, type HttpRequestHead } from "../http.ts";
 import { BodyQueue, type BodySource } from "./body-queue.ts";
 import { IncomingRequest } from "./incoming-request.ts";
-import { bodyTooLarge, type FetchService, type ResponseSink, runHandler } from "./respond.ts";
+import { badRequest, bodyTooLarge, type FetchService, type ResponseSink, runHandler } from "./respond.ts";
 
 export interface ExchangeHost {
   readonly service: FetchService;
@@ -73,12 +73,28 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
     const { body } = this.#request;
     const chunk = (await this.#reader?.read())?.value;
     if (!body.isOpen) return;
-    if (chunk === undefined) return body.end();
+    if (chunk === undefined) return this.#endBody();
 
     this.#receivedBytes += chunk.length;
     const isTooLarge = this.#receivedBytes > this.#host.service.limits.maxBodyBytes;
     if (isTooLarge && this.#head === undefined) this.sendComplete(bodyTooLarge());
     else body.push(chunk);
+  }
+
+  /** An empty body is a valid request, so a body that middleware has consumed would otherwise succeed. */
+  #endBody(): void {
+    const expectedBytes = Number(this.#request.headers.get("content-length"));
+    const isShort = this.#receivedBytes < expectedBytes;
+    if (!isShort) {
+      this.#request.body.end();
+      return;
+    }
+
+    const reason =
+      `the request body has ${this.#receivedBytes} bytes, but its Content-Length is ${expectedBytes}: ` +
+      "mount etcd.fetch before any body parser, such as express.json()";
+    if (this.#output === undefined) this.sendComplete(badRequest(reason));
+    else this.abort(reason);
   }
 
   // ---- ResponseSink ----
