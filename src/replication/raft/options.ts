@@ -32,6 +32,8 @@ export interface RaftSettings extends Timing {
   readonly retainedBytesMax?: number | undefined;
   /** `--strict-reconfig-check`. */
   readonly strictReconfigCheck: boolean;
+  /** True for an embedded server that can neither reach another member nor be reached by one. */
+  readonly lacksPeerPort?: boolean | undefined;
   /** `--initial-election-tick-advance`: shortens the first election timeout once a peer is connected. */
   readonly initialElectionTickAdvance: boolean;
   /** For `--initial-cluster-state auto`. */

@@ -41,7 +41,7 @@ export interface MemberChangesOptions {
   readonly logger: Logger;
   readonly machine: Pick<StateMachine, "proposals" | "whenApplied" | "rejections">;
   readonly metrics: Pick<ServerMetrics, "learnersPromoted" | "promotionFailed">;
-  readonly settings: Pick<RaftSettings, "strictReconfigCheck">;
+  readonly settings: Pick<RaftSettings, "strictReconfigCheck" | "lacksPeerPort">;
   readonly leaderCalls: LeaderCalls;
   readonly departure: Departure;
   readonly witness: Pick<Witness, "checkRemoval">;
@@ -75,11 +75,18 @@ export class MemberChanges implements Reconfiguration {
     isLearner: boolean,
     name = "",
   ): Promise<{ member: Member; members: Member[] }> {
-    const { clock, machine } = this.#options;
+    const { clock, machine, settings } = this.#options;
     // A new member may need a snapshot, and the quorum would depend on it.
     if (machine.rejections?.isSingleMember && machine.rejections.alarm !== undefined) {
       const message =
         "etclite: this member is corrupt; if that lasts, run `etclite utl repair` before adding members";
+      throw new EtcdError(GrpcCode.failedPrecondition, message);
+    }
+    // The quorum would include a member that can never respond, so not even its removal could be committed.
+    if (!isLearner && settings.lacksPeerPort) {
+      const message =
+        "etclite: this member has no peer port, so a second voter would stop it for good; " +
+        "start it with listenPeerUrls and update its peer URLs to match, or start a local cluster with more members";
       throw new EtcdError(GrpcCode.failedPrecondition, message);
     }
     if (!isLearner) this.#options.cluster.checkNewVoter();
