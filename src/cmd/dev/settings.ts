@@ -1,4 +1,5 @@
 /** The flags of `etclite run` and `etclite dev`. */
+
 import { resolve } from "node:path";
 import { adviceOn, readCommandLine } from "../../config/command-line.ts";
 import { ConfigError, entries } from "../../config/config.ts";
@@ -11,6 +12,7 @@ import {
   type Grant,
   localMembersMax,
 } from "../../embed/local-cluster/options.ts";
+import { StartError } from "../../embed/start-error.ts";
 import { createLogger, logLevels, parseLogLevel } from "../../lib/logger.ts";
 import { localZone, preciseWallMs } from "../../lib/runtime/wall-clock.ts";
 import { type Flag, FlagError, type FlagValues } from "../flags/flags.ts";
@@ -158,10 +160,10 @@ function parseUsers(users: readonly string[], grants: readonly string[]): Cluste
 }
 
 /** Returns the message of a configuration or system error, and the stack trace of any other error. */
-export const describeError = (error: unknown): string =>
-  error instanceof ConfigError ||
-  error instanceof FlagError ||
-  error instanceof UsageError ||
-  (error as { code?: string }).code !== undefined
-    ? (error as Error).message
-    : String((error as Error).stack ?? error);
+export function describeError(error: unknown): string {
+  const isUsersMistake = [ConfigError, FlagError, UsageError].some((type) => error instanceof type);
+  if (isUsersMistake || (error as { code?: string }).code !== undefined) return (error as Error).message;
+
+  const original = error instanceof StartError ? (error.cause ?? error) : error;
+  return String((original as Error).stack ?? original);
+}

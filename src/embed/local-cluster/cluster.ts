@@ -19,6 +19,7 @@ import { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
 import type { RunningMember } from "../member.ts";
+import { asStartFailure } from "../start-error.ts";
 import { layOut } from "./layout.ts";
 import type { LocalMember } from "./local-member.ts";
 import { MemoryWitness } from "./memory-witness.ts";
@@ -56,7 +57,7 @@ export class EtcdCluster implements AsyncDisposable {
   /**
    * Starts a cluster, and resolves when every member is ready and has the seed and the users. Nothing is left
    * open on failure.
-   * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
+   * @throws ConfigError for invalid options, DirInUseError, StartError, or the signal's abort reason.
    */
   static async start(options: EtcdClusterOptions = {}): Promise<EtcdCluster> {
     checkRuntimeVersion();
@@ -67,7 +68,7 @@ export class EtcdCluster implements AsyncDisposable {
     } catch (error) {
       // Ignore cleanup errors so that the original error is reported.
       await cluster.close().catch(() => {});
-      throw error;
+      throw asStartFailure(error, options.signal);
     }
     return cluster;
   }

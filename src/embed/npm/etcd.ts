@@ -13,11 +13,12 @@ import { libraryConfig, type SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
+import { asStartFailure } from "../start-error.ts";
 import { EmbeddedMember } from "./embedded-member.ts";
 import { inProcessClient } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
-  /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
+  /** Keeps all data in memory, so it is lost on close. Set either this or `dataDir`. */
   readonly memory?: boolean;
   /**
    * URLs to listen on for clients; `[]` opens no port. By default, only a server with `memory` or
@@ -66,7 +67,7 @@ export class Etcd implements AsyncDisposable {
   /**
    * Starts a server and resolves when it is ready. Unlike the binary, it compacts by default: it keeps an
    * hour of history, and less if the quota or the disk is nearly full.
-   * @throws ConfigError for invalid options, a system error, or the signal's abort reason.
+   * @throws ConfigError for invalid options, DirInUseError, StartError, or the signal's abort reason.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
     checkRuntimeVersion();
@@ -74,7 +75,11 @@ export class Etcd implements AsyncDisposable {
     const config = configOf(settings);
     const logger = callbackLogger(onLog, logLevel);
     const peers = hasUrl(options.listenPeerUrls);
-    return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
+    try {
+      return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
+    } catch (error) {
+      throw asStartFailure(error, signal);
+    }
   }
 
   /**
@@ -134,9 +139,7 @@ function configOf({
   memory,
   ...settings
 }: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal" | "signal">): Config {
-  if (memory !== true && settings.dataDir === undefined) {
-    throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
-  }
+  checkStorage(memory, settings.dataDir);
   if (settings.sharedLog) {
     throw new ConfigError(
       "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",
@@ -160,4 +163,16 @@ function configOf({
     advertiseClientUrls: settings.advertiseClientUrls ?? advertised,
   };
   return libraryConfig(withDefaults, { isLoopbackOnly });
+}
+
+function checkStorage(memory: boolean | undefined, dataDir: string | undefined): void {
+  if (memory !== true && dataDir === undefined) {
+    throw new ConfigError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
+  }
+  if (memory === true && dataDir !== undefined) {
+    throw new ConfigError(
+      "memory and dataDir cannot both be set: remove memory to keep the data, or else dataDir",
+    );
+  }
+  if (dataDir === "") throw new ConfigError('dataDir is "", but must be the path of a directory');
 }

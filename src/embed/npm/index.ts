@@ -2,12 +2,14 @@
 import { restoreNames } from "../../client/api/class-names.ts";
 import * as api from "../../client/api/exports.ts";
 import { ConfigError } from "../../config/config.ts";
+import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { EtcdCluster } from "../local-cluster/cluster.ts";
+import { StartError } from "../start-error.ts";
 import { Etcd } from "./etcd.ts";
 
 export * from "../../client/api/exports.ts";
 export type { ClusterUser, EtcdClusterOptions, Grant, MemberStatus } from "../local-cluster/options.ts";
 export type { EtcdOptions } from "./etcd.ts";
-export { ConfigError, Etcd, EtcdCluster };
+export { ConfigError, DirInUseError, Etcd, EtcdCluster, StartError };
 
-restoreNames({ ...api, ConfigError, Etcd, EtcdCluster });
+restoreNames({ ...api, ConfigError, DirInUseError, Etcd, EtcdCluster, StartError });

@@ -1,0 +1,25 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BackupTargetError } from "../backup/target.ts";
+import { MissingDiskError } from "../lib/runtime/files/mounts.ts";
+import { UnknownFormatError } from "../lib/unknown-format-error.ts";
+import { BackendCorruptError, BackendFormatError } from "../storage/backend/errors.ts";
+import { asStartFailure, type StartError } from "./start-error.ts";
+
+describe("asStartFailure", () => {
+  const causes = [
+    ["unknownFormat", new UnknownFormatError("the WAL", 2, 1)],
+    ["unknownFormat", new BackendFormatError("store.db", "a later format", false)],
+    ["missingDisk", new MissingDiskError("/data/etcd", { point: "/data", listedIn: "/etc/fstab" })],
+    ["backup", new BackupTargetError("no response")],
+    ["lostData", new BackendCorruptError("store.db", "page 1", "a wrong checksum")],
+  ] as const;
+
+  for (const [reason, cause] of causes) {
+    it(`finds a ${cause.constructor.name} among the causes`, () => {
+      const error = new Error("cannot start", { cause });
+      const failure = asStartFailure(error, undefined) as StartError;
+      assert.deepEqual([failure.reason, failure.message, failure.cause], [reason, "cannot start", error]);
+    });
+  }
+});
