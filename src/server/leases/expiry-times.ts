@@ -111,12 +111,15 @@ export class ExpiryTimes {
     return this.#options.lessor.outlasts(id, this.#deadlineMs(id));
   }
 
-  /** Returns the time of expiry on the lease clock. It is infinite while the wall clock is not set. */
+  /**
+   * Returns the time of expiry on the lease clock. It is infinite while the wall clock is not set. It is
+   * never in the past, so the key of a lease that has already expired is not read again.
+   */
   #deadlineMs(id: LeaseId): number {
     const { clock, leaseClockMs } = this.#options;
     const wallMs = clock.wallMs();
     if (!isInPayloadRange(wallMs)) return Number.POSITIVE_INFINITY;
-    return leaseClockMs() + expiryMsOf(id) - wallMs;
+    return leaseClockMs() + Math.max(0, expiryMsOf(id) - wallMs);
   }
 
   /** Never rejects, because a lease that was not shortened still expires after its TTL. */
