@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { BackupTargetError } from "../backup/target.ts";
 import { MissingDiskError } from "../lib/runtime/files/mounts.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
-import { BackendCorruptError, BackendFormatError } from "../storage/backend/errors.ts";
+import { BackendCorruptError, BackendFormatError, BackendIoError } from "../storage/backend/errors.ts";
 import { asStartFailure, type StartError } from "./start-error.ts";
 
 describe("asStartFailure", () => {
@@ -14,6 +14,11 @@ describe("asStartFailure", () => {
     ["backup", new BackupTargetError("no response")],
     ["lostData", new BackendCorruptError("store.db", "page 1", "a wrong checksum")],
   ] as const;
+
+  it("gives a database on a full disk the code of the system error", () => {
+    const error = new BackendIoError("store.db", "no space left", true);
+    assert.equal((asStartFailure(error, undefined) as StartError).code, "ENOSPC");
+  });
 
   for (const [reason, cause] of causes) {
     it(`finds a ${cause.constructor.name} among the causes`, () => {

@@ -6,7 +6,7 @@ import { DirInUseError } from "../lib/runtime/files/dir-lock.ts";
 import { MissingDiskError } from "../lib/runtime/files/mounts.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { isLostData } from "../recovery/failure.ts";
-import { BackendFormatError } from "../storage/backend/errors.ts";
+import { BackendFormatError, isStoreFull } from "../storage/backend/errors.ts";
 
 /** An embedded server with valid options cannot start. The message names the ways out. */
 export class StartError extends Error {
@@ -20,7 +20,7 @@ export class StartError extends Error {
    * - `"other"`: anything else, such as a port that is in use. See `code` and `cause`.
    */
   readonly reason: "lostData" | "unknownFormat" | "missingDisk" | "backup" | "bootstrap" | "other";
-  /** The code of the system error that caused this one, if any, such as `"EADDRINUSE"` or `"EACCES"`. */
+  /** The code of the system error that caused this one, if any, such as `"EADDRINUSE"` or `"ENOSPC"`. */
   readonly code: string | undefined;
 
   constructor(reason: StartError["reason"], message: string, options?: { readonly cause: Error }) {
@@ -61,6 +61,8 @@ function causesOf(error: unknown): { readonly code?: unknown }[] {
 }
 
 function systemCodeOf(error: Error | undefined): string | undefined {
+  if (causesOf(error).some(isStoreFull)) return "ENOSPC";
+
   return causesOf(error)
     .map(({ code }) => code)
     .find((code) => typeof code === "string");
