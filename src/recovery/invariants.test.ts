@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../lib/assert.ts";
+import { decide } from "./decide.ts";
 import type { Facts } from "./facts.ts";
 import { assertMayPerform } from "./invariants.ts";
 import type { Step } from "./steps.ts";
@@ -76,4 +77,11 @@ describe("the invariants of the recovery", () => {
       });
     }
   }
+
+  it("let a stale sole voter serve once its backup is no longer configured", () => {
+    const facts = factsOf(loaded(), { history: behind, backup: { state: "disabled", wasUsed: true } });
+    const step = decide(facts);
+    assert.equal(step.action, "serve");
+    assertMayPerform(step, facts);
+  });
 });

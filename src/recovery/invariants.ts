@@ -8,7 +8,7 @@ import type { Step } from "./steps.ts";
 
 /** @throws AssertionError if `step` must not follow `facts`. */
 export function assertMayPerform(step: Step, facts: Facts): void {
-  const { member, policy, history } = facts;
+  const { member, policy, history, backup } = facts;
 
   switch (step.action) {
     case "rejoin":
@@ -39,7 +39,8 @@ export function assertMayPerform(step: Step, facts: Facts): void {
       return;
     case "serve": {
       const isSoleVoter = member.state === "loaded" && member.data.isSoleVoter;
-      const isKnownStale = history.kind === "behind";
+      // Without `--backup-to`, the verdict is only kept for the day on which that setting returns.
+      const isKnownStale = history.kind === "behind" && backup.state !== "disabled";
       assert(!(isSoleVoter && isKnownStale), "recovery: stale data would repeat the backup's revisions");
       return;
     }
