@@ -10,6 +10,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -109,6 +110,22 @@ describe("utl drill", () => {
       await assert.rejects(drill(configWith(), "--temp-dir", dir), /which a drill must not change/);
     assert.deepEqual([stateOf(site.backupTo), stateOf(site.dataDir)], before);
     assert.deepEqual(readdirSync(temp), []);
+  });
+
+  it("rejects a directory that cannot be looked up like any other unsuitable one", {
+    ...slow,
+    skip: process.platform === "win32" && "needs symbolic links",
+  }, async () => {
+    const { site, drill } = newSite();
+    await site.write(["a"]);
+
+    // Unlike a missing permission, a link to itself also stops root.
+    const loop = join(site.dir, "loop");
+    symlinkSync(loop, loop);
+    await assert.rejects(
+      drill("--from", site.backupTo, "--temp-dir", loop),
+      /no directory for the drill: .*ELOOP.*Specify another with --temp-dir/,
+    );
   });
 
   it("needs only read access to a bucket", slow, async () => {

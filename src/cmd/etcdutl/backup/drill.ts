@@ -152,7 +152,8 @@ async function chooseParent(given: string, { config, target }: Drill, plan: Rest
 
   const reasons: string[] = [];
   for (const dir of new Set(given === "" ? [tmpdir(), "/var/tmp"] : [given])) {
-    const reason = await reasonToReject(dir);
+    // Under `sudo -u`, TMPDIR may be in a directory of another user.
+    const reason = await reasonToReject(dir).catch(messageOf);
     if (reason === undefined) return dir;
     reasons.push(reason);
   }
