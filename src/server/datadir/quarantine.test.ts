@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
+import { claimDirs } from "./wal-binding.ts";
 
 const segment = "0000000000000000-0000000000000001.wal";
 const root = mkdtempSync(join(tmpdir(), "etclite-aside-"));
@@ -30,6 +31,21 @@ it("two quarantines in the same second keep both sets of data", async () => {
       return existsSync(path) ? [readFileSync(path, "utf8")] : [];
     });
   assert.deepEqual(kept.map(textIn), [["first"], ["first"], ["second"], ["second"]]);
+});
+
+it("data is set aside while a member in a parent directory runs, but not while its own does", async (t) => {
+  const outer = claimDirs({ dataDir: join(root, "outer"), walDir: undefined });
+  t.after(() => outer.release());
+  const dataDir = join(root, "outer", "inner");
+  mkdirSync(join(dataDir, "member", "snap", "etclite", "store"), { recursive: true });
+  const quarantine = () => quarantineDataDir(configFromObject({ dataDir }), new Date());
+
+  const inner = claimDirs({ dataDir, walDir: undefined });
+  await assert.rejects(quarantine(), /only after its member has closed it/);
+  inner.release();
+
+  const kept = await quarantine();
+  assert.equal(kept.length, 1);
 });
 
 it("the error for insufficient snapshot space names the data to remove", async () => {

@@ -6,7 +6,7 @@ import { basename, dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { assert } from "../../lib/assert.ts";
 import { rm } from "../../lib/runtime/disk/claimed-files.ts";
-import { claimOf } from "../../lib/runtime/disk/dir-claim.ts";
+import { isClaimed } from "../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
@@ -48,10 +48,7 @@ export async function setAside(entries: readonly Movable[], now = new Date()): P
  */
 export async function quarantineDataDir(config: Config, now: Date): Promise<string[]> {
   const found = await takeInventory(dirsOf(config));
-  assert(
-    claimOf(found.stores) === undefined,
-    "datadir: data is set aside only after its member has closed it",
-  );
+  assert(!isClaimed(found.dataDir), "datadir: data is set aside only after its member has closed it");
 
   // The member of a shared log keeps its identity.
   const identity = found.isCache ? [] : entriesOfKind(found, "identity");

@@ -75,6 +75,11 @@ export class DirClaim {
     return this.#dirs.some((dir) => prefix.startsWith(dir));
   }
 
+  /** Whether `dir` itself is one of the claimed directories. */
+  includes(dir: string): boolean {
+    return this.#dirs.includes(`${resolve(dir)}${sep}`);
+  }
+
   /**
    * Requires `path` to keep leading to the same file or directory. Does nothing if it is pinned already, or
    * cannot be opened. `release` closes the file, which drops the process's POSIX locks on it.
@@ -131,6 +136,9 @@ export class DirClaim {
 
 export const claimOf = (path: string): DirClaim | undefined =>
   [...claims].findLast((claim) => claim.covers(path));
+
+/** Unlike `claimOf`, this ignores the claim of a parent directory, which may be another member's. */
+export const isClaimed = (dir: string): boolean => [...claims].some((claim) => claim.includes(dir));
 
 const isSameInode = (a: BigIntStats, b: BigIntStats): boolean => a.dev === b.dev && a.ino === b.ino;
 
