@@ -112,6 +112,12 @@ class WrittenCopy {
   }
 }
 
+const failedWriteBack = {
+  name: "BackendIoError",
+  diskFull: false,
+  message: /EIO: .*sync_file_range in .*store\.db/,
+};
+
 describe("paced write-back", { skip }, () => {
   it("leaves only the seal to the checkpoint that syncs the database", async () => {
     const copy = new WrittenCopy();
@@ -291,8 +297,8 @@ describe("paced write-back", { skip }, () => {
         : undefined;
       other?.exec("SELECT count(*) FROM state");
 
-      await assert.rejects(writeAndCheckpoint(store), { code: "EIO" });
-      await assert.rejects(store.sync(), { code: "EIO" });
+      await assert.rejects(writeAndCheckpoint(store), failedWriteBack);
+      await assert.rejects(store.sync(), failedWriteBack);
       await store.close();
       other?.close();
       await assertComplete(dir);
@@ -307,11 +313,11 @@ describe("paced write-back", { skip }, () => {
       const written = store.write(putAll(new HistoryBuilder(), valueBytes).memtable());
       await assert.rejects(
         written.then(() => store.sync()),
-        { code: "EIO" },
+        failedWriteBack,
       );
 
       result = 0;
-      await assert.rejects(store.sync(), { code: "EIO" });
+      await assert.rejects(store.sync(), failedWriteBack);
       assert.equal(store.durable.appliedIndex, 0);
       await store.close();
     });
