@@ -9,6 +9,7 @@ import { Metrics } from "../lib/metrics.ts";
 import { disableJit } from "../lib/runtime/memory/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory/memory-pressure.ts";
 import { MemoryReclaimer } from "../lib/runtime/memory/memory-reclaimer.ts";
+import { holdProcess } from "../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { RunningMember } from "./member.ts";
 import { probePorts } from "./ports/listen.ts";
@@ -44,6 +45,7 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
   const pressure =
     processMemory && collectUnderPressure(budget, processMemory, systemClock, () => reclaimer?.poll());
 
+  const releaseProcess = holdProcess();
   const running = superviseMember({
     config,
     logger,
@@ -65,5 +67,5 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
       if (fatal !== undefined) onFatal(fatal);
     },
   });
-  await running.finally(() => pressure?.stop());
+  await running.finally(releaseProcess).finally(() => pressure?.stop());
 }

@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import { errors } from "../codec/errors/table.ts";
+import { holdProcess } from "../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { type AccountOwner, type Authenticator, overheadBytes } from "./admission/account.ts";
@@ -227,7 +228,8 @@ export class RpcServer implements AdmittingServer {
   }
 
   /**
-   * Serves a request that another HTTP server has received.
+   * Serves a request that another HTTP server has received. Like a connection, it keeps the process alive
+   * until its response has ended.
    * @throws TypeError if its body has been read.
    */
   async fetch(request: Request): Promise<Response> {
@@ -240,11 +242,13 @@ export class RpcServer implements AdmittingServer {
       service: this.#fetchService,
       openPeer: (peer, owner) => this.#openPeer(peer, owner, () => {}),
       onClosed: (closed) => {
+        releaseProcess();
         this.#exchanges.delete(closed);
         this.#onIdle?.();
       },
     };
     const exchange = new StandardExchange(host, request);
+    const releaseProcess = holdProcess();
     this.#exchanges.add(exchange);
     return exchange.respond();
   }

@@ -62,7 +62,10 @@ export class BackupWriter {
   #earlierMs = 0;
   /** When this member last was not the leader, on the monotonic clock. */
   #followedAtMs: number;
+  /** What `startNow` has left of the time that `stop` may take. */
+  #stopTimeoutMs = stopTimeoutMs;
   #isStopping = false;
+  #hasStopped = false;
 
   private constructor(deps: BackupDependencies, points: RecoveryPointIndex, position: BackupPosition) {
     const { clock, logger, metrics, settings } = deps;
@@ -173,13 +176,30 @@ export class BackupWriter {
     return Math.abs(ms) + this.#pollIntervalMs;
   }
 
+  /**
+   * Starts a leader's timeline without waiting for the next poll, because `stop` uploads nothing without one.
+   * Call it just before the member stops, while the recovery loop can still permit a first upload. Its time
+   * counts towards the limit of `stop`. Never rejects.
+   */
+  async startNow(): Promise<void> {
+    const { clock, server } = this.#deps;
+    if (this.#timeline !== undefined || !server.isLeaderReady) return;
+
+    const deadlineMs = clock.monotonicMs() + stopTimeoutMs;
+    this.#poll();
+    await waitAtMost(clock, stopTimeoutMs, Promise.resolve(this.#round));
+    this.#stopTimeoutMs = Math.max(0, deadlineMs - clock.monotonicMs());
+  }
+
   /** Uploads the remaining entries if that takes at most one second, and stops. */
   async stop(): Promise<void> {
     const { clock, logger, target } = this.#deps;
     this.#isStopping = true;
     this.#timer?.cancel();
     this.#housekeeper.cancel();
-    await waitAtMost(clock, stopTimeoutMs, this.#flush());
+    await waitAtMost(clock, this.#stopTimeoutMs, this.#flush());
+    this.#hasStopped = true;
+
     const waitingEntries = this.progress?.waitingEntries ?? 0;
     // An operator who stops the server in order to restore its backup needs to know.
     if (waitingEntries > 0 || this.#timeline?.lacksSnapshot) {
@@ -443,6 +463,9 @@ export class BackupWriter {
   }
 
   #savePosition(position: BackupPosition): Promise<void> {
+    // A slow target can respond after the stop, when another server may have the data directory.
+    if (this.#hasStopped) return this.#positionWrite;
+
     this.#position = position;
     const write = () => this.#deps.position.replace(encodePosition(position));
     // A full data disk must not stop the backup.

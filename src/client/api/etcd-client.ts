@@ -1,7 +1,7 @@
 /** The public client. The same class serves embedded servers, remote clusters and browsers. */
 import type { RpcClient } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
-import { Connection, Keyspace } from "./keyspace.ts";
+import { type CallTracker, Connection, Keyspace } from "./keyspace.ts";
 import { KeyValues } from "./kv.ts";
 import { Leases } from "./leases.ts";
 import { acquire, Election, HeldLock, type LockOptions, queueOf } from "./lock.ts";
@@ -94,8 +94,8 @@ export class EtcdClient extends Namespace implements AsyncDisposable {
   readonly #connection: Connection;
 
   /** Use `connect()`, or the `client` of an embedded server. */
-  constructor(raw: RpcClient, timeoutMs?: number) {
-    const connection = new Connection(raw, timeoutMs);
+  constructor(raw: RpcClient, timeoutMs?: number, calls?: CallTracker) {
+    const connection = new Connection(raw, timeoutMs, calls);
     super(new Keyspace(connection));
     this.raw = raw;
     this.#connection = connection;
@@ -111,7 +111,7 @@ export class EtcdClient extends Namespace implements AsyncDisposable {
    * Releases the held leases, locks, leaderships and registrations, ends all watches and calls, and closes
    * the connections. Waits at most 5 s for the cluster; what it could not release expires. Idempotent, and
    * never rejects. Inside the work of `lead`, it resolves early, and the leader resigns when the work has
-   * returned.
+   * returned. The client of an embedded server first lets its calls complete, as `Etcd.close` does.
    */
   close(): Promise<void> {
     return this.#connection.close();

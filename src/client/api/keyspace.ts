@@ -73,6 +73,14 @@ interface WithAsyncHooks {
 
 let currentWork: AsyncContext | undefined;
 
+/** Lets the calls that have begun complete before `close` takes anything from them. */
+export interface CallTracker {
+  /** Counts `call` as in flight until it settles, and passes its result on. */
+  track<T>(call: Promise<T>): Promise<T>;
+  /** Resolves when no call is in flight, or after a grace period. Idempotent, and never rejects. */
+  drain(): Promise<void>;
+}
+
 /** What the namespaces of one client have in common. */
 export class Connection {
   readonly rpc: RpcClient;
@@ -86,14 +94,17 @@ export class Connection {
    * reads.
    */
   readonly lockWaiters = new CallQueue(lockWaitersMax);
+  /** Only the clients of an embedded server have one. */
+  readonly calls: CallTracker | undefined;
   readonly #closing: AbortController;
   /** The value is whether the cleanup waits for a leader's work. */
   readonly #cleanups = new Map<Promise<unknown>, boolean>();
   /** The calls of `runWork` in progress. */
   readonly #works = new Set<unknown>();
 
-  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs) {
+  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs, calls?: CallTracker) {
     this.rpc = rpc;
+    this.calls = calls;
     this.timeoutMs = timeoutMs;
     this.watcher = new WatchMultiplexer(rpc, { failsOver: true });
     this.#closing = childController(rpc.closed);
@@ -102,6 +113,11 @@ export class Connection {
   /** Aborts when `close` is called. Calls still work until the cleanups that this starts have finished. */
   get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /** Marks an operation that waits for more than unary calls as in flight. */
+  track<T>(operation: Promise<T>): Promise<T> {
+    return this.calls?.track(operation) ?? operation;
   }
 
   /** Makes `close` wait for `cleanup`, and handles its rejection. */
@@ -128,6 +144,7 @@ export class Connection {
     // A browser cannot identify the caller, but it also has no process that would exit too early.
     const isInWork = currentWork ? this.#works.has(currentWork.getStore()) : this.#works.size > 0;
     this.#closing.abort();
+    if (this.calls !== undefined) void this.beforeClose(this.calls.drain());
 
     const cleanups = [...this.#cleanups.keys()];
     if (cleanups.length === 0 || !this.rpc.channel.isConnected) return this.rpc.close();

@@ -50,7 +50,8 @@ export class Leases {
   async keepAliveOnce(id: LeaseId, options: CallOptions = {}): Promise<number> {
     const call = this.#start(options);
     try {
-      return Number((await keepAliveOnce(this.#space.rpc, int64Of("id", id, rule.id), call)).TTL);
+      const renewal = keepAliveOnce(this.#space.rpc, int64Of("id", id, rule.id), call);
+      return Number((await this.#space.connection.track(renewal)).TTL);
     } catch (error) {
       if (hasReason(error, "leaseNotFound")) return 0;
       throw this.#space.failure(error, call);
@@ -94,7 +95,9 @@ export async function openSession(
   childController(closing, session.signal).signal.addEventListener("abort", () => {
     if (!closing.aborted) return;
     session.orphan();
-    void space.connection.beforeClose(Promise.allSettled(users).then(release), users.length > 0);
+    // A write that is in flight may depend on the lease, or on its lock.
+    const unused = Promise.allSettled([...users, space.connection.calls?.drain()]);
+    void space.connection.beforeClose(unused.then(release), users.length > 0);
   });
   if (!closing.aborted) return { session, release, users };
   session.orphan();

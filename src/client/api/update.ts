@@ -45,7 +45,11 @@ export class Update {
   }
 
   /** Returns the response of the transaction that succeeded, or undefined if `change` requested none. */
-  async run(change: Change): Promise<wire.TxnResponse | undefined> {
+  run(change: Change): Promise<wire.TxnResponse | undefined> {
+    return this.#space.connection.track(this.#run(change));
+  }
+
+  async #run(change: Change): Promise<wire.TxnResponse | undefined> {
     let found: Found | undefined;
     try {
       for (;;) {

@@ -3,6 +3,7 @@ import type { Config } from "../../config/config.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
 import { MemoryVolume } from "../../server/datadir/memory-volume.ts";
@@ -122,6 +123,7 @@ export class LocalMember {
 
     const stopping = new AbortController();
     const listening = Promise.withResolvers<void>();
+    const releaseProcess = holdProcess();
     const ended = superviseMember({
       config,
       logger,
@@ -135,7 +137,7 @@ export class LocalMember {
         this.#hasStarted = isReady;
         listening.resolve();
       },
-    });
+    }).finally(releaseProcess);
 
     const cancel = () => stopping.abort(signal.reason);
     signal.addEventListener("abort", cancel);

@@ -1,4 +1,6 @@
 /** The member behind an `Etcd`. It may restart within the process, and its in-process clients follow it. */
+import type { Config } from "../../config/config.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import type { RunningMember } from "../member.ts";
 import { type SuperviseOptions, superviseMember } from "../supervise-member.ts";
@@ -17,10 +19,15 @@ export class EmbeddedMember implements LocalServer {
   readonly #ready = Promise.withResolvers<void>();
   /** Settles when the member has stopped for good. */
   readonly #ended: Promise<void>;
+  /** A listener holds the process also while its port is closed. */
+  readonly #listens: boolean;
+  /** Undefined while the member is only waiting for in-process calls, which hold the process themselves. */
+  #releaseProcess: (() => void) | undefined = holdProcess();
   #latest: RunningMember | undefined;
   #failure: Error | undefined;
 
   private constructor({ signal, onFatal, ...options }: EmbeddedOptions) {
+    this.#listens = options.peers || hasClientListener(options.config);
     const running = superviseMember({
       ...options,
       signal: this.#stopping.signal,
@@ -30,6 +37,7 @@ export class EmbeddedMember implements LocalServer {
         if (isReady) this.#serve(member);
       },
       onClosing: (fatal) => {
+        this.#releaseProcess ??= holdProcess();
         this.routes = undefined;
         this.#failure = fatal;
       },
@@ -100,7 +108,10 @@ export class EmbeddedMember implements LocalServer {
   }
 
   /** Completes in-flight requests and releases all resources. */
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
+    // A script may end before the backup writer's first poll.
+    if (this.routes !== undefined) await this.latest.startBackupNow();
+
     this.#stopping.abort();
     return this.#ended;
   }
@@ -108,16 +119,26 @@ export class EmbeddedMember implements LocalServer {
   #serve(member: RunningMember): void {
     this.#latest = member;
     this.routes = member.routes;
+    if (!this.#listens) this.#release();
     this.#ready.resolve();
     this.#notify();
   }
 
   #end(): void {
     this.hasEnded = true;
+    this.#release();
     this.#notify();
+  }
+
+  #release(): void {
+    this.#releaseProcess?.();
+    this.#releaseProcess = undefined;
   }
 
   #notify(): void {
     for (const listener of [...this.#listeners]) listener();
   }
 }
+
+const hasClientListener = ({ listenClientUrls, listenClientHttpUrls, listenMetricsUrls }: Config): boolean =>
+  [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls].length > 0;

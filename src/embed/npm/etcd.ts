@@ -11,6 +11,7 @@ import type { User } from "../../client/rpc-client.ts";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { libraryConfig, type SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
+import { beforeProcessEnds, holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
 import { asStartFailure } from "../start-error.ts";
@@ -57,11 +58,13 @@ export class Etcd implements AsyncDisposable {
   readonly #server: EmbeddedMember;
   /** Open clients created by `clientAs`. */
   readonly #userClients = new Set<EtcdClient>();
+  readonly #ignoreProcessEnd: () => void;
   #closed: Promise<void> | undefined;
 
-  private constructor(server: EmbeddedMember) {
+  private constructor(server: EmbeddedMember, onFatal: (error: Error) => void) {
     this.#server = server;
     this.client = inProcessClient(this.#server, undefined);
+    this.#ignoreProcessEnd = beforeProcessEnds(() => void this.close().catch(onFatal));
   }
 
   /**
@@ -76,7 +79,7 @@ export class Etcd implements AsyncDisposable {
     const logger = callbackLogger(onLog, logLevel);
     const peers = hasUrl(options.listenPeerUrls);
     try {
-      return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }));
+      return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }), onFatal);
     } catch (error) {
       throw asStartFailure(error, signal);
     }
@@ -119,15 +122,26 @@ export class Etcd implements AsyncDisposable {
     return this.#server.latest.metrics.expose();
   }
 
-  /** Completes in-flight requests and releases all resources. Idempotent. */
+  /**
+   * Stops the server and releases all resources. Calls that have begun get 500 ms to complete, and new ones
+   * are rejected. Watches end, waits for a lock are canceled, and held locks and leases are released.
+   * Idempotent. The server also closes when its process ends by itself: without a port, only its calls and
+   * what the application holds, such as a watch or a lock, keep the process alive.
+   */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
   }
 
   async #close(): Promise<void> {
-    await Promise.all([this.client, ...this.#userClients].map((client) => client.close()));
-    await this.#server.stop();
+    this.#ignoreProcessEnd();
+    const releaseProcess = holdProcess();
+    try {
+      await Promise.all([this.client, ...this.#userClients].map((client) => client.close()));
+      await this.#server.stop();
+    } finally {
+      releaseProcess();
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -7,12 +7,16 @@ import { EtcdClient } from "../../client/api/etcd-client.ts";
 import { Hooks } from "../../client/api/hooks.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { ConnectionClosingError } from "../../client/client-error.ts";
-import { RpcClient, type User } from "../../client/rpc-client.ts";
+import type { Method } from "../../client/methods/method.ts";
+import { type RequestOptions, RpcClient, type User } from "../../client/rpc-client.ts";
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
+import { CallsInFlight } from "./calls-in-flight.ts";
 
 const peer: Peer = { address: "in-process", secure: true };
 
@@ -28,7 +32,21 @@ export interface LocalServer {
 
 /** Creates a client for a server in this process. */
 export function inProcessClient(server: LocalServer, user: User | undefined): EtcdClient {
-  return new EtcdClient(new RpcClient(new LocalChannel(server), { user, onRetry: new Hooks({}).onRetry }));
+  const rpc = new LocalRpcClient(new LocalChannel(server), { user, onRetry: new Hooks({}).onRetry });
+  return new EtcdClient(rpc, undefined, rpc.calls);
+}
+
+/** Tracks each unary call with all its attempts, because it may have to sign in between two of them. */
+class LocalRpcClient extends RpcClient {
+  readonly calls = new CallsInFlight();
+
+  override unary<Request, Response>(
+    method: Method<"unary", Request, Response>,
+    request: PlainInit<Request>,
+    options?: RequestOptions,
+  ): Promise<Response> {
+    return this.calls.track(super.unary(method, request, options));
+  }
 }
 
 class LocalChannel implements CallChannel {
@@ -96,7 +114,9 @@ class LocalChannel implements CallChannel {
       onMessage: (message) => listener.onMessage(message),
       onEnd: (error, isUnseen) => listener.onEnd(error && this.#withFailure(error), isUnseen),
     };
+    const releaseProcess = holdProcess();
     const call = new ListenedCall(local, wrappedListener, () => {
+      releaseProcess();
       this.#calls.delete(call);
       signal?.removeEventListener("abort", onAbort);
     });

@@ -227,6 +227,7 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
       quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,
       sync: !config.unsafeNoFsync,
       isBulkLoad,
+      isUnreferenced: config.library !== undefined,
       logger: logger.at("datadir"),
     }),
   );

@@ -124,6 +124,7 @@ export class DirClaim {
       this.#timer = undefined;
       this.check().catch(() => {});
     }, checkAfterWriteMs);
+    this.#timer.unref();
   }
 
   release(): void {

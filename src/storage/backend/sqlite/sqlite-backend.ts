@@ -107,6 +107,8 @@ export interface SqliteBackendOptions {
    * Default 0.
    */
   readonly warmBytesMax?: number;
+  /** The writer thread does not keep the process alive, so a caller that waits must. Default false. */
+  readonly isUnreferenced?: boolean;
   /** Receives the reports of blocked checkpoints and rebuilt rows. */
   readonly logger?: Logger;
 }
@@ -163,6 +165,8 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     },
     onNotice,
   );
+  if (options.isUnreferenced) client.unref();
+
   try {
     const checked = { ...journal, isRefuted: isSuspect && client.wasIntact };
     return await confirmRead(async () => {

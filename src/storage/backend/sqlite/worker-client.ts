@@ -103,6 +103,11 @@ export class WorkerClient implements WriterClient {
     return this.#failed.promise;
   }
 
+  /** Lets the process end although the thread runs. */
+  unref(): void {
+    this.#worker.unref();
+  }
+
   async write(memtable: SealedMemtable): Promise<SuccessReply> {
     const slot = this.#slots.find(({ isBusy }) => !isBusy);
     const known = slot?.buffer;

@@ -1,0 +1,52 @@
+/**
+ * Decides how long a server keeps its process alive. The clock's timers are unreferenced, so whatever waits
+ * for a server must hold the process.
+ */
+
+/** The longest interval of a timer. It exists only to be referenced. */
+const holdMs = 2 ** 31 - 1;
+
+const endListeners = new Set<() => void>();
+/** Whether the process has been held since the last `beforeExit` event. */
+let wasHeld = true;
+
+/** Keeps the process, or this worker thread, alive until the returned function is called. */
+export function holdProcess(): () => void {
+  wasHeld = true;
+  const timer = setInterval(() => {}, holdMs);
+  return () => clearInterval(timer);
+}
+
+/**
+ * Calls `listener` when the process is about to end by itself, after the application's `beforeExit` handlers
+ * have finished their work. The listener may hold the process, and must remove itself with the returned
+ * function. It is not called after `process.exit`, a signal or an uncaught error, nor in a worker thread on
+ * Deno, which has no such event.
+ */
+export function beforeProcessEnds(listener: () => void): () => void {
+  // All share one handler, because runtimes warn about more than ten.
+  if (endListeners.size === 0) process.on("beforeExit", onBeforeExit);
+  endListeners.add(listener);
+
+  return () => {
+    endListeners.delete(listener);
+    if (endListeners.size === 0) process.off("beforeExit", onBeforeExit);
+  };
+}
+
+/**
+ * Another handler of this event may call a server, at once or later, so one event does not show that the
+ * process ends. The immediate makes the runtime emit it again, until no hold has followed the previous one.
+ */
+function onBeforeExit(): void {
+  const wasIdle = !wasHeld;
+  wasHeld = false;
+
+  setImmediate(() => {
+    // The handlers after this one have run by now.
+    const isEnding = wasIdle && !wasHeld;
+    if (!isEnding) return;
+
+    for (const listener of [...endListeners]) listener();
+  });
+}
