@@ -2,28 +2,27 @@
 import { DirectoryTarget } from "./directory-target.ts";
 import { EncryptedTarget } from "./encrypted-target.ts";
 import { readKeys } from "./keys.ts";
-import type { BackupTarget, OutageWait } from "./target.ts";
+import type { BackupTarget, S3Options } from "./target.ts";
 
 /**
  * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
- * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`. With `wait`, S3
- * requests outlast outages.
+ * An empty `keyFile` disables encryption. For `allowPlaintext`, see `EncryptedTarget`.
  * @throws Error if `location`, the key file, or the S3 settings in the environment or ~/.aws are invalid.
  */
 export async function openTarget(
   location: string,
   keyFile = "",
   allowPlaintext = false,
-  wait?: OutageWait,
+  s3: S3Options = {},
 ): Promise<EncryptedTarget> {
   const keys = keyFile === "" ? undefined : await readKeys(keyFile);
-  return new EncryptedTarget(await openLocation(location, wait), keys, allowPlaintext);
+  return new EncryptedTarget(await openLocation(location, s3), keys, allowPlaintext);
 }
 
-async function openLocation(location: string, wait: OutageWait | undefined): Promise<BackupTarget> {
+async function openLocation(location: string, s3: S3Options): Promise<BackupTarget> {
   if (targetKindOf(location) === "directory") return new DirectoryTarget(location);
   const { openS3Target } = await import("./s3/open-s3-target.ts");
-  return openS3Target(location, wait);
+  return openS3Target(location, s3);
 }
 
 /** @throws Error if `location` is neither kind, or contains credentials. */

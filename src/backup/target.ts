@@ -144,3 +144,11 @@ export async function createText(target: BackupTarget, name: string, text: strin
     if (!(error instanceof NameTakenError)) throw error;
   });
 }
+
+/** Options that a directory ignores. */
+export interface S3Options {
+  /** Makes requests outlast outages. */
+  readonly wait?: OutageWait | undefined;
+  /** Connections do not keep the process alive, so a caller that waits must. Default false. */
+  readonly isUnreferenced?: boolean;
+}

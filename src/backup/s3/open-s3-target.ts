@@ -2,7 +2,7 @@
 import { homedir } from "node:os";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
-import type { OutageWait } from "../target.ts";
+import type { S3Options } from "../target.ts";
 import { RotatingCredentials } from "./credentials.ts";
 import { outlastOutages } from "./outlast-outages.ts";
 import { usePayloadDigests } from "./payload-digests.ts";
@@ -17,14 +17,14 @@ type Profile = Readonly<Record<string, string | undefined>>;
  * Reads the environment and ~/.aws (docs/reference/backup.md lists the settings). Sends no request to S3.
  * @throws Error if `url` names no bucket or a setting is invalid.
  */
-export async function openS3Target(url: string, wait?: OutageWait): Promise<S3Target> {
+export async function openS3Target(url: string, { wait, isUnreferenced }: S3Options = {}): Promise<S3Target> {
   const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
   if (bucket === undefined) {
     throw new Error(`invalid backup target "${url}": expected s3://bucket or s3://bucket/prefix`);
   }
 
   const secrets = new Secrets();
-  const client = await createClient(secrets);
+  const client = await createClient(secrets, {}, isUnreferenced);
   if (wait) outlastOutages(client, secrets, wait);
   return new S3Target({
     client,
@@ -38,14 +38,18 @@ export async function openS3Target(url: string, wait?: OutageWait): Promise<S3Ta
 /**
  * Adds the credentials to `secrets`. The client remains usable after `destroy`, which closes its connections.
  */
-export async function createClient(secrets: Secrets, more: S3ClientConfig = {}): Promise<S3Client> {
+export async function createClient(
+  secrets: Secrets,
+  more: S3ClientConfig = {},
+  isUnreferenced = false,
+): Promise<S3Client> {
   const { AWS_CA_BUNDLE, REQUESTS_CA_BUNDLE, AWS_REGION, AWS_DEFAULT_REGION } = process.env;
   const profiles = await parseKnownFiles({ ignoreCache: true });
   const profile: Profile = profiles[getProfileName({})] ?? {};
 
   const bundlePath = AWS_CA_BUNDLE || profile["ca_bundle"] || REQUESTS_CA_BUNDLE || undefined;
   const cas = await loadTrustedCas(bundlePath?.replace(/^~(?=\/)/, homedir));
-  const requestHandler = new Transport(cas, secrets);
+  const requestHandler = new Transport(cas, secrets, isUnreferenced);
   const credentials = new RotatingCredentials({ clientConfig: { requestHandler } }, secrets);
 
   const defaults = new S3Client({}).config;

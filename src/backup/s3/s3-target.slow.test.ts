@@ -51,9 +51,11 @@ describe("S3 target", () => {
   it("keeps the progress of an upload and a download through outages", async () => {
     const waitedBytes: number[] = [];
     let state: "up" | "down" | "up again" = "up";
-    const target = await openTarget(`s3://${s3.bucket}/outages`, "", false, async (_, bytes, failures) => {
-      waitedBytes.push(bytes);
-      if (failures === 2) state = "up again";
+    const target = await openTarget(`s3://${s3.bucket}/outages`, "", false, {
+      wait: async (_, bytes, failures) => {
+        waitedBytes.push(bytes);
+        if (failures === 2) state = "up again";
+      },
     });
     s3.fault = ({ query }) =>
       state === "up" && query.get("partNumber") === "2" ? errorResponse(502, "BadGateway") : undefined;

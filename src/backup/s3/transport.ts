@@ -42,9 +42,12 @@ export class Transport {
   readonly #env = { ...process.env };
   readonly #secureContext: SecureContext;
   readonly #secrets: Secrets;
+  readonly #isUnreferenced: boolean;
   readonly #handlers = new Map<"direct" | "forward" | "tunnel", NodeHttpHandler>();
 
-  constructor(secureContext: SecureContext, secrets: Secrets) {
+  /** @param isUnreferenced Whether the process may end while a request waits for its response. */
+  constructor(secureContext: SecureContext, secrets: Secrets, isUnreferenced: boolean) {
+    this.#isUnreferenced = isUnreferenced;
     this.#secureContext = secureContext;
     this.#secrets = secrets;
   }
@@ -84,16 +87,37 @@ export class Transport {
   #handler(route: "direct" | "forward" | "tunnel", createHttpsAgent: () => https.Agent): NodeHttpHandler {
     let handler = this.#handlers.get(route);
     if (handler === undefined) {
+      const httpAgent = new http.Agent(pooling);
+      const httpsAgent = createHttpsAgent();
+      if (this.#isUnreferenced) for (const agent of [httpAgent, httpsAgent]) unrefSockets(agent);
+
       handler = new NodeHttpHandler({
         connectionTimeout: connectTimeoutMs,
         socketTimeout: idleTimeoutMs,
-        httpAgent: new http.Agent(pooling),
-        httpsAgent: createHttpsAgent(),
+        // The SDK's timer for this warning is referenced, and would otherwise hold the process for 12 s.
+        ...(this.#isUnreferenced && { socketAcquisitionWarningTimeout: 1_000 }),
+        httpAgent,
+        httpsAgent,
       });
       this.#handlers.set(route, handler);
     }
     return handler;
   }
+}
+
+/** The method through which `http.request` gets its socket. The type declarations lack it. */
+interface RequestQueue {
+  addRequest(request: http.ClientRequest, ...options: unknown[]): void;
+}
+
+/** An agent references a pooled socket again when it reuses it, so each request must undo that. */
+function unrefSockets(agent: http.Agent): void {
+  const queue = agent as unknown as RequestQueue;
+  const addRequest = queue.addRequest.bind(agent);
+  queue.addRequest = (request, ...options) => {
+    request.once("socket", (socket) => socket.unref());
+    addRequest(request, ...options);
+  };
 }
 
 /**

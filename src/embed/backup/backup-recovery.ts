@@ -61,7 +61,8 @@ export class BackupRecovery {
   async askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string> {
     const { config } = this.#environment;
     // A comparison restores nothing, so it may read files from before the backup was encrypted.
-    const target = await openTarget(config.backupTo, config.backupKeyFile, true);
+    const isUnreferenced = config.library !== undefined;
+    const target = await openTarget(config.backupTo, config.backupKeyFile, true, { isUnreferenced });
     return compareAtStart({ config, target, history }, data, signal);
   }
 
@@ -183,8 +184,8 @@ export class BackupRecovery {
   }
 
   #openTarget(wait?: OutageWait) {
-    const { backupTo, backupKeyFile } = this.#environment.config;
-    return openTarget(backupTo, backupKeyFile, false, wait);
+    const { backupTo, backupKeyFile, library } = this.#environment.config;
+    return openTarget(backupTo, backupKeyFile, false, { wait, isUnreferenced: library !== undefined });
   }
 
   async #isEmpty(target: BackupTarget): Promise<boolean> {

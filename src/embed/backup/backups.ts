@@ -62,7 +62,8 @@ interface BackedUp {
 export async function openBackups(config: Config): Promise<Backups> {
   // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores
   // nothing.
-  const target = await openTarget(config.backupTo, config.backupKeyFile, true);
+  const isUnreferenced = config.library !== undefined;
+  const target = await openTarget(config.backupTo, config.backupKeyFile, true, { isUnreferenced });
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
   return {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -67,6 +68,29 @@ describe("the process of an embedded server", () => {
       histories.map(({ chains }) => chains.at(-1)?.to.revision),
       [3],
     );
+  });
+
+  it("ends although S3 does not respond", slow, async () => {
+    const sockets: Socket[] = [];
+    const silent = createServer((socket) => sockets.push(socket.on("error", () => {})));
+    await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
+
+    try {
+      const { lines } = await runToEnd(`
+        Object.assign(process.env, {
+          AWS_ENDPOINT_URL: "http://127.0.0.1:${(silent.address() as AddressInfo).port}",
+          AWS_ACCESS_KEY_ID: "key",
+          AWS_SECRET_ACCESS_KEY: "secret",
+          no_proxy: "127.0.0.1",
+        });
+        await Etcd.start({ dataDir, backupTo: "s3://backups", recovery: "off", onLog });
+      `);
+      assert.deepEqual(lines, ["stopped"]);
+      assert.notEqual(sockets.length, 0);
+    } finally {
+      for (const socket of sockets) socket.destroy();
+      silent.close();
+    }
   });
 
   it("waits for starts, calls and closes", slow, async () => {
