@@ -24,6 +24,9 @@ const prelude = `
   const onLog = (line) => line.includes("skipped leadership transfer") && console.log("stopped");
 `;
 
+/** Bun does not end while a top-level `await` is pending, which would hide a missing hold. */
+const inFunction = (script: string) => `void (async () => { ${script} })();`;
+
 describe("the process of an embedded server", () => {
   const dirs: string[] = [];
   after(() => {
@@ -93,8 +96,9 @@ describe("the process of an embedded server", () => {
     }
   });
 
-  it("waits for starts, calls and closes", slow, async () => {
-    const { lines } = await runToEnd(`
+  it("waits for starts, calls and closes, also in a top-level `await`", slow, async () => {
+    const script = `
+      process.once("beforeExit", () => console.log("idle"));
       for (let count = 0; count < 2; count++) {
         const etcd = await Etcd.start({ dataDir, onLog });
         await etcd.client.kv.put("a", "1", { timeoutMs: Infinity });
@@ -105,12 +109,41 @@ describe("the process of an embedded server", () => {
         await etcd.close();
         console.log("closed");
       }
-    `);
-    assert.deepEqual(lines, ["200", "stopped", "closed", "200", "stopped", "closed"]);
+    `;
+    for (const variant of [script, inFunction(script)]) {
+      const { lines } = await runToEnd(variant);
+      assert.deepEqual(lines, ["200", "stopped", "closed", "200", "stopped", "closed", "idle"]);
+    }
+  });
+
+  it("waits for a restart of the server", slow, async () => {
+    // The server restarts when it finds that its backup has later writes.
+    const script = `
+      process.once("beforeExit", () => console.log("idle"));
+      const { MemberWithBackup } = await import("./test/integration/recovery/member-with-backup.ts");
+      const site = new MemberWithBackup(dir);
+      await site.write(["early"]);
+      const rollBack = site.saveImage();
+      await site.write(["late", "later"]);
+      rollBack();
+
+      const mount = site.unmountBackup();
+      const etcd = await site.start({ listenClientUrls: [] });
+      await etcd.client.kv.put("offline", "");
+      const post = (path, body) => etcd.fetch(new Request("http://localhost/v3/" + path, { method: "POST", body }));
+      const watch = await post("watch", '{"create_request": {"key": "YQ=="}}');
+
+      mount();
+      await watch.text();
+      console.log(String((await post("kv/put", '{"key": "YQ=="}')).status));
+    `;
+    const { lines } = await runToEnd(inFunction(script));
+    assert.deepEqual(lines, ["200", "idle"]);
   });
 
   it("lives while the application holds something, and ends when it has released all", slow, async () => {
-    const { lines } = await runToEnd(`
+    const script = `
+      process.once("beforeExit", () => console.log("idle"));
       const etcd = await Etcd.start({ dataDir, onLog });
       const { client } = etcd;
       const watchRequest = { method: "POST", body: '{"create_request": {"key": "YQ=="}}' };
@@ -131,9 +164,10 @@ describe("the process of an embedded server", () => {
         console.log(name);
         await (held.release ?? held.close ?? held.cancel).call(held);
       }
-    `);
+    `;
+    const { lines } = await runToEnd(inFunction(script));
     const held = ["watch", "view", "lock", "campaign", "registration", "lease", "stream", "response", "port"];
-    assert.deepEqual(lines, [...held, "stopped"]);
+    assert.deepEqual(lines, [...held, "idle", "stopped"]);
   });
 
   it("serves the application's `beforeExit` handlers, in any order", slow, async () => {
@@ -145,11 +179,11 @@ describe("the process of an embedded server", () => {
       process.once("beforeExit", async () => {
         await pause();
         await put("delayed");
-        process.once("beforeExit", () => process.once("beforeExit", () => put("at once")));
+        process.once("beforeExit", () => process.once("beforeExit", () => put("at once").then(() => put("next"))));
       });
       const etcd = await Etcd.start({ dataDir, onLog });
     `);
-    assert.deepEqual(lines, ["delayed 2", "at once 3", "stopped"]);
+    assert.deepEqual(lines, ["delayed 2", "at once 3", "next 4", "stopped"]);
   });
 
   it("closes any number of servers, and installs no signal handler", slow, async () => {

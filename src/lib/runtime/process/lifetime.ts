@@ -3,18 +3,41 @@
  * for a server must hold the process.
  */
 
-/** The longest interval of a timer. It exists only to be referenced. */
-const holdMs = 2 ** 31 - 1;
+/** The application's tests may replace the globals later, with timers that hold nothing. */
+const { setInterval, clearInterval } = globalThis;
+/** The longest interval that runtimes support. The timer exists only to be referenced. */
+const timerMs = 2 ** 31 - 1;
 
 const endListeners = new Set<() => void>();
+let timer: NodeJS.Timeout | undefined;
+let holdCount = 0;
 /** Whether the process has been held since the last `beforeExit` event. */
 let wasHeld = true;
 
-/** Keeps the process, or this worker thread, alive until the returned function is called. */
+/** Keeps the process, or this worker thread, alive. Call the returned function once to release the hold. */
 export function holdProcess(): () => void {
   wasHeld = true;
-  const timer = setInterval(() => {}, holdMs);
-  return () => clearInterval(timer);
+  holdCount++;
+  updateTimer();
+  return releaseHold;
+}
+
+function releaseHold(): void {
+  holdCount--;
+  updateTimer();
+}
+
+/** While a server is open, its calls reuse the timer. A new one for each would cost 7 us on Deno. */
+function updateTimer(): void {
+  if (holdCount > 0) {
+    timer ??= setInterval(() => {}, timerMs);
+    timer.ref();
+  } else if (endListeners.size > 0) {
+    timer?.unref();
+  } else {
+    clearInterval(timer);
+    timer = undefined;
+  }
 }
 
 /**
@@ -31,6 +54,7 @@ export function beforeProcessEnds(listener: () => void): () => void {
   return () => {
     endListeners.delete(listener);
     if (endListeners.size === 0) process.off("beforeExit", onBeforeExit);
+    updateTimer();
   };
 }
 
