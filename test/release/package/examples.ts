@@ -87,7 +87,10 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
     assert.equal(status, 0, stdout);
   });
   await check("the library works with Vitest, Jest and esbuild", async () => {
-    assert.match(await shell(sessionOf("docs/clients/javascript-tooling.md")), /^hello\nrevision 2\n$/m);
+    assert.match(
+      await shell(sessionOf("docs/clients/javascript-tooling.md")),
+      /^hello\nrevision 2\nrevision 3\n$/m,
+    );
   });
   await check("the live page shares its counter between two tabs", () => checkLivePage(cwd));
 }

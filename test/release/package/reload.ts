@@ -1,10 +1,11 @@
 /** Runs an application with an embedded server under development tools, and edits it meanwhile. */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
-import { mustExec } from "../../framework/exec.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
 import { projectWith, tarball } from "../../framework/npm-package.ts";
 import { freePort } from "../../framework/ports.ts";
 import type { Report } from "../../framework/report.ts";
@@ -39,7 +40,7 @@ console.log(results.join());
 `;
 const expectedLogins = /^authFailed,granted,authFailed,granted$/m;
 
-function write(cwd: string, files: Record<string, string>): void {
+export function write(cwd: string, files: Record<string, string>): void {
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(cwd, name)), { recursive: true });
     writeFileSync(join(cwd, name), text);
@@ -101,6 +102,18 @@ export async function checkRuntimeFlags(report: Report): Promise<void> {
     const { stdout } = await mustExec(nodeBinary, ["--import=./flag.cjs", "logins.mjs"], { cwd, env });
     assert.match(stdout, expectedLogins);
     assert.equal(readFileSync(join(cwd, "threads"), "utf8"), "0 0 ");
+  });
+
+  await check("--permission allows a server in memory, but no data directory", async () => {
+    const cwd = await createApp();
+    const memory = 'import { Etcd } from "etclite";\nawait (await Etcd.start({ memory: true })).close();\n';
+    write(cwd, { "memory.mjs": memory });
+    const reads = [`--allow-fs-read=${cwd}`, `--allow-fs-read=${tmpdir()}`];
+    await mustExec(nodeBinary, ["--permission", ...reads, "memory.mjs"], { cwd });
+
+    const all = ["--allow-fs-read=*", "--allow-fs-write=*", "--allow-worker"];
+    const { stderr } = await exec(nodeBinary, ["--permission", ...all, "main.mjs"], { cwd });
+    assert.match(stderr, /sync API is disabled when Permission Model is enabled/);
   });
 
   await check("a Node without node:sqlite falls back to better-sqlite3", async () => {

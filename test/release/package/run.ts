@@ -15,6 +15,7 @@ import { bun, deno, fetchBinary, node, oldestVersion } from "../../framework/run
 import { scratchDir } from "../../framework/scratch.ts";
 import { checkCpus } from "./cpus.ts";
 import { checkExamples } from "./examples.ts";
+import { checkFrameworks } from "./frameworks.ts";
 import { checkGuides } from "./guides.ts";
 import { librarySample, typedSample } from "./library.ts";
 import { lintPackage } from "./lint.ts";
@@ -223,6 +224,7 @@ await checkLoaders(dir, report);
 await checkReadme(report);
 await checkService(report);
 await checkMounted(report);
+await checkFrameworks(report);
 await checkDevelopmentTools(report);
 
 await report.check("the type declarations compile", async () => {
