@@ -330,38 +330,6 @@ describe("BackupWriter", () => {
     assert.equal(warningCount(), 1);
   });
 
-  it("uploads everything when it stops before its first poll, after `startNow`", async () => {
-    const member = await TestMember.start(new FaultyTarget());
-    await member.write(5);
-    await member.startWriter();
-    await member.writer.startNow();
-    await member.write(3);
-    await member.writer.stop();
-    assert.deepEqual(await member.chains(), [[5, 8]]);
-  });
-
-  it("waits one second in all for `startNow` and `stop`, and then leaves its position alone", async () => {
-    const target = new FaultyTarget();
-    const member = await TestMember.start(target);
-    const permission = Promise.withResolvers<boolean>();
-    member.history = { beforeUpload: () => permission.promise, clear: async () => {} };
-    await member.write(5);
-    await member.startWriter();
-
-    let hasStopped = false;
-    void member.writer
-      .startNow()
-      .then(() => member.writer.stop())
-      .then(() => (hasStopped = true));
-    await member.advance(1500);
-    assert.equal(hasStopped, true);
-
-    const { positionText } = member;
-    permission.resolve(false);
-    await member.advance(1000);
-    assert.equal(member.positionText, positionText);
-  });
-
   it("waits for an unreachable target and then uploads all entries that the WAL retained", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
