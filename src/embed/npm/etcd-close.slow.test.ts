@@ -38,6 +38,19 @@ describe("Etcd.close", () => {
     });
   });
 
+  it("completes puts of one key that share a lease", slow, async () => {
+    const etcd = await Etcd.start({ memory: true, listenClientUrls: [] });
+
+    await withFakeTimers(async () => {
+      const puts = Promise.all(
+        ["1", "2", "3"].map((value) => etcd.client.kv.put("key", value, { ttlSeconds: 600 })),
+      );
+      const closing = etcd.close();
+      assert.equal(new Set(await puts).size, 3);
+      await closing;
+    });
+  });
+
   it("waits for the function of an update, and keeps a lock until the update is done", slow, async () => {
     const etcd = await Etcd.start({ memory: true, listenClientUrls: [] });
     const lock = await etcd.client.lock("job");
