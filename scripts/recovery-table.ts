@@ -59,7 +59,10 @@ const single: readonly Situation[] = [
 ];
 
 const healing: readonly Situation[] = [
-  ["A repair would lose a key or the last writes", factsOf(failed({ repair: unrepaired("loses keys") }))],
+  [
+    "A repair would lose a key or the last writes, in two attempts",
+    factsOf(failed({ repair: unrepaired("loses keys") })),
+  ],
   [
     "The backup is no better or is unreachable, and a repair keeps every key",
     factsOf(failed({ repair: unrepaired("loses last writes"), restore })),
@@ -70,7 +73,7 @@ const healing: readonly Situation[] = [
   ],
   ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), restore }))],
   [
-    "A disk is missing, full or locked, or the member has peers",
+    "A disk is missing, full or locked, a call other than a read fails, or the member has peers",
     factsOf(failed({ repair: unrepaired("blocked") })),
   ],
 ];
