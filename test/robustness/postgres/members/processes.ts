@@ -148,21 +148,24 @@ export const processFailures = partOf([
     size: 1,
     run: (scene) => corruptCache(scene, (file) => file.fill(0xaa, 0, 4096)),
   },
-  ...rowKinds.map((kind) => ({
-    name: `a cache with a corrupt ${kind} row is rebuilt at startup`,
-    size: 1,
-    async run(scene: SharedLogCluster) {
-      const [member] = await scene.roles();
-      await createRows(member.client);
-      await member.client.put("key", "value");
-      await member.server!.stop();
-      await corruptRow(member.dataDir, kind);
+  // The member list is in the log, not in the cache.
+  ...rowKinds
+    .filter((kind) => kind !== "member")
+    .map((kind) => ({
+      name: `a cache with a corrupt ${kind} row is rebuilt at startup`,
+      size: 1,
+      async run(scene: SharedLogCluster) {
+        const [member] = await scene.roles();
+        await createRows(member.client);
+        await member.client.put("key", "value");
+        await member.server!.stop();
+        await corruptRow(member.dataDir, kind);
 
-      await scene.start(member);
-      assert.deepEqual(await scene.agreedKeys(), { key: "value" });
-      assert.equal(quarantinesOf(member).length, 1);
-    },
-  })),
+        await scene.start(member);
+        assert.deepEqual(await scene.agreedKeys(), { key: "value" });
+        assert.equal(quarantinesOf(member).length, 1);
+      },
+    })),
   {
     name: "a cache with a corrupt value is rebuilt, and the value is never served",
     size: 1,
