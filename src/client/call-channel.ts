@@ -37,8 +37,6 @@ export interface CallChannel {
   readonly endpoints: readonly string[];
   /** Whether at least one endpoint can take calls. */
   readonly isConnected: boolean;
-  /** True if the server is embedded in this application, and so reads the same wall clock. */
-  readonly sharesClock?: boolean;
   /** A current connection error, or undefined if there is none. */
   readonly connectError: string | undefined;
   /** The connection that the latest call used, if the channel has connections. */

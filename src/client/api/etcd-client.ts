@@ -1,7 +1,7 @@
 /** The public client. The same class serves embedded servers, remote clusters and browsers. */
 import type { RpcClient } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
-import { type CallTracker, Connection, Keyspace } from "./keyspace.ts";
+import { Connection, type Embedding, Keyspace } from "./keyspace.ts";
 import { KeyValues } from "./kv.ts";
 import { Leases } from "./leases.ts";
 import { acquire, Election, HeldLock, type LockOptions, queueOf } from "./lock.ts";
@@ -94,8 +94,8 @@ export class EtcdClient extends Namespace implements AsyncDisposable {
   readonly #connection: Connection;
 
   /** Use `connect()`, or the `client` of an embedded server. */
-  constructor(raw: RpcClient, timeoutMs?: number, calls?: CallTracker) {
-    const connection = new Connection(raw, timeoutMs, calls);
+  constructor(raw: RpcClient, timeoutMs?: number, embedding?: Embedding) {
+    const connection = new Connection(raw, timeoutMs, embedding);
     super(new Keyspace(connection));
     this.raw = raw;
     this.#connection = connection;

@@ -2,7 +2,7 @@
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import type { KeyValue as KeyValueFields } from "../../codec/gen/plain.ts";
+import type { KeyValue as KeyValueFields, PutResponse } from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { concatBytes, noBytes, prefixEnd } from "../../lib/bytes.ts";
 import type { CallChannel } from "../call-channel.ts";
@@ -81,6 +81,21 @@ export interface CallTracker {
   drain(): Promise<void>;
 }
 
+export interface ExpiringWrite {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly ttlSeconds: number;
+}
+
+export type Written = Pick<PutResponse, "header">;
+
+/** What the client of an embedded server does differently. */
+export interface Embedding {
+  readonly calls: CallTracker;
+  /** Puts with a TTL, which is a time of expiry. */
+  readonly timedPuts: { put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> };
+}
+
 /** What the namespaces of one client have in common. */
 export class Connection {
   readonly rpc: RpcClient;
@@ -95,16 +110,16 @@ export class Connection {
    */
   readonly lockWaiters = new CallQueue(lockWaitersMax);
   /** Only the clients of an embedded server have one. */
-  readonly calls: CallTracker | undefined;
+  readonly embedding: Embedding | undefined;
   readonly #closing: AbortController;
   /** The value is whether the cleanup waits for a leader's work. */
   readonly #cleanups = new Map<Promise<unknown>, boolean>();
   /** The calls of `runWork` in progress. */
   readonly #works = new Set<unknown>();
 
-  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs, calls?: CallTracker) {
+  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs, embedding?: Embedding) {
     this.rpc = rpc;
-    this.calls = calls;
+    this.embedding = embedding;
     this.timeoutMs = timeoutMs;
     this.watcher = new WatchMultiplexer(rpc, { failsOver: true });
     this.#closing = childController(rpc.closed);
@@ -117,7 +132,7 @@ export class Connection {
 
   /** Marks an operation that waits for more than unary calls as in flight. */
   track<T>(operation: Promise<T>): Promise<T> {
-    return this.calls?.track(operation) ?? operation;
+    return this.embedding?.calls.track(operation) ?? operation;
   }
 
   /** Makes `close` wait for `cleanup`, and handles its rejection. */
@@ -144,7 +159,7 @@ export class Connection {
     // A browser cannot identify the caller, but it also has no process that would exit too early.
     const isInWork = currentWork ? this.#works.has(currentWork.getStore()) : this.#works.size > 0;
     this.#closing.abort();
-    if (this.calls !== undefined) void this.beforeClose(this.calls.drain());
+    if (this.embedding !== undefined) void this.beforeClose(this.embedding.calls.drain());
 
     const cleanups = [...this.#cleanups.keys()];
     if (cleanups.length === 0 || !this.rpc.channel.isConnected) return this.rpc.close();

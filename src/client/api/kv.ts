@@ -106,7 +106,7 @@ export class KeyValues {
       throw new TypeError("expected either options.ttlSeconds or options.lease, got both");
     // The put is sent later, and the caller may reuse its arrays.
     const write = { key: new Uint8Array(request.key), value: new Uint8Array(request.value), ttlSeconds };
-    const { header } = await space.connection.track(putExpiring(space, write, space.start(options)));
+    const { header } = await putExpiring(space, write, space.start(options));
     return numberOf(header!.revision);
   }
 

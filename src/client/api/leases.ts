@@ -96,7 +96,7 @@ export async function openSession(
     if (!closing.aborted) return;
     session.orphan();
     // A write that is in flight may depend on the lease, or on its lock.
-    const unused = Promise.allSettled([...users, space.connection.calls?.drain()]);
+    const unused = Promise.allSettled([...users, space.connection.embedding?.calls.drain()]);
     void space.connection.beforeClose(unused.then(release), users.length > 0);
   });
   if (!closing.aborted) return { session, release, users };

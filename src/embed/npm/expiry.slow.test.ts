@@ -78,8 +78,10 @@ describe("a put with a TTL in an embedded store", () => {
   });
 
   it("shares one lease among the puts of a key within a second", slow, async () => {
-    const dataDir = await written(startMs, async (client) => {
-      const put = (value: number) => client.kv.put("k", `${value}`, { ttlSeconds: 600 });
+    const dataDir = await written(startMs, async (client, etcd) => {
+      // The puts of one client would not overlap.
+      const newClient = () => etcd.clientAs({ name: "app", password: "secret" });
+      const put = (value: number) => newClient().kv.put("k", `${value}`, { ttlSeconds: 600 });
       const revisions = await Promise.all(Array.from({ length: 100 }, (_, at) => put(at)));
       assert.equal(new Set(revisions).size, 100);
 
@@ -88,6 +90,34 @@ describe("a put with a TTL in an embedded store", () => {
       assert.equal(await leaseCountOf(client), 1);
     });
     assert.deepEqual(await keysAfterStart(dataDir, startMs + 10 * minuteMs), []);
+  });
+
+  it("applies one client's concurrent puts of a key in order", slow, async () => {
+    await written(startMs, async ({ kv }) => {
+      await kv.put("k", "0", { ttlSeconds: 600 });
+
+      // The first needs a new lease, while the second could share the key's.
+      await Promise.all([kv.put("k", "1", { ttlSeconds: 900 }), kv.put("k", "2", { ttlSeconds: 600 })]);
+      assert.equal((await kv.get("k"))?.value, "2");
+    });
+  });
+
+  it("can be aborted while it waits for an earlier put of its key", slow, async () => {
+    await written(startMs, async ({ kv, raw }) => {
+      const resumed = Promise.withResolvers<void>();
+      const unary = raw.unary.bind(raw);
+      raw.unary = (method, ...rest) => resumed.promise.then(() => unary(method, ...rest));
+
+      const controller = new AbortController();
+      const first = kv.put("k", "1", { ttlSeconds: 600 });
+      const second = kv.put("k", "2", { ttlSeconds: 600, signal: controller.signal });
+      controller.abort();
+      await assert.rejects(second, { name: "AbortError" });
+
+      resumed.resolve();
+      await first;
+      assert.equal((await kv.get("k"))?.value, "1");
+    });
   });
 
   it("revokes the lease that it replaces, and takes none with another TTL", slow, async () => {

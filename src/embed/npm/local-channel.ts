@@ -5,6 +5,7 @@
 
 import { EtcdClient } from "../../client/api/etcd-client.ts";
 import { Hooks } from "../../client/api/hooks.ts";
+import { TimedPuts } from "../../client/api/timed-put.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { ConnectionClosingError } from "../../client/client-error.ts";
 import type { Method } from "../../client/methods/method.ts";
@@ -33,7 +34,7 @@ export interface LocalServer {
 /** Creates a client for a server in this process. */
 export function inProcessClient(server: LocalServer, user: User | undefined): EtcdClient {
   const rpc = new LocalRpcClient(new LocalChannel(server), { user, onRetry: new Hooks({}).onRetry });
-  return new EtcdClient(rpc, undefined, rpc.calls);
+  return new EtcdClient(rpc, undefined, { calls: rpc.calls, timedPuts: new TimedPuts() });
 }
 
 /** Tracks each unary call with all its attempts, because it may have to sign in between two of them. */
@@ -52,7 +53,6 @@ class LocalRpcClient extends RpcClient {
 class LocalChannel implements CallChannel {
   readonly endpoints = ["in-process"];
   readonly connectError = undefined;
-  readonly sharesClock = true;
   latest: CallChannel["latest"];
   readonly #server: LocalServer;
   readonly #calls = new Set<ListenedCall>();
