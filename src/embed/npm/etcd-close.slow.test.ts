@@ -84,6 +84,17 @@ describe("Etcd.close", () => {
     });
   });
 
+  it("rejects the calls of a client that is created during or after the close", slow, async () => {
+    const etcd = await Etcd.start({ memory: true, listenClientUrls: [] });
+    const user = { name: "app", password: "secret" };
+
+    const closing = etcd.close();
+    await assert.rejects(etcd.clientAs(user).kv.put("late", "1"), closed);
+
+    await closing;
+    await assert.rejects(etcd.clientAs(user).kv.get("late"), closed);
+  });
+
   it("ends watches and waits for a lock without waiting for the grace period", slow, async () => {
     const etcd = await Etcd.start({ memory: true, listenClientUrls: [] });
     const { client } = etcd;

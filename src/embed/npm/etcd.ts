@@ -114,6 +114,8 @@ export class Etcd implements AsyncDisposable {
     const client = inProcessClient(this.#server, user);
     this.#userClients.add(client);
     client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
+    // `close` has missed this client, whose retries would keep the process alive.
+    if (this.#closed !== undefined) void client.close();
     return client;
   }
 
