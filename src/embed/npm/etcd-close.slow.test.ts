@@ -77,8 +77,11 @@ describe("Etcd.close", () => {
     await withFakeTimers(async (clock) => {
       const put = etcd.clientAs(user).kv.put("a", "1");
       const closing = etcd.close();
-      // The client waits 25 ms before its second attempt.
-      for (let passedMs = 0; passedMs < shutdownGraceMs / 2; passedMs += 10) await clock.advance(10);
+
+      // The client waits about 25 ms before its second attempt.
+      while (clock.untilNextTimerMs > 30) await nextIteration();
+      await clock.advance(30);
+
       assert.equal(await put, 2);
       await closing;
     });

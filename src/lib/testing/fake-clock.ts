@@ -48,6 +48,11 @@ export class FakeClock implements Clock {
     return this.#timers.length;
   }
 
+  /** Infinite without a timer. */
+  get untilNextTimerMs(): number {
+    return Math.min(...this.#timers.map(({ atMs }) => atMs - this.#nowMs));
+  }
+
   /** Runs one event-loop iteration. */
   runIteration(): void {
     const callbacks = this.#callbacks;
