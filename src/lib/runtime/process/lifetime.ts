@@ -42,11 +42,14 @@ function updateTimer(): void {
 
 /**
  * Calls `listener` when the process is about to end by itself, after the application's `beforeExit` handlers
- * have finished their work. The listener may hold the process, and must remove itself with the returned
- * function. It is not called after `process.exit`, a signal or an uncaught error, nor in a worker thread on
- * Deno, which has no such event.
+ * have finished their work. The listener may hold the process, and must remove itself by calling the
+ * returned function once. It is not called after `process.exit`, a signal or an uncaught error, nor in a
+ * worker thread on Deno, which has no such event.
  */
 export function beforeProcessEnds(listener: () => void): () => void {
+  // `bun --hot` emits the event whenever the process is idle, and then keeps it for the next reload.
+  if (process.execArgv.includes("--hot")) return holdProcess();
+
   // All share one handler, because runtimes warn about more than ten.
   if (endListeners.size === 0) process.on("beforeExit", onBeforeExit);
   endListeners.add(listener);
