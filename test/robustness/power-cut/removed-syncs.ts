@@ -155,6 +155,7 @@ export const syncSites: readonly SyncSite[] = [
     name: "restore-published",
     file: "server/datadir/staging.ts",
     code: "«nodeDisk.syncDir(dataDir)»",
+    below: "async #publishMember",
     neededIn: "ext4/restore",
   },
 
