@@ -19,7 +19,7 @@ import type { ExpiringWrite, Keyspace, Written } from "./keyspace.ts";
 const leaseTarget = 4;
 
 export class TimedPuts {
-  /** Concurrent puts of a key would compete for one lease ID. Those that try again would overwrite later ones. */
+  /** Concurrent puts of a key would compete for one lease ID, and a retry would overwrite a later put. */
   readonly #queue = new CallQueue(1);
 
   /** @see putExpiring */
