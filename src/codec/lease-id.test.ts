@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { expiryMsOf, isInPayloadRange, isLeaseOf, LeaseKind, leaseIdOf, timedPayloadOf } from "./lease-id.ts";
+import {
+  expiryMsOf,
+  isInPayloadRange,
+  isLeaseOf,
+  isLeaseOfOwner,
+  LeaseKind,
+  leaseIdOf,
+  ownerLeaseIdOf,
+  timedPayloadOf,
+} from "./lease-id.ts";
 
 const key = Uint8Array.of(0x61);
 
@@ -18,6 +27,19 @@ describe("the layout of lease IDs", () => {
     assert.equal(isLeaseOf(LeaseKind.timedKey, Uint8Array.of(0x62), id), false);
     for (let bit = 0n; bit < 63n; bit++)
       assert.equal(isLeaseOf(LeaseKind.timedKey, key, id ^ (1n << bit)), false);
+  });
+
+  it("recognizes the leases of an owner, also after its count has wrapped around", () => {
+    const isOwn = isLeaseOfOwner(key);
+    for (const count of [0, 1, 2 ** 20 - 1, 2 ** 20, 2 ** 40]) {
+      const id = ownerLeaseIdOf(key, count);
+      assert.equal(isOwn(id), true);
+      assert.equal(isLeaseOfOwner(Uint8Array.of(0x62))(id), false);
+      assert.ok(id > 0n && expiryMsOf(id) > Date.UTC(2059, 0));
+    }
+
+    // The checksum alone does not suffice.
+    assert.equal(isOwn(leaseIdOf(LeaseKind.owner, key, 1)), false);
   });
 
   it("rounds a time of expiry up", () => {

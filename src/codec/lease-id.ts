@@ -18,6 +18,8 @@ export const LeaseKind = {
   key: 0x811c9dc5,
   /** The same, but the payload is the key's time of expiry: see `timedPayloadOf`. */
   timedKey: 0x5bd1e995,
+  /** A lease that a process of an embedded store renews. The subject is its tag: see `ownerLeaseIdOf`. */
+  owner: 0x27d4eb2f,
 } as const;
 export type LeaseKind = (typeof LeaseKind)[keyof typeof LeaseKind];
 
@@ -51,3 +53,25 @@ export function isInPayloadRange(wallMs: number): boolean {
 
 /** Returns the Unix time in milliseconds at which a lease expires, provided that its kind is `timedKey`. */
 export const expiryMsOf = (id: bigint): number => epochMs + payloadOf(id) * 1000;
+
+/** The low bits of an owner's payload count its leases, and wrap around. */
+const ownerCountBits = 20;
+
+/**
+ * Returns the ID of an owner's lease number `count`. Every lease is tested against every owner that ends, so
+ * the payload's upper 11 bits also depend on the tag. An ordinary ID then passes with a probability of 2^-43.
+ * The highest is always set, which excludes the times of expiry until 2059.
+ */
+export function ownerLeaseIdOf(tag: Uint8Array, count: number): LeaseId {
+  const payload = (ownerPrefixOf(tag) << ownerCountBits) | (count % 2 ** ownerCountBits);
+  return leaseIdOf(LeaseKind.owner, tag, payload);
+}
+
+/** Returns a test for the IDs of `ownerLeaseIdOf`. */
+export function isLeaseOfOwner(tag: Uint8Array): (id: bigint) => boolean {
+  const prefix = ownerPrefixOf(tag);
+  return (id) => payloadOf(id) >>> ownerCountBits === prefix && isLeaseOf(LeaseKind.owner, tag, id);
+}
+
+const ownerPrefixOf = (tag: Uint8Array): number =>
+  0x400 | (Number(BigInt.asUintN(32, leaseIdOf(LeaseKind.owner, tag, 0))) >>> 22);

@@ -74,6 +74,7 @@ export class LeaseManager {
   readonly #clock: LeaseClock;
   readonly #expiryTimes: ExpiryTimes | undefined;
   #nextPollMs = 0;
+  #isStopped = false;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
   readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
   #revocationWaiterCount = 0;
@@ -133,6 +134,28 @@ export class LeaseManager {
 
     const revoked = this.#expiryTimes.findExpired().then((ids) => this.#revokeAll(ids));
     await waitAtMost(this.#options.clock, startWaitMsMax, revoked);
+  }
+
+  /** Resolves with the leases whose IDs pass `test`. Never settles if the server stops first. */
+  find(test: (id: LeaseId) => boolean): Promise<LeaseId[]> {
+    const { lessor, scheduler } = this.#options;
+    return new Promise((resolve, reject) => {
+      scheduler.run(
+        lessor.find(({ id }) => test(id)),
+        resolve,
+        reject,
+        () => this.#isStopped,
+      );
+    });
+  }
+
+  /**
+   * Lets leases expire now, and resolves when they are revoked or a revocation has failed. Only the sole
+   * voter may call it.
+   */
+  expire(ids: readonly LeaseId[]): Promise<void> {
+    for (const id of ids) this.#options.lessor.shorten(id, this.nowMs());
+    return this.#revokeAll(ids);
   }
 
   /** Stops at the first failure. The lessor returns the remaining leases as usual. */
@@ -215,6 +238,7 @@ export class LeaseManager {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#expiryTimes?.stop();
     const error = errors.stopped();
     for (const { done } of this.#takeWaiters()) done(error, 0);

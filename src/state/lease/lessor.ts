@@ -99,6 +99,19 @@ export class Lessor {
     return this.#leases.keys();
   }
 
+  /** Returns the IDs of the leases that pass `test`, in no particular order. */
+  *find(test: (lease: Readonly<Lease>) => boolean): Steps<LeaseId[]> {
+    const ids: LeaseId[] = [];
+    let count = 0;
+    for (const lease of this.#leases.values()) {
+      if (test(lease)) ids.push(lease.id);
+
+      count++;
+      if (count % leasesPerStep === 0) yield;
+    }
+    return ids;
+  }
+
   /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
   *list(): Steps<LeaseId[]> {
     const primary = this.#primary;
@@ -116,16 +129,8 @@ export class Lessor {
   }
 
   /** Returns the IDs of the leases that have a checkpointed remaining TTL. */
-  *listCheckpointed(): Steps<LeaseId[]> {
-    const ids: LeaseId[] = [];
-    let count = 0;
-    for (const { id, remainingTtlSeconds } of this.#leases.values()) {
-      if (remainingTtlSeconds > 0) ids.push(id);
-
-      count++;
-      if (count % leasesPerStep === 0) yield;
-    }
-    return ids;
+  listCheckpointed(): Steps<LeaseId[]> {
+    return this.find(({ remainingTtlSeconds }) => remainingTtlSeconds > 0);
   }
 
   /** Returns undefined if the lease does not exist. */
