@@ -113,7 +113,7 @@ describe("lockDir", () => {
     for (const name of readdirSync(dir)) readFileSync(join(dir, name));
 
     assert.match(await tryInAnotherProcess(dir), /^error: DirInUseError: /);
-    await assert.rejects(lockDir(dir), /in this process.*globalThis\.etcd \?\?= Etcd\.start/);
+    await assert.rejects(lockDir(dir), /in this process: close that server first$/);
     assert.equal(await tryInAnotherProcess(copy), "locked");
 
     lock.release();

@@ -34,9 +34,9 @@ export interface DirLock {
 export class DirInUseError extends Error {
   readonly dir: string;
 
-  /** `pid` is that of the holder, if it is known. */
-  constructor(dir: string, pid?: number) {
-    super(`the directory ${dir} is in use by another server${holderAndRemedy(pid)}`);
+  /** `pid` is that of the holder, if it is known. `explanation` replaces the advice to stop it. */
+  constructor(dir: string, pid?: number, explanation?: string) {
+    super(`the directory ${dir} is in use by another server${holderAndRemedy(pid, explanation)}`);
     this.name = "DirInUseError";
     this.dir = dir;
   }
@@ -45,13 +45,11 @@ export class DirInUseError extends Error {
 /** It is unknown whether the directory is in use. */
 export class LockFailedError extends Error {}
 
-function holderAndRemedy(pid: number | undefined): string {
-  if (pid === undefined) return ": stop that server first";
-  if (pid !== process.pid) return `: stop that server first (process ${pid})`;
-  return (
-    " in this process: close that server first. With hot reload, keep one server: " +
-    "`export const store = () => (globalThis.etcd ??= Etcd.start({ dataDir }))`"
-  );
+function holderAndRemedy(pid: number | undefined, explanation: string | undefined): string {
+  if (pid === process.pid) return ` in this process: ${explanation ?? "close that server first"}`;
+
+  const remedy = explanation ?? "stop that server first";
+  return pid === undefined ? `: ${remedy}` : `: ${remedy} (process ${pid})`;
 }
 
 /**

@@ -3,7 +3,7 @@
  * directory's owner, so that the service can still access them. If chown is not permitted, they remain owned
  * by root.
  */
-import { fchownSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
+import { fchownSync, lchownSync, lstatSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../../disk.ts";
 import { nodeDisk } from "../disk/disk.ts";
@@ -46,6 +46,20 @@ export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
   for (let created = resolve(dir); created !== existing; created = dirname(created)) {
     chownTreeToDirOwner(existing, created, { recursive: false });
   }
+}
+
+/**
+ * Creates a private directory unless it exists, and transfers it to the owner of its parent. A power failure
+ * may undo that, so it suits only files that describe running processes.
+ */
+export function makeUnsyncedDir(dir: string): void {
+  try {
+    mkdirSync(dir, { mode: 0o700 });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EEXIST") return;
+    throw error;
+  }
+  chownTreeToDirOwner(dirname(dir), dir, { recursive: false });
 }
 
 /** Returns a `Disk` that transfers each file it creates to the owner of `dir`. */

@@ -71,8 +71,64 @@ export function secondLockHolder(lockFile: string): number | undefined {
   if (!(pid > 0)) return undefined;
 
   if (process.platform === "linux") return confirmedByProc(pid, lockFile);
-  if (process.platform === "darwin") return hasFlock(holderFile) ? pid : undefined;
+  if (process.platform === "darwin") return flockErrorOf(holderFile) === "EAGAIN" ? pid : undefined;
   return pid === process.pid ? pid : undefined;
+}
+
+/**
+ * Returns the ID of the process that holds either lock, if the system reveals it. It reads the locks of all
+ * processes, so call it only for an error message.
+ */
+export function findLockHolder(lockFile: string): number | undefined {
+  const inode = unlessError(() => statSync(lockFile, { bigint: true }).ino);
+  const locks = process.platform === "linux" ? unlessError(() => readFileSync("/proc/locks", "utf8")) : "";
+  const candidates = [...(locks ?? "").matchAll(new RegExp(`WRITE (\\d+) \\w+:\\w+:${inode} `, "g"))];
+
+  const confirmed = candidates.map(([, pid]) => confirmedByProc(Number(pid), lockFile));
+  return secondLockHolder(lockFile) ?? confirmed.find((pid) => pid !== undefined);
+}
+
+/** A process, in a form that stays meaningful in other containers. */
+export interface ProcessName {
+  readonly pid: number;
+  /** The inode number of its PID namespace. 0 if that is unknown, and on other systems than Linux. */
+  readonly namespace: number;
+}
+
+export function ownProcessName(): ProcessName {
+  const link = process.platform === "linux" ? unlessError(() => readlinkSync("/proc/self/ns/pid")) : "";
+  return { pid: process.pid, namespace: Number(link?.match(/\d+/)?.[0] ?? 0) };
+}
+
+/**
+ * Whether the kernel confirms that `taker`, which took the second lock, no longer has it. Unlike
+ * `secondLockHolder`, this takes a check that fails for a lock that is still held. The caller must not have
+ * the lock file open.
+ */
+export function isSecondLockReleased(lockFile: string, taker: ProcessName): boolean {
+  if (process.platform === "win32") return true;
+  if (process.platform === "darwin") return flockErrorOf(holderFileOf(lockFile)) === undefined;
+
+  const { pid, namespace } = taker;
+  const isVisible = namespace !== 0 && namespace === ownProcessName().namespace;
+  if (!isVisible) return false;
+
+  // /proc may hide a process that exists.
+  if (errorCodeOf(() => process.kill(pid, 0)) === "ESRCH") return true;
+  if (processIdOf("self") !== process.pid) return false;
+
+  // Only root can list the descriptors of a zombie, which has none.
+  const isZombie = /^State:\s*Z/m.test(statusOf(pid) ?? "");
+  return isZombie || hasOpenForWriting(pid, lockFile) === false;
+}
+
+function errorCodeOf(action: () => void): string | undefined {
+  try {
+    action();
+    return undefined;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code ?? "unknown";
+  }
 }
 
 function confirmedByProc(pid: number, lockFile: string): number | undefined {
@@ -84,18 +140,18 @@ function confirmedByProc(pid: number, lockFile: string): number | undefined {
   return pid === processIdOf("self") ? process.pid : pid;
 }
 
+const statusOf = (entry: number | "self"): string | undefined =>
+  unlessError(() => readFileSync(`/proc/${entry}/status`, "utf8"));
+
 /** Returns the ID of the process that an entry of /proc belongs to. */
 function processIdOf(entry: number | "self"): number | undefined {
-  const status = unlessError(() => readFileSync(`/proc/${entry}/status`, "utf8"));
-  const id = status?.match(/^Tgid:\s*(\d+)$/m)?.[1];
+  const id = statusOf(entry)?.match(/^Tgid:\s*(\d+)$/m)?.[1];
   return id === undefined ? undefined : Number(id);
 }
 
-function hasOpenForWriting(pid: number, path: string): boolean {
+/** Undefined if the descriptors cannot be examined, or if the process has a file that `path` has replaced. */
+function hasOpenForWriting(pid: number, path: string): boolean | undefined {
   const isMatch = (link: string) => {
-    // `stat` could block on an unrelated file, for example on NFS.
-    if (basename(readlinkSync(link)) !== basename(path)) return false;
-
     // The mode of the link is the access mode of its descriptor.
     const isWritable = (lstatSync(link).mode & constants.S_IWUSR) !== 0;
     const opened = statSync(link, { bigint: true });
@@ -104,15 +160,25 @@ function hasOpenForWriting(pid: number, path: string): boolean {
   };
 
   const dir = `/proc/${pid}/fd`;
-  const descriptors = unlessError(() => readdirSync(dir)) ?? [];
-  return descriptors.some((name) => unlessError(() => isMatch(join(dir, name))));
+  const descriptors = unlessError(() => readdirSync(dir));
+  if (descriptors === undefined) return undefined;
+
+  const deletedName = `/${basename(dirname(path))}/${basename(path)} (deleted)`;
+  let isComplete = true;
+  for (const name of descriptors) {
+    try {
+      const link = join(dir, name);
+      const target = readlinkSync(link);
+      if (target.endsWith(deletedName)) isComplete = false;
+      // `stat` could block on an unrelated file, for example on NFS.
+      if (basename(target) === basename(path) && isMatch(link)) return true;
+    } catch (error) {
+      // The process may have closed the descriptor since it was listed.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") isComplete = false;
+    }
+  }
+  return isComplete ? false : undefined;
 }
 
-function hasFlock(path: string): boolean {
-  try {
-    closeSync(openSync(path, constants.O_RDONLY | lockFlags));
-    return false;
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "EAGAIN";
-  }
-}
+const flockErrorOf = (path: string): string | undefined =>
+  errorCodeOf(() => closeSync(openSync(path, constants.O_RDONLY | lockFlags)));
