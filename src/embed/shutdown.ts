@@ -1,6 +1,9 @@
 /** Stops a member's components, both after a failed start and on request. */
 import { DirReplacedError } from "../lib/runtime/disk/dir-claim.ts";
 
+/** Grace period for in-flight calls when a member stops or its ports close. */
+export const shutdownGraceMs = 500;
+
 /** Stops one component, and gives its in-flight work up to `graceMs` to complete. */
 type StopStep = (graceMs: number) => Promise<void> | void;
 

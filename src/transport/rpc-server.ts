@@ -16,7 +16,12 @@ import { ResponseBlocks, trailersOnly } from "./grpc-server/response-blocks.ts";
 import { defaultFetchLimits, type FetchLimits } from "./http/fetch-limits.ts";
 import { type FetchPlan, Http2Exchange, planFetch } from "./http/http2-exchange.ts";
 import type { FetchService } from "./http/respond.ts";
-import { type ExchangeHost, StandardExchange, unavailable } from "./http/standard-exchange.ts";
+import {
+  type ExchangeHost,
+  StandardExchange,
+  type StandardRequest,
+  unavailable,
+} from "./http/standard-exchange.ts";
 import type { FetchHandler } from "./http.ts";
 import { Http1Server } from "./http1/server/server.ts";
 import { Http2Connection } from "./http2/connection.ts";
@@ -229,10 +234,10 @@ export class RpcServer implements AdmittingServer {
 
   /**
    * Serves a request that another HTTP server has received. Like a connection, it keeps the process alive
-   * until its response has ended.
+   * until its response has ended, unless another process waits for that response.
    * @throws TypeError if its body has been read.
    */
-  async fetch(request: Request): Promise<Response> {
+  async fetch(request: StandardRequest, { holdsProcess = true } = {}): Promise<Response> {
     if (this.#isStopping) return unavailable(errors.stopped().message);
 
     const isAdmitted = this.admission.admit();
@@ -242,13 +247,13 @@ export class RpcServer implements AdmittingServer {
       service: this.#fetchService,
       openPeer: (peer, owner) => this.#openPeer(peer, owner, () => {}),
       onClosed: (closed) => {
-        releaseProcess();
+        releaseProcess?.();
         this.#exchanges.delete(closed);
         this.#onIdle?.();
       },
     };
     const exchange = new StandardExchange(host, request);
-    const releaseProcess = holdProcess();
+    const releaseProcess = holdsProcess ? holdProcess() : undefined;
     this.#exchanges.add(exchange);
     return exchange.respond();
   }

@@ -8,6 +8,7 @@ import { concatBytes, noBytes, prefixEnd } from "../../lib/bytes.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
 import { CallQueue } from "../concurrency/call-queue.ts";
+import type { Grant } from "../concurrency/session.ts";
 import { range } from "../methods/kv.ts";
 import type { Method } from "../methods/method.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
@@ -94,6 +95,10 @@ export interface Embedding {
   readonly calls: CallTracker;
   /** Puts with a TTL, which is a time of expiry. */
   readonly timedPuts: { put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> };
+  /** Grants the leases that the client renews, which end with its process. */
+  sessionGrant(call: RequestOptions): Grant;
+  /** A leader's work may outlast `close`, and no other may start until it ends or its lease expires. */
+  keepLeases(work: () => Promise<unknown>): Promise<void>;
 }
 
 /** What the namespaces of one client have in common. */
@@ -149,7 +154,8 @@ export class Connection {
     currentWork ??= hooks && new hooks.AsyncLocalStorage();
     this.#works.add(work);
     try {
-      await (currentWork ? currentWork.run(work, work) : work());
+      const run = async () => (currentWork ? currentWork.run(work, work) : work());
+      await (this.embedding?.keepLeases(run) ?? run());
     } finally {
       this.#works.delete(work);
     }

@@ -85,7 +85,8 @@ export async function openSession(
   options: CallOptions,
 ): Promise<OwnedSession> {
   const call = space.start(options);
-  const session = await Session.open(space.rpc, ttlSeconds, call).catch((error: unknown) => {
+  const grant = space.connection.embedding?.sessionGrant(call);
+  const session = await Session.open(space.rpc, ttlSeconds, call, grant).catch((error: unknown) => {
     throw space.failure(error, call);
   });
   const { closing } = space.connection;

@@ -1,8 +1,12 @@
 /** A lease that is kept alive for as long as its owner runs. Locks and elections attach their keys to it. */
+import type { LeaseGrantResponse } from "../../codec/gen/plain.ts";
 import { LeaseRenewer } from "../lease-keep-alive.ts";
 import { leaseGrant } from "../methods/lease.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
 import { remainingMs } from "../waiting.ts";
+
+/** Grants a new lease with a TTL in seconds. */
+export type Grant = (ttlSeconds: bigint) => Promise<LeaseGrantResponse>;
 
 export class Session {
   readonly client: RpcClient;
@@ -26,10 +30,15 @@ export class Session {
    * passed, grants another lease. The first one has no keys and expires.
    * @throws ClientError if the grant fails.
    */
-  static async open(client: RpcClient, ttlSeconds: number, options: RequestOptions = {}): Promise<Session> {
+  static async open(
+    client: RpcClient,
+    ttlSeconds: number,
+    options: RequestOptions = {},
+    grant: Grant = (TTL) => client.unary(leaseGrant, { TTL }, options),
+  ): Promise<Session> {
     for (;;) {
       const sentMs = performance.now();
-      const { ID, TTL } = await client.unary(leaseGrant, { TTL: BigInt(ttlSeconds) }, options);
+      const { ID, TTL } = await grant(BigInt(ttlSeconds));
       if (remainingMs(sentMs + Number(TTL) * 500) > 0) return new Session(client, ID, Number(TTL), sentMs);
     }
   }

@@ -118,7 +118,7 @@ export async function importSnapshot(
  * interrupted restore leaves beside `member`.
  */
 async function rejectNonEmpty(dataDir: string): Promise<void> {
-  const ignored = ["lost+found", stagingNames.restore, names.fixtures];
+  const ignored = ["lost+found", stagingNames.restore, names.fixtures, names.processes];
   const isEmpty = await nodeDisk.list(dataDir).then(
     (found) =>
       found.every(

@@ -89,6 +89,11 @@ export class NotAppliedError extends EtcdError {
   constructor({ code, message, reason }: EtcdError) {
     super(code, message, { reason });
   }
+
+  /** Identifies the class to another copy of the package, which `instanceof` cannot. */
+  get isNotApplied(): true {
+    return true;
+  }
 }
 
 /** Whether a thrown value is an `EtcdError` or `ClientError` with one of `reasons`. */

@@ -19,7 +19,6 @@ import { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
 import type { RunningMember } from "../member.ts";
-import { asStartFailure } from "../start-error.ts";
 import { layOut } from "./layout.ts";
 import type { LocalMember } from "./local-member.ts";
 import { MemoryWitness } from "./memory-witness.ts";
@@ -68,6 +67,7 @@ export class EtcdCluster implements AsyncDisposable {
     } catch (error) {
       // Ignore cleanup errors so that the original error is reported.
       await cluster.close().catch(() => {});
+      const { asStartFailure } = await import("../start-failure.ts");
       throw asStartFailure(error, options.signal);
     }
     return cluster;

@@ -1,7 +1,7 @@
 /** The calls of one in-process client that its `close` lets complete. */
 import type { CallTracker } from "../../client/api/keyspace.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { shutdownGraceMs } from "../ports/client-ports.ts";
+import { shutdownGraceMs } from "../shutdown.ts";
 
 export class CallsInFlight implements CallTracker {
   #count = 0;
@@ -28,7 +28,7 @@ export class CallsInFlight implements CallTracker {
     return promise;
   }
 
-  /** An operation of several calls, such as a put with a TTL, starts the next one in the same iteration. */
+  /** An operation of several calls, such as an update, starts the next one in the same iteration. */
   #resolveIfIdle(): void {
     systemClock.nextIteration(() => {
       if (this.#count === 0) this.#drained!.resolve();

@@ -1,45 +1,68 @@
-/** The member behind an `Etcd`. It may restart within the process, and its in-process clients follow it. */
+/**
+ * A member that runs in this thread, and may restart within it. This is the only file of the library's
+ * `Etcd` that loads the server.
+ */
+import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { Config } from "../../config/config.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
+import type { StandardRequest } from "../../transport/http/standard-exchange.ts";
 import type { RunningMember } from "../member.ts";
+import { asStartFailure } from "../start-failure.ts";
 import { type SuperviseOptions, superviseMember } from "../supervise-member.ts";
-import type { LocalServer } from "./local-channel.ts";
+import { MemberCall } from "./member-call.ts";
+import type { CallHead, Role, RoleListener } from "./role.ts";
+import { hasListener } from "./store-settings.ts";
 
-interface EmbeddedOptions extends Pick<SuperviseOptions, "config" | "logger" | "peers"> {
-  readonly signal: AbortSignal | undefined;
-  readonly onFatal: (error: Error) => void;
+export interface EmbeddedOptions extends Pick<SuperviseOptions, "logger" | "peers"> {
+  readonly config: Config;
+  /** Cancels the start. */
+  readonly signal: AbortSignal;
+  /** Whether the start may wait for an operator or for the backup. */
+  readonly mayWait: boolean;
+  readonly listener: Pick<RoleListener, "onChange" | "onFatal">;
 }
 
-export class EmbeddedMember implements LocalServer {
-  routes: GrpcRoutes | undefined;
-  hasEnded = false;
+export class EmbeddedMember implements Role {
+  readonly holderPid = process.pid;
+  readonly hasGuests = false;
+  readonly #listener: EmbeddedOptions["listener"];
   readonly #stopping = new AbortController();
-  readonly #listeners = new Set<() => void>();
   readonly #ready = Promise.withResolvers<void>();
   /** Settles when the member has stopped for good. */
   readonly #ended: Promise<void>;
   /** A listener holds the process also while its port is closed. */
   readonly #listens: boolean;
-  /** Undefined while the member is only waiting for in-process calls, which hold the process themselves. */
+  readonly #calls = new Set<MemberCall>();
+  /** The requests of `fetch` whose responses have not started. */
+  readonly #requests = new Set<Promise<Response>>();
+  /** Those of the current member. Undefined while it restarts, and after it has ended. */
+  #routes: GrpcRoutes | undefined;
+  /** Undefined while the member is only waiting for calls, which hold the process themselves. */
   #releaseProcess: (() => void) | undefined = holdProcess();
   #latest: RunningMember | undefined;
   #failure: Error | undefined;
+  #afterCall: (() => void) | undefined;
 
-  private constructor({ signal, onFatal, ...options }: EmbeddedOptions) {
-    this.#listens = options.peers || hasClientListener(options.config);
+  private constructor({ config, logger, peers, mayWait, listener }: EmbeddedOptions) {
+    this.#listener = listener;
+    this.#listens = peers || hasListener(config);
     const running = superviseMember({
-      ...options,
+      config,
+      logger,
+      peers,
       signal: this.#stopping.signal,
       // After the start, the application would not learn of a wait.
-      mayWait: () => signal !== undefined && this.#latest === undefined,
+      mayWait: () => mayWait && this.#latest === undefined,
       onServing: (member, isReady) => {
         if (isReady) this.#serve(member);
       },
       onClosing: (fatal) => {
         this.#releaseProcess ??= holdProcess();
-        this.routes = undefined;
+        this.#routes = undefined;
         this.#failure = fatal;
+        listener.onChange();
       },
     });
 
@@ -49,7 +72,7 @@ export class EmbeddedMember implements LocalServer {
       this.#failure = error;
       this.#end();
       if (hasCaller) throw error;
-      queueMicrotask(() => onFatal(error));
+      listener.onFatal(error);
     };
     const stopped = () => {
       if (this.#stopping.signal.aborted) this.#end();
@@ -61,21 +84,28 @@ export class EmbeddedMember implements LocalServer {
   /** Resolves when the member is ready. Nothing is left open on failure. @throws as `Etcd.start` does. */
   static async start(options: EmbeddedOptions): Promise<EmbeddedMember> {
     const { signal } = options;
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
 
     const member = new EmbeddedMember(options);
-    const cancel = () => member.#stopping.abort(signal?.reason);
-    signal?.addEventListener("abort", cancel);
-    await Promise.race([member.#ready.promise, member.#ended]).finally(() =>
-      signal?.removeEventListener("abort", cancel),
-    );
+    const cancel = () => member.#stopping.abort(signal.reason);
+    signal.addEventListener("abort", cancel);
+    try {
+      await Promise.race([member.#ready.promise, member.#ended]);
+    } catch (error) {
+      throw asStartFailure(error, signal);
+    } finally {
+      signal.removeEventListener("abort", cancel);
+    }
 
     if (member.#latest === undefined) throw member.#stopping.signal.reason;
     return member;
   }
 
-  /** The member that serves, or has served last. */
-  get latest(): RunningMember {
+  get isServing(): boolean {
+    return this.#routes !== undefined;
+  }
+
+  get member(): RunningMember {
     return this.#latest!;
   }
 
@@ -83,34 +113,47 @@ export class EmbeddedMember implements LocalServer {
     return this.#failure ?? this.#latest?.failure();
   }
 
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+  openNow(head: CallHead, listener: StreamListener): OpenCall | undefined {
+    if (this.#routes === undefined) return undefined;
+
+    const call = new MemberCall(this.#routes, head, listener, this.#onCallFinished);
+    this.#calls.add(call);
+    return call;
   }
 
-  /** During a restart, waits for the next member. A member that has stopped responds with status 503. */
-  async fetch(request: Request): Promise<Response> {
-    const { signal } = request;
-    while (this.routes === undefined && !this.hasEnded && !signal.aborted) await this.#untilChange(signal);
-    return this.latest.fetch(request);
+  readonly #onCallFinished = (call: MemberCall): void => {
+    this.#calls.delete(call);
+    this.#afterCall?.();
+  };
+
+  /** @see RpcServer.fetch */
+  async fetch(request: StandardRequest, { holdsProcess = true } = {}): Promise<Response | undefined> {
+    if (!this.isServing) return undefined;
+
+    const response = this.member.fetch(request, { holdsProcess });
+    this.#requests.add(response);
+    return response.finally(() => this.#requests.delete(response));
   }
 
-  /** Also resolves when `signal` is aborted. */
-  async #untilChange(signal: AbortSignal): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const wake = () => resolve();
-    const unsubscribe = this.onChange(wake);
-    signal.addEventListener("abort", wake);
+  /**
+   * Resolves when every call with a single request has its response. The caller must have stopped new calls.
+   */
+  async untilResponded(): Promise<void> {
+    await Promise.allSettled(this.#requests);
 
-    await promise;
-    unsubscribe();
-    signal.removeEventListener("abort", wake);
+    const awaited = [...this.#calls].filter(({ isDuplex }) => !isDuplex);
+    for (const call of awaited) {
+      while (this.#calls.has(call)) {
+        await new Promise<void>((resolve) => {
+          this.#afterCall = resolve;
+        });
+      }
+    }
   }
 
-  /** Completes in-flight requests and releases all resources. */
   async stop(): Promise<void> {
     // A script may end before the backup writer's first poll.
-    if (this.routes !== undefined) await this.latest.startBackupNow();
+    if (this.isServing) await this.member.startBackupNow();
 
     this.#stopping.abort();
     return this.#ended;
@@ -118,27 +161,26 @@ export class EmbeddedMember implements LocalServer {
 
   #serve(member: RunningMember): void {
     this.#latest = member;
-    this.routes = member.routes;
+    this.#endCalls();
+    this.#routes = member.routes;
     if (!this.#listens) this.#release();
     this.#ready.resolve();
-    this.#notify();
+    this.#listener.onChange();
   }
 
   #end(): void {
-    this.hasEnded = true;
+    this.#routes = undefined;
+    this.#endCalls();
     this.#release();
-    this.#notify();
+  }
+
+  /** As after a lost connection, watches and keep-alives then resume on the next member. */
+  #endCalls(): void {
+    for (const call of [...this.#calls]) call.abort(errors.stopped());
   }
 
   #release(): void {
     this.#releaseProcess?.();
     this.#releaseProcess = undefined;
   }
-
-  #notify(): void {
-    for (const listener of [...this.#listeners]) listener();
-  }
 }
-
-const hasClientListener = ({ listenClientUrls, listenClientHttpUrls, listenMetricsUrls }: Config): boolean =>
-  [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls].length > 0;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { withFakeTimers } from "../../client/testing/fake-timers.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
-import { shutdownGraceMs } from "../ports/client-ports.ts";
+import { shutdownGraceMs } from "../shutdown.ts";
 import { op } from "./client.ts";
 import { Etcd } from "./index.ts";
 import { auth, kv as kvMethods } from "./methods.ts";

@@ -234,9 +234,7 @@ describe("the library", () => {
     assert.deepEqual(printed, ["etclite: onLog has thrown, so log lines are lost: no log file"]);
   });
 
-  it("hides only a new data directory from Git, and names the recipe for hot reload", {
-    timeout,
-  }, async () => {
+  it("hides only a new data directory from Git", { timeout }, async () => {
     const existing = mkdtempSync(join(tmpdir(), "etclite-project-"));
     try {
       await (await Etcd.start({ dataDir: existing })).close();
@@ -245,7 +243,6 @@ describe("the library", () => {
       const dataDir = join(existing, "new");
       await using _ = await Etcd.start({ dataDir });
       assert.equal(readFileSync(join(dataDir, ".gitignore"), "utf8"), "*\n");
-      await assert.rejects(Etcd.start({ dataDir }), /in this process.*globalThis\.etcd/);
     } finally {
       rmSync(existing, { recursive: true });
     }

@@ -8,15 +8,15 @@
 
 import type { EtcdClient } from "../../client/api/etcd-client.ts";
 import type { User } from "../../client/rpc-client.ts";
-import { type Config, ConfigError } from "../../config/config.ts";
-import { libraryConfig, type SettingsInput } from "../../config/from-object.ts";
+import { errors } from "../../codec/errors/table.ts";
+import type { SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
-import { beforeProcessEnds, holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
-import { callbackLogger, printFatal } from "../callback-logger.ts";
-import { asStartFailure } from "../start-error.ts";
-import { EmbeddedMember } from "./embedded-member.ts";
+import { EmbeddedStore, type StoreUser } from "./embedded-store.ts";
 import { inProcessClient } from "./local-channel.ts";
+import { unavailableResponse } from "./role.ts";
+import { anyPort, storeSettingsOf } from "./store-settings.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   /** Keeps all data in memory, so it is lost on close. Set either this or `dataDir`. */
@@ -32,57 +32,61 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
    * member.
    */
   readonly listenPeerUrls?: string | readonly string[];
-  /** Receives each server log line as JSON. Without it, nothing is logged. */
+  /** Receives each server log line as JSON. Without it, and in a guest, nothing is logged. */
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
   /**
-   * Lets `start` wait, as the binary does, for an operator or for an unreachable backup, and cancels that
-   * wait. Without it, `start` rejects with the reason instead.
+   * Lets `start` wait without a limit for a data directory that is in use, and, as the binary does, for an
+   * operator or an unreachable backup. It also cancels that wait. Without it, `start` rejects with the
+   * reason.
    */
   readonly signal?: AbortSignal;
   /**
    * Called when the server has stopped because of an error that it cannot recover from, or was removed from
-   * its cluster. The error is also the `cause` of later call failures. Default: the error is printed with
-   * `console.error`.
+   * its cluster, and when a guest can neither take over nor share the next holder's server. The error is also
+   * the `cause` of later call failures. Default: the error is printed with `console.error`.
    */
   readonly onFatal?: (error: Error) => void;
 }
 
-const anyPort = "http://127.0.0.1:0";
-
-const hasUrl = (urls: string | readonly string[] | undefined): boolean => Boolean(urls?.length);
+/** The store refers to its users weakly. This keeps the callbacks while any part of a client is in use. */
+const storeUsers = new WeakMap<object, StoreUser>();
 
 export class Etcd implements AsyncDisposable {
-  /** An in-process client that bypasses the network. */
+  /** A client that bypasses the network. */
   readonly client: EtcdClient;
-  readonly #server: EmbeddedMember;
+  readonly #store: EmbeddedStore;
+  readonly #user: StoreUser;
   /** Open clients created by `clientAs`. */
   readonly #userClients = new Set<EtcdClient>();
-  readonly #ignoreProcessEnd: () => void;
   #closed: Promise<void> | undefined;
+  /** The store may still serve other instances. */
+  #hasLeftStore = false;
 
-  private constructor(server: EmbeddedMember, onFatal: (error: Error) => void) {
-    this.#server = server;
-    this.client = inProcessClient(this.#server, undefined);
-    this.#ignoreProcessEnd = beforeProcessEnds(() => void this.close().catch(onFatal));
+  private constructor(store: EmbeddedStore, user: StoreUser) {
+    this.#store = store;
+    this.#user = user;
+    this.client = this.#createClient(undefined);
   }
 
   /**
    * Starts a server and resolves when it is ready. Unlike the binary, it compacts by default: it keeps an
    * hour of history, and less if the quota or the disk is nearly full.
+   *
+   * Without listeners or a cluster, all processes and threads of one user that pass the same `dataDir` and
+   * settings share one server. The holder of the directory runs it, and one of its guests takes over when it
+   * ends. If the holder cannot be shared, the start waits up to 15 s for it to end.
    * @throws ConfigError for invalid options, DirInUseError, StartError, or the signal's abort reason.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
     checkRuntimeVersion();
-    const { onLog, logLevel = "info", onFatal = printFatal, signal, ...settings } = options;
-    const config = configOf(settings);
-    const logger = callbackLogger(onLog, logLevel);
-    const peers = hasUrl(options.listenPeerUrls);
-    try {
-      return new Etcd(await EmbeddedMember.start({ config, logger, peers, signal, onFatal }), onFatal);
-    } catch (error) {
-      throw asStartFailure(error, signal);
-    }
+    const { memory, onLog, logLevel = "info", onFatal, signal, ...input } = options;
+    const settings = storeSettingsOf(memory, input);
+    const user = { onLog, logLevel, onFatal };
+
+    const releaseProcess = holdProcess();
+    const store = await EmbeddedStore.open(settings, user, signal).finally(releaseProcess);
+    return new Etcd(store, user);
   }
 
   /**
@@ -90,7 +94,7 @@ export class Etcd implements AsyncDisposable {
    * @throws Error if the server has no client port: see `listenClientUrls`.
    */
   get endpoint(): string {
-    const { endpoint } = this.#server.latest;
+    const endpoint = this.#store.member?.endpoint;
     if (endpoint !== undefined) return endpoint;
     throw new Error(
       `this server has no client port: use etcd.client or etcd.fetch, or set listenClientUrls, such as "${anyPort}"`,
@@ -101,17 +105,20 @@ export class Etcd implements AsyncDisposable {
    * A standard fetch handler for the JSON gateway, gRPC-web, Connect, health checks, metrics and the console,
    * as in `app.mount("/etcd", etcd.fetch)`. It grants whatever the store grants, so put authentication in
    * front of it. It accepts any host name, and pages only from its own origin and those named in `cors`.
-   * A request waits during a recovery, and gets status 503 once the server has stopped.
+   * A request waits during a recovery or a takeover, and gets status 503 once the server has stopped.
    * @throws TypeError if the request's body has been read.
    */
-  readonly fetch = (request: Request): Promise<Response> => this.#server.fetch(request);
+  readonly fetch = (request: Request): Promise<Response> => {
+    if (this.#hasLeftStore) return Promise.resolve(unavailableResponse(errors.stopped.text));
+    return this.#store.fetch(request);
+  };
 
   /**
-   * Returns an in-process client that authenticates as `user`. It is closed with the server unless the caller
+   * Returns a client that authenticates as `user`. It is closed with the server unless the caller
    * closes it first.
    */
   clientAs(user: User): EtcdClient {
-    const client = inProcessClient(this.#server, user);
+    const client = this.#createClient(user);
     this.#userClients.add(client);
     client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
     // `close` has missed this client, whose retries would keep the process alive.
@@ -119,14 +126,28 @@ export class Etcd implements AsyncDisposable {
     return client;
   }
 
-  /** Returns the metrics in the Prometheus text format. */
+  #createClient(user: User | undefined): EtcdClient {
+    const client = inProcessClient(this.#store, user);
+    storeUsers.set(client.raw, this.#user);
+    return client;
+  }
+
+  /**
+   * Returns the metrics in the Prometheus text format.
+   * @throws Error in a guest, which must request `/metrics` from `fetch` instead.
+   */
   metrics(): string {
-    return this.#server.latest.metrics.expose();
+    const { member } = this.#store;
+    if (member !== undefined) return member.metrics.expose();
+    throw new Error(
+      'the server runs in another process or thread: use `await etcd.fetch(new Request("http://localhost/metrics"))`',
+    );
   }
 
   /**
    * Stops the server and releases all resources. Calls that have begun get 500 ms to complete, and new ones
    * are rejected. Watches end, waits for a lock are canceled, and held locks and leases are released.
+   * A holder first serves its guests for up to 1 s more, and fails none of their calls.
    * Idempotent. The server also closes when its process ends by itself: without a port, only its calls and
    * what the application holds, such as a watch or a lock, keep the process alive.
    */
@@ -136,11 +157,11 @@ export class Etcd implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    this.#ignoreProcessEnd();
     const releaseProcess = holdProcess();
     try {
       await Promise.all([this.client, ...this.#userClients].map((client) => client.close()));
-      await this.#server.stop();
+      this.#hasLeftStore = true;
+      await this.#store.leave(this.#user);
     } finally {
       releaseProcess();
     }
@@ -149,46 +170,4 @@ export class Etcd implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
-}
-
-function configOf({
-  memory,
-  ...settings
-}: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal" | "signal">): Config {
-  checkStorage(memory, settings.dataDir);
-  if (settings.sharedLog) {
-    throw new ConfigError(
-      "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",
-    );
-  }
-
-  const needsPort = memory === true || hasUrl(settings.listenPeerUrls);
-  const urls = settings.listenClientUrls ?? (needsPort ? anyPort : []);
-  const isLoopbackOnly = !hasUrl(settings.listenClientUrls) && !hasUrl(settings.listenClientHttpUrls);
-  // Bootstrap and recovery take a member without a client URL for one that has never served.
-  const advertised = urls.length > 0 ? urls : anyPort;
-
-  const hasRetention = (settings.autoCompactionRetention ?? settings.autoCompactionMode) !== undefined;
-  const withDefaults = {
-    ...(memory === true ? { storageBackend: "memory" as const } : {}),
-    ...settings,
-    // No operator compacts the store of an application.
-    ...(hasRetention ? {} : { autoCompactionRetention: "1h" }),
-    autoCompactionNearQuota: settings.autoCompactionNearQuota ?? true,
-    listenClientUrls: urls,
-    advertiseClientUrls: settings.advertiseClientUrls ?? advertised,
-  };
-  return libraryConfig(withDefaults, { isLoopbackOnly });
-}
-
-function checkStorage(memory: boolean | undefined, dataDir: string | undefined): void {
-  if (memory !== true && dataDir === undefined) {
-    throw new ConfigError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
-  }
-  if (memory === true && dataDir !== undefined) {
-    throw new ConfigError(
-      "memory and dataDir cannot both be set: remove memory to keep the data, or else dataDir",
-    );
-  }
-  if (dataDir === "") throw new ConfigError('dataDir is "", but must be the path of a directory');
 }

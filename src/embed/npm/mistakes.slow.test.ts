@@ -27,6 +27,7 @@ describe("a start of the library", () => {
     const dataDir = newDataDir();
     await using etcd = await Etcd.start({ dataDir, listenClientUrls: "http://127.0.0.1:0" });
     await assert.rejects(Etcd.start({ dataDir }), DirInUseError);
+    await assert.rejects(Etcd.start({ dataDir }), /in this process.*globalThis\.etcd/);
 
     const start = Etcd.start({ memory: true, listenClientUrls: etcd.endpoint });
     await assertStartError(start, { reason: "other", code: "EADDRINUSE" });

@@ -8,9 +8,8 @@ import { type AbsenceReason, absenceFault } from "../../server/members/absence.t
 import { parseListenUrl } from "../../transport/listen/listen-url.ts";
 import type { Listener } from "../../transport/listen/listener.ts";
 import type { ListenSettings, RpcServer } from "../../transport/rpc-server.ts";
+import { shutdownGraceMs } from "../shutdown.ts";
 
-/** Grace period for in-flight calls when the ports close. */
-export const shutdownGraceMs = 500;
 const bindRetryMs = 1000;
 
 interface ListenerGroup {

@@ -45,7 +45,7 @@ export interface Ports {
   readonly clients: RpcServer;
   readonly clientPorts: Pick<ClientPorts, "numbers" | "isOpen" | "setAbsence">;
   /** Serves a request without a port, under the same admission policy. */
-  fetch(request: Request): Promise<Response>;
+  readonly fetch: RpcServer["fetch"];
   /** Stops accepting connections and gives in-flight requests `graceMs` to complete. */
   stop(graceMs: number): Promise<void>;
 }
@@ -138,7 +138,7 @@ export async function openPorts(
   }
 
   clientPorts.setAbsence(absence);
-  return { clients, clientPorts, fetch: (request) => mounted.fetch(request), stop };
+  return { clients, clientPorts, fetch: (request, options) => mounted.fetch(request, options), stop };
 }
 
 /** Creates the policy that the client and metrics listeners share. */

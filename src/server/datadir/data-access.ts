@@ -1,11 +1,32 @@
 /** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
 import { access, constants, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { makeDir } from "../../lib/runtime/disk/disk.ts";
 import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
+import { requireDisks } from "../../lib/runtime/files/mounts.ts";
+import { dirsOf, mountableDirsOf, names } from "./layout.ts";
 
 /** Owner-only access, as in etcd. */
 const dirMode = 0o700;
+
+/**
+ * Creates the data directory if it does not exist.
+ * @throws MissingDiskError, or as `ensureAccessibleDir` does.
+ */
+export async function ensureDataDir(config: Config, logger: Logger): Promise<void> {
+  const dirs = dirsOf(config);
+  await requireDisks(mountableDirsOf(dirs));
+
+  const isCreated = await ensureAccessibleDir("data", dirs.dataDir, logger);
+  if (isCreated && config.library !== undefined) await hideFromGit(dirs.dataDir);
+}
+
+/** Also stops the build tools that read every file of a project. The server does not need this file. */
+const hideFromGit = (dir: string): Promise<void> =>
+  writeFile(join(dir, names.gitIgnore), "*\n").catch(() => {});
 
 /**
  * Creates the directory if it does not exist, and returns whether it did so.

@@ -69,6 +69,7 @@ export const names = {
   >),
   fixtures: "fixtures",
   gitIgnore: ".gitignore",
+  processes: "processes",
   rootPassword: "root-password",
 };
 

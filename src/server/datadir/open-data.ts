@@ -8,13 +8,12 @@ import { writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import { rm, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import type { DirClaim } from "../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
-import { requireDisks } from "../../lib/runtime/files/mounts.ts";
 import { temporaryPath } from "../../lib/runtime/files/temporary-path.ts";
 import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
@@ -25,20 +24,12 @@ import { openBackend } from "../../storage/backend/open.ts";
 import { MemoryWal } from "../../storage/wal/memory-wal.ts";
 import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
-import { ensureAccessibleDir } from "./data-access.ts";
+import { ensureAccessibleDir, ensureDataDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
-import {
-  type DataPaths,
-  dirsOf,
-  type MemberDirs,
-  memberDirOf,
-  mountableDirsOf,
-  names,
-  storesDirIn,
-} from "./layout.ts";
+import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names, storesDirIn } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
@@ -285,19 +276,14 @@ interface LockedDir extends DirLock {
 async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   const dirs = dirsOf(config);
   const member = memberDirOf(dirs.dataDir);
-  await requireDisks(mountableDirsOf(dirs));
-
-  const isEmbedded = config.library !== undefined;
-  const isCreated = await ensureAccessibleDir("data", dirs.dataDir, logger);
-  if (isEmbedded && isCreated) await hideFromGit(dirs.dataDir);
-
+  await ensureDataDir(config, logger);
   await finishPublishedOperation(dirs.dataDir);
 
   // The operation could not be repeated after `member` has been created or locked.
   await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
 
-  const lock = await lockDir(member, { isEmbedded });
+  const lock = await lockDir(member, { isEmbedded: config.library !== undefined });
   const claim = claimDirs(dirs);
   let walLock: DirLock | undefined;
   const release = () => {
@@ -338,10 +324,6 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     throw error;
   }
 }
-
-/** Also stops the build tools that read every file of a project. The server does not need this file. */
-const hideFromGit = (dir: string): Promise<void> =>
-  writeFile(join(dir, names.gitIgnore), "*\n").catch(() => {});
 
 /**
  * With `auto`, a member writes its bootstrap record there before it has a database, also if it has lost one.

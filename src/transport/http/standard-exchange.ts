@@ -6,6 +6,12 @@ import { BodyQueue, type BodySource } from "./body-queue.ts";
 import { IncomingRequest } from "./incoming-request.ts";
 import { badRequest, bodyTooLarge, type FetchService, type ResponseSink, runHandler } from "./respond.ts";
 
+/** The parts of a `Request` that are used. */
+export interface StandardRequest extends Pick<Request, "method" | "url" | "signal"> {
+  readonly headers: Iterable<readonly [name: string, value: string]>;
+  readonly body: ReadableStream<Uint8Array> | null;
+}
+
 export interface ExchangeHost {
   readonly service: FetchService;
   openPeer(peer: Peer, owner: AccountOwner): Peer & { readonly account: Account };
@@ -20,7 +26,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
   isClosed = false;
   readonly #host: ExchangeHost;
   /** Stays referenced, because on Node the signal of a collected `Request` no longer fires. */
-  readonly #source: Request;
+  readonly #source: StandardRequest;
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
   readonly #request: IncomingRequest;
   readonly #peer: Peer & { readonly account: Account };
@@ -34,7 +40,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
   #writable: (() => void) | undefined;
 
   /** @throws TypeError if the body of `source` has been read. */
-  constructor(host: ExchangeHost, source: Request) {
+  constructor(host: ExchangeHost, source: StandardRequest) {
     const url = new URL(source.url);
     this.#host = host;
     this.#source = source;
@@ -223,7 +229,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
 /** Clients of gRPC-web and Connect derive Unavailable from this status. */
 export const unavailable = (message: string): Response => new Response(`${message}\n`, { status: 503 });
 
-function headOf(request: Request, { protocol, host, pathname, search }: URL): HttpRequestHead {
+function headOf(request: StandardRequest, { protocol, host, pathname, search }: URL): HttpRequestHead {
   const headers = new HeaderMap(request.headers);
   if (!headers.has("host")) headers.set("host", host);
 

@@ -4,7 +4,8 @@ import { BackupTargetError } from "../backup/target.ts";
 import { MissingDiskError } from "../lib/runtime/files/mounts.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { BackendCorruptError, BackendFormatError, BackendIoError } from "../storage/backend/errors.ts";
-import { asStartFailure, type StartError } from "./start-error.ts";
+import type { StartError } from "./start-error.ts";
+import { asStartFailure } from "./start-failure.ts";
 
 describe("asStartFailure", () => {
   const causes = [
