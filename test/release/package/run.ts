@@ -24,6 +24,7 @@ import { checkMounted } from "./mounted.ts";
 import { checkReadme } from "./readme.ts";
 import { checkDevelopmentTools, checkRuntimeFlags } from "./reload.ts";
 import { checkService } from "./service.ts";
+import { checkSharing } from "./sharing.ts";
 
 const { values: options } = parseArgs({
   options: { quick: { type: "boolean" }, only: { type: "string" }, help: { type: "boolean", short: "h" } },
@@ -226,6 +227,7 @@ await checkService(report);
 await checkMounted(report);
 await checkFrameworks(report);
 await checkDevelopmentTools(report);
+await checkSharing(report);
 
 await report.check("the type declarations compile", async () => {
   // A TypeScript project provides @types/node itself.

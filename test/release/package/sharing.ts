@@ -1,0 +1,246 @@
+/**
+ * Several processes share an embedded store while they are started, closed, killed and stopped at random. All
+ * append to one file, whose order of lines is the clock of the history.
+ */
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { randomSeed } from "../../../src/lib/testing/random-seed.ts";
+import { killOnExit } from "../../framework/exec.ts";
+import { projectWith } from "../../framework/npm-package.ts";
+import { Random } from "../../framework/random.ts";
+import type { Report } from "../../framework/report.ts";
+import { deno, fetchBinary, node } from "../../framework/runtimes.ts";
+import { write } from "./reload.ts";
+import { checkHistory, type Line } from "./sharing-history.ts";
+
+const processCount = 4;
+const faultCount = 16;
+const timeoutMs = 900_000;
+
+/** No lease expires during a run, so only the end of its process can free a leadership. */
+const application = `import { openSync, writeSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { compare, Etcd, op } from "etclite";
+
+const name = process.argv[2];
+const history = openSync("history", "a");
+const record = (type, fields) => writeSync(history, JSON.stringify({ type, name, ...fields }) + "\\n");
+const fail = (error) => record("error", { text: error.stack });
+
+const etcd = await Etcd.start({ dataDir: "app.etcd", signal: new AbortController().signal, onFatal: fail });
+const { client } = etcd;
+const { kv } = client;
+const unlimited = { timeoutMs: Infinity };
+let isRunning = true;
+
+async function perform(key, { kind, value, expected }) {
+  if (kind === "put") return { kind, revision: await kv.put(key, value, unlimited) };
+  if (kind === "get") {
+    const found = await kv.get(key, unlimited);
+    return { kind, seen: found && { value: found.value, version: found.version } };
+  }
+  const condition = expected ? compare.value(key, "=", expected) : compare.version(key, "=", 0);
+  const { succeeded } = await kv.txn().if(condition).then(op.put(key, value)).commit(unlimited);
+  return { kind, succeeded };
+}
+
+async function call(caller) {
+  let expected;
+  for (let count = 0; isRunning; count++) {
+    // A new key every second keeps the histories short enough to check.
+    const key = "k/" + Math.floor(Date.now() / 1000);
+    const operation = { kind: ["put", "get", "cas"][count % 3], value: [name, caller, count].join(), expected };
+    record("begin", { caller, key, op: operation });
+    try {
+      const result = await perform(key, operation);
+      record("end", { caller, result });
+      expected = result.seen?.value;
+    } catch (error) {
+      if (error.name === "OutcomeUnknownError") record("unknown", { caller });
+      else fail(error);
+    }
+    await sleep(count % 20);
+  }
+}
+
+async function watch() {
+  for await (const { kv } of await client.watch("", { prefix: true, ...unlimited })) {
+    record("event", { revision: kv.modRevision, key: kv.key, value: kv.value });
+  }
+}
+
+async function lead(term) {
+  record("elected");
+  await term.lost;
+  if (isRunning) fail(term.signal.reason);
+  record("resigned");
+}
+
+const callers = Promise.all([0, 1, 2].map(call));
+watch().catch((error) => isRunning && fail(error));
+client.election("leader").lead(name, lead, { ttlSeconds: 3000 }).catch(fail);
+
+process.stdin.resume().on("end", async () => {
+  isRunning = false;
+  await callers;
+  await etcd.close();
+});
+`;
+
+export async function checkSharing(report: Report): Promise<void> {
+  const runtimes = {
+    Node: [await fetchBinary(node)],
+    Bun: [process.execPath],
+    Deno: [await fetchBinary(deno), "run", "-A"],
+  };
+  const variants = [
+    ...Object.entries(runtimes).map(([name, command]) => [name, [command]] as const),
+    ["mixed runtimes", Object.values(runtimes)] as const,
+  ];
+
+  for (const [name, commands] of variants) {
+    const seed = randomSeed();
+    const run = () => new Run(commands, seed).complete();
+    await report.check(`sharing: random faults on ${name} (SEED=${seed})`, run, timeoutMs);
+  }
+}
+
+interface Worker {
+  readonly name: string;
+  readonly child: ChildProcess;
+  readonly exited: Promise<unknown[]>;
+}
+
+class Run {
+  readonly #commands: readonly (readonly string[])[];
+  readonly #random: Random;
+  readonly #workers: Worker[] = [];
+  /** Closes and pauses overlap with the next faults. */
+  readonly #unfinished: Promise<unknown>[] = [];
+  #cwd = "";
+  #startCount = 0;
+
+  constructor(commands: readonly (readonly string[])[], seed: number) {
+    this.#commands = commands;
+    this.#random = new Random(seed);
+  }
+
+  async complete(): Promise<void> {
+    this.#cwd = await projectWith();
+    write(this.#cwd, { "app.js": application, history: "" });
+
+    try {
+      for (let count = 0; count < faultCount; count++) {
+        while (this.#workers.length < processCount) this.#start();
+        // A third of the faults hit a start or a takeover.
+        if (this.#random.chance(2 / 3)) await this.#untilAllServed();
+        await sleep(this.#random.below(500));
+        await this.#injectFault();
+      }
+
+      await this.#untilAllServed();
+      await this.#untilLeader();
+      for (const worker of [...this.#workers]) this.#close(worker);
+      await Promise.all(this.#unfinished);
+    } finally {
+      for (const { child } of this.#workers) child.kill("SIGKILL");
+    }
+    console.log(`  ${checkHistory(this.#read())}`);
+  }
+
+  #start(): void {
+    const name = `p${this.#startCount++}`;
+    const [command, ...args] = this.#random.pick(this.#commands);
+    const child = spawn(command!, [...args, "app.js", name], {
+      cwd: this.#cwd,
+      stdio: ["pipe", "ignore", "inherit"],
+    });
+    killOnExit(child);
+    this.#workers.push({ name, child, exited: once(child, "exit") });
+  }
+
+  async #injectFault(): Promise<void> {
+    const random = this.#random;
+    const other = random.pick(this.#workers);
+    const worker = random.chance(2 / 3) ? (this.#holder() ?? other) : other;
+
+    const fault = random.pick(["close", "kill", "stop"]);
+    if (fault === "close") this.#close(worker);
+    else if (fault === "kill") await this.#kill(worker);
+    else this.#pause(worker, random.below(3000));
+  }
+
+  #close(worker: Worker): void {
+    this.#workers.splice(this.#workers.indexOf(worker), 1);
+    worker.child.stdin!.end();
+
+    const exited = worker.exited.then(([status]) => {
+      if (status !== 0) this.#record({ type: "error", name: worker.name, text: `exit status ${status}` });
+    });
+    this.#unfinished.push(exited);
+  }
+
+  async #kill(worker: Worker): Promise<void> {
+    const { name, child, exited } = worker;
+    this.#workers.splice(this.#workers.indexOf(worker), 1);
+
+    this.#record({ type: "killing", name });
+    child.kill("SIGKILL");
+    await exited;
+    this.#record({ type: "killed", name });
+  }
+
+  #pause({ child }: Worker, durationMs: number): void {
+    child.kill("SIGSTOP");
+    this.#unfinished.push(sleep(durationMs).then(() => child.kill("SIGCONT")));
+  }
+
+  #holder(): Worker | undefined {
+    const file = join(this.#cwd, "app.etcd", "processes", "lock.pid");
+    const pid = existsSync(file) ? Number(readFileSync(file, "utf8")) : undefined;
+    return this.#workers.find(({ child }) => child.pid === pid);
+  }
+
+  /** Waits until every process has completed a further call. */
+  async #untilAllServed(): Promise<void> {
+    const since = this.#read().length;
+    await this.#until("every process is served", (lines) => {
+      const served = lines.slice(since).filter(({ type }) => type === "end");
+      return this.#workers.every((worker) => served.some(({ name }) => name === worker.name));
+    });
+  }
+
+  async #untilLeader(): Promise<void> {
+    await this.#until("a running process leads", (lines) => {
+      const leader = lines.findLast(({ type }) => type === "elected");
+      return this.#workers.some(({ name }) => name === leader?.name);
+    });
+  }
+
+  async #until(what: string, condition: (lines: readonly Line[]) => boolean): Promise<void> {
+    const check = () => {
+      const lines = this.#read();
+      assert.deepEqual(
+        lines.filter(({ type }) => type === "error"),
+        [],
+      );
+      return condition(lines);
+    };
+    await eventually(what, check, { timeoutMs: 120_000, intervalMs: 250 });
+  }
+
+  #record(line: Line): void {
+    appendFileSync(join(this.#cwd, "history"), `${JSON.stringify(line)}\n`);
+  }
+
+  /** The last line may be incomplete. */
+  #read(): Line[] {
+    const lines = readFileSync(join(this.#cwd, "history"), "utf8").split("\n");
+    return lines.slice(0, -1).map((line) => JSON.parse(line));
+  }
+}
