@@ -19,7 +19,7 @@ const guide = new CodeBlocks("docs/clients/javascript-tooling.md");
 /** A module whose `visit` records its version in the store, and reports how many are there. */
 const counter = (version: string): string => `import { store } from "./store.mjs";
 export async function visit() {
-  const { kv } = (await store()).client;
+  const { kv } = (await store).client;
   await kv.put("${version}", "");
   return "${version} is version " + (await kv.count("", { prefix: true }));
 }
@@ -47,7 +47,7 @@ export function write(cwd: string, files: Record<string, string>): void {
   }
 }
 
-/** Creates a project that follows the guide's recipe. */
+/** Creates a project that follows the guide. */
 async function createApp(...packages: string[]): Promise<string> {
   const cwd = await projectWith(...packages);
   write(cwd, {
