@@ -66,8 +66,8 @@ describe("a start on a directory that is in use", () => {
     const port = { listenClientUrls: "http://127.0.0.1:0" };
     await Promise.all([
       rejects({}, { backupTo: newDir() }, "another value for backupTo;"),
-      rejects({}, port, "listeners or a cluster"),
-      rejects(port, {}, "listeners or a cluster"),
+      rejects({}, port, "it has listeners or a cluster"),
+      rejects(port, {}, "this start has listeners or a cluster"),
       rejects({}, {}, "blocked or still starting", true),
       rejectsBesideTool(),
     ]);

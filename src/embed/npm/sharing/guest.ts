@@ -89,7 +89,7 @@ export class Guest implements Role {
     const { version, pid, identity, fingerprint } = greeted.greeting;
     if (version !== sharingVersion) return obstacles.version;
     if (identity !== options.identity) return undefined;
-    if (settings.isExclusive) return obstacles.exclusive;
+    if (settings.isExclusive) return obstacles.ownExclusive;
 
     const fields = differences(settings.fingerprint, fingerprint);
     if (fields.length > 0) return obstacles.settings(fields);

@@ -11,7 +11,8 @@ export const obstacles = {
   sameThread:
     "a store with listeners or a cluster cannot be shared; close that server first. With hot reload, keep " +
     "one server: `export const store = () => (globalThis.etcd ??= Etcd.start(options))`",
-  exclusive: `a store with listeners or a cluster cannot be shared; ${remedy}`,
+  exclusive: `it has listeners or a cluster, so it cannot be shared; ${remedy}`,
+  ownExclusive: `this start has listeners or a cluster, so it cannot share it; remove those options, or ${remedy}`,
   notEmbedded: `the binary, its tools and version 0.1.0 accept no guests; ${remedy}`,
   unreachable: `its socket cannot be reached, as from another user or container; ${remedy}`,
   silent: "it does not respond, because it is blocked or still starting; pass a signal to wait longer",
