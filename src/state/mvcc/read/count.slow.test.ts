@@ -11,6 +11,7 @@ import { MvccStore } from "../store.ts";
 import { decodedRange } from "../testing/decode.ts";
 import { PlainBackend } from "../testing/plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, txnRequest } from "../testing/requests.ts";
+import { ReadView } from "./read-view.ts";
 
 /** Counts three rows at a time, so that a few keys produce as many segments as millions do in production. */
 class SmallCountBackend extends PlainBackend {
@@ -149,6 +150,64 @@ describe("the key count of a span", () => {
     assert.equal(reads.count, 0);
     assert.equal(count(200, 18_000), 17_801);
     assert.equal(reads.count, 2);
+  });
+});
+
+describe("a count after writes", () => {
+  const many = Array.from({ length: 5000 }, (_, i) => `k${String(i).padStart(6, "0")}`);
+  const few = many.filter((_, i) => i % 5 === 0).map((key) => `${key}+`);
+
+  /** The keys of the backend and of the two memtables. */
+  type Shape = Readonly<Record<"stored" | "sealed" | "active", readonly string[]>>;
+
+  function checkCount(backend: PlainBackend, { stored, sealed, active }: Shape): void {
+    const store = new MvccStore({ backend, leases: { has: () => false } });
+    const next = indexes();
+    const put = (keys: readonly string[]) => {
+      for (const key of keys) store.applyPut(putRequest(key), next(), term);
+    };
+    put(stored);
+    backend.writeNow(store.seal()!);
+    store.dropSealed();
+    put(sealed);
+    store.seal();
+    put(active);
+
+    const { count } = finish(store.range(rangeRequest("k", "l", { countOnly: true })));
+    assert.equal(count, new Set([...stored, ...sealed, ...active]).size);
+  }
+
+  const shapes: Record<string, Shape> = {
+    backend: { stored: many, sealed: [], active: few },
+    "sealed memtable": { stored: ["k"], sealed: many, active: few },
+    "active memtable": { stored: few, sealed: few, active: many },
+  };
+  for (const [layer, shape] of Object.entries(shapes)) {
+    it(`examines each key of the overlay once if most keys are in the ${layer}`, (context) => {
+      // `context.mock` would take seconds, because it records a stack trace for each call.
+      const { overlayVersionAt } = ReadView.prototype;
+      let examined = 0;
+      ReadView.prototype.overlayVersionAt = function (key) {
+        examined++;
+        return overlayVersionAt.call(this, key);
+      };
+      context.after(() => {
+        ReadView.prototype.overlayVersionAt = overlayVersionAt;
+      });
+
+      checkCount(new PlainBackend(), shape);
+      assert.equal(examined, shape.sealed.length + shape.active.length);
+    });
+  }
+
+  it("is correct if the backend covers less of a span at the second attempt", () => {
+    /** Every second count ends early, as it may on a slow disk. */
+    class UnevenBackend extends PlainBackend {
+      override count(span: KeySpan, atRevision: Revision, limit: number) {
+        return super.count(span, atRevision, this.reads.count % 2 === 0 ? limit : 100);
+      }
+    }
+    checkCount(new UnevenBackend(), { stored: few, sealed: [], active: many });
   });
 });
 

@@ -4,7 +4,7 @@ import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { BinaryKey, KeySpan, RangeTombstone } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
-import type { Memtable } from "../overlay/memtable.ts";
+import type { KeyChain, Memtable } from "../overlay/memtable.ts";
 import { keysPerStep, MergedScan } from "./merged-scan.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
@@ -175,45 +175,58 @@ function countByScan(view: ReadView, span: KeySpan): PartialCount {
  * the backend at `baseRevision`, so the view must have been created in this step.
  */
 function countByChains(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
-  const inOverlay = correction(view, { from, to });
-  const { end } = inOverlay;
-  const { count, next } = view.backend.count({ from, to: end }, view.backendRevision, rowsMax);
-  if (next === undefined) return { live: count + inOverlay.live, end };
-  return { live: count + correction(view, { from, to: next }).live, end: next };
+  // The backend goes first, because its limit usually ends the part long before the overlay's.
+  let stored = countStored(view, { from, to }, rowsMax);
+  for (;;) {
+    const inOverlay = correction(view, { from, to: stored.end });
+    const { end } = inOverlay;
+    if (end !== stored.end) stored = countStored(view, { from, to: end }, rowsMax);
+    // A time limit can end the backend's second count even earlier.
+    if (end === stored.end) return { live: stored.live + inOverlay.live, end };
+  }
+}
+
+function countStored(view: ReadView, span: KeySpan, rowsMax: number): PartialCount {
+  const { count, next } = view.backend.count(span, view.backendRevision, rowsMax);
+  return { live: count, end: next ?? span.to };
 }
 
 /** Returns the overlay's adjustment to the backend's count, for as much of the span as fits into one step. */
 function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
+  if (!view.touchesOverlay) return { live: 0, end: to };
+
+  const { active, sealed } = view;
+  const inSealed = firstChains(sealed, { from, to });
+  const { chains, end } = firstChains(active, { from, to: inSealed.end });
+
   let live = 0;
-  if (!view.touchesOverlay) return { live, end: to };
-  for (const memtable of [view.active, view.sealed]) {
-    if (memtable === undefined) continue;
-    const part = correctionBy(view, memtable, { from, to });
-    // Both memtables must cover the same span, so start again with the shorter one.
-    if (part.end !== to) return correction(view, { from, to: part.end });
-    live += part.live;
+  for (const chain of inSealed.chains) {
+    const isCovered = end === undefined || chain.key < end;
+    if (isCovered) live += correctionBy(view, chain);
   }
-  return { live, end: to };
-}
-
-/**
- * Returns one memtable's adjustment to the backend's count. A key that is in both memtables is counted
- * with the sealed one, whose chain records whether the key is live in the backend.
- */
-function correctionBy(view: ReadView, memtable: Memtable, span: KeySpan): PartialCount {
-  // A search at revision 0 includes the deleted keys.
-  const chains = memtable.ordered.search(span, 0, false, overlayKeysPerStep + 1);
-  const excess = chains.length > overlayKeysPerStep ? chains.pop() : undefined;
-  const end = excess?.key ?? span.to;
-
-  let live = 0;
-  for (const { key, wasLive } of chains) {
-    if (memtable === view.active && view.sealed?.chains.has(key)) continue;
-    const version = view.overlayVersionAt(key);
-    if (version === undefined) continue;
-
-    const isLive = version.version !== 0;
-    live += Number(isLive) - Number(wasLive);
+  for (const chain of chains) {
+    // Of a key's two chains, only the sealed one records whether the key is live in the backend.
+    if (sealed?.chains.has(chain.key) !== true) live += correctionBy(view, chain);
   }
   return { live, end };
+}
+
+/** Returns a memtable's chains from the start of the span up to `end`, as many as fit into one step. */
+function firstChains(
+  memtable: Memtable | undefined,
+  span: KeySpan,
+): { readonly chains: readonly KeyChain[]; readonly end: BinaryKey | undefined } {
+  // A search at revision 0 includes the deleted keys.
+  const chains = memtable?.ordered.search(span, 0, false, overlayKeysPerStep + 1) ?? [];
+  const excess = chains.length > overlayKeysPerStep ? chains.pop() : undefined;
+  return { chains, end: excess?.key ?? span.to };
+}
+
+/** Returns 1 if the overlay has created a key, -1 if it has deleted it, and otherwise 0. */
+function correctionBy(view: ReadView, { key, wasLive }: KeyChain): number {
+  const version = view.overlayVersionAt(key);
+  if (version === undefined) return 0;
+
+  const isLive = version.version !== 0;
+  return Number(isLive) - Number(wasLive);
 }
