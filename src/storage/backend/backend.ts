@@ -201,6 +201,8 @@ export interface ScanOptions {
 export interface ScanPartOptions extends ScanOptions {
   /** Stop once the keys and values read total this many bytes. Default: no limit. */
   readonly bytes?: number;
+  /** About how many rows fit into `bytes`, if known. It affects only the cost of the call. */
+  readonly expectedRows?: number | undefined;
   /**
    * Maximum number of live keys, and of deleted keys, to visit, including those that do not exist at
    * `atRevision`. Bounds the duration of a call. Default: 5,000.

@@ -205,6 +205,7 @@ export class MergedScan {
       atRevision: view.backendRevision,
       limit: this.#readRows,
       bytes: this.#readBytes,
+      expectedRows: this.#rows.length > 0 ? this.#rows.length : undefined,
       visits: backendVisits,
       descending: this.#descending,
       keysOnly: this.#keysOnly,

@@ -28,10 +28,10 @@ export interface WalkOptions {
   /** Maximum number of rows to visit. */
   readonly rowsMax: number;
   /**
-   * Set if the visitor rarely stops before `rowsMax`. The first batch is then a full one, which saves a
-   * statement and its verification.
+   * Estimates how many more rows the visitor will take, at least 1. That sizes the next batch: one that is
+   * too small costs another statement and its verification, and one that is too large wastes its rows.
    */
-  readonly visitsAll?: boolean;
+  readonly rowsLeft?: () => number | undefined;
   /**
    * Ends the walk between two batches once its loop is over, and keeps the batches small while the disk is
    * slow.
@@ -40,10 +40,11 @@ export interface WalkOptions {
 }
 
 /**
- * Fetching rows together costs less, but neither the clock nor the visitor can interrupt it. Batches
- * therefore start at about one page, and grow to about five.
+ * Fetching rows together costs less, but neither the clock nor the visitor can interrupt it. A batch
+ * therefore has at most about five pages. It has one if the disk is slow, or if it starts a walk of unknown
+ * length.
  */
-const firstBatchRows = 32;
+const smallBatchRows = 32;
 const batchRowsMax = 256;
 
 interface WalkStatements {
@@ -128,10 +129,9 @@ export class KeyTable {
     let rest = span;
     let last: Row | undefined;
     let visited = 0;
-    let batchRows = firstBatchRowsOf(options);
 
     for (;;) {
-      const wanted = Math.min(batchRows, rowsMax - visited);
+      const wanted = Math.min(nextBatchRows(options, visited), rowsMax - visited);
       const batchEnd = visited + wanted;
       for (const row of this.#fetch(rest, descending, wanted)) {
         this.#verifyOrder(last, row, descending);
@@ -153,7 +153,6 @@ export class KeyTable {
       if (timer?.isLate()) return false;
 
       rest = spanBeyond(span, bound, descending);
-      if (!timer?.isDiskSlow) batchRows = batchRowsMax;
     }
   }
 
@@ -224,8 +223,9 @@ export class KeyTable {
   }
 }
 
-function firstBatchRowsOf({ visitsAll, timer }: WalkOptions): number {
-  return visitsAll && !timer?.isDiskSlow ? batchRowsMax : firstBatchRows;
+function nextBatchRows({ rowsLeft, timer }: WalkOptions, visited: number): number {
+  const expected = rowsLeft?.() ?? (visited === 0 ? smallBatchRows : batchRowsMax);
+  return Math.min(expected, timer?.isDiskSlow ? smallBatchRows : batchRowsMax);
 }
 
 /** Returns the bound that separates a row from those that a walk visits after it. */

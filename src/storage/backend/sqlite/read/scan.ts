@@ -22,6 +22,8 @@ import { type PastReader, pastVisitsMax, type VersionLocation } from "./past.ts"
 
 /** Default number of keys visited per part: 5 ms at 1 us per row. */
 const visitsDefault = 5000;
+/** Rows differ in size, and fetching a few too many costs less than another statement. */
+const estimateMargin = 1.125;
 
 /** The keys of one part of a scan, in scan order, and the remainder of the span. */
 interface VisitedPart {
@@ -89,15 +91,16 @@ export class ScanReader {
     const { atRevision, limit, visits = visitsDefault, descending = false } = options;
     const { bytes = Number.POSITIVE_INFINITY } = options;
     // Without values, a part rarely reaches its size limit.
-    const walk = {
-      descending,
-      rowsMax: Math.min(limit, visits),
-      visitsAll: options.keysOnly === true,
-      timer: this.#timer,
-    };
+    const { expectedRows = options.keysOnly ? limit : undefined } = options;
     const keys: Row[] = [];
     let past = 0;
     let size = 0;
+
+    const rowsLeft = () => {
+      const rows = keys.length === 0 ? expectedRows : (bytes - size) / (size / keys.length);
+      return rows === undefined ? undefined : 1 + Math.floor(rows * estimateMargin);
+    };
+    const walk = { descending, rowsMax: Math.min(limit, visits), rowsLeft, timer: this.#timer };
 
     this.#timer.startLoop();
     const isExhausted = this.#cur.walk(this.#codec.encodeSpan(span), walk, (latest) => {
