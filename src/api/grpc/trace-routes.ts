@@ -200,9 +200,9 @@ class TracedCall implements GrpcCall {
     this.startMessage = call.startMessage?.bind(call);
     this.writeInBatches = call.writeInBatches?.bind(call);
     if (call.respondInBatches !== undefined) {
-      this.respondInBatches = (bytes, reread) => {
+      this.respondInBatches = (bytes, reread, start) => {
         this.#end(GrpcCode.ok);
-        call.respondInBatches!(bytes, reread);
+        call.respondInBatches!(bytes, reread, start);
       };
     }
     call.onCancel(() => this.#end(GrpcCode.canceled, "context canceled"));

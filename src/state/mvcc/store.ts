@@ -10,7 +10,6 @@ import { errors } from "../../codec/errors/table.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
-  EncodedRange,
   KeyValue,
   PutRequest,
   PutResponse,
@@ -43,9 +42,11 @@ import {
   type Batches,
   type BatchOptions,
   type CollectedRange,
+  collectOrMeasure,
   collectRange,
   defaultBatches,
-  measureRange,
+  type KeepLimit,
+  type MeasuredRange,
   type RangeTotals,
   readRange,
   readRevision,
@@ -247,14 +248,13 @@ export class MvccStore {
     return yield* this.#pins.read(read, (view) => readRange(view, request, options));
   }
 
-  /**
-   * Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or
-   * `countOnly`.
-   */
-  measureRange(
+  /** Like `range`, but only measures the rows beyond `limit`. Requires ascending key order and no filters. */
+  measuredRange(
     request: RangeRequest,
-  ): Steps<Omit<EncodedRange, "batches"> & { readonly revision: Revision }> {
-    return this.#read(request.revision, (view) => measureRange(view, request));
+    options: BatchOptions,
+    limit: KeepLimit,
+  ): Steps<MeasuredRange & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => collectOrMeasure(view, request, options, limit));
   }
 
   /** The size of the row cache in bytes. */

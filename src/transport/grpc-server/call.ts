@@ -49,6 +49,7 @@ const discardedBytesMin = { first: 128 * 1024, again: 512 * 1024 };
 const undiscardedBytes = 4096;
 
 const noParts: readonly Uint8Array[] = [];
+const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
@@ -347,8 +348,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   respondParts(parts: readonly Uint8Array[], reread?: Reread): void {
     this.#releaseRequest();
     if (this.isOver) return;
-    let length = 0;
-    for (const part of parts) length += part.length;
+    const length = sizeOf(parts);
     this.#response = parts;
     this.sendHeaders();
     this.#countSent(length);
@@ -359,14 +359,16 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.end();
   }
 
-  respondInBatches(bytes: number, reread: Reread): void {
+  respondInBatches(bytes: number, reread: Reread, start = noParts): void {
     this.#releaseRequest();
     if (this.isOver) return;
     this.sendHeaders();
     this.#countSent(bytes);
     this.#finishWith(GrpcCode.ok);
-    this.#reread = this.#rereadOf(reread, 0, bytes);
-    this.queueMessage([messagePrefix(bytes)], false);
+    const startBytes = sizeOf(start);
+    this.#reread = this.#rereadOf(reread, startBytes, bytes);
+    this.queueMessage([messagePrefix(bytes), ...start], false);
+    if (startBytes > largeResponseBytes) this.connection.sendBudget.addLarge(this);
   }
 
   override discardRereadable(): void {
