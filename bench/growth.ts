@@ -22,6 +22,8 @@ type Step = (client: TestClient, keys: number) => Promise<unknown>;
  */
 interface Operation {
   readonly keys: number;
+  /** etcd has no such setting. */
+  readonly memoryLimit?: string;
   readonly load?: Step;
   readonly prepare?: Step;
   readonly run: Step;
@@ -99,6 +101,11 @@ const listOldRevisions: Step = async (client, keys) => {
   }
 };
 
+const listAll: Step = async (client, keys) => {
+  const { kvs } = await client.call(KV.method.range, all);
+  assert.equal(kvs.length, keys);
+};
+
 const saveSnapshot: Step = async (client, keys) => {
   let bytes = 0;
   const call = client.stream(Maintenance.method.snapshot, [{}], ({ blob }) => {
@@ -130,6 +137,7 @@ const operations: Readonly<Record<string, Operation>> = {
   },
   "resumed-watchers": { keys: 200_000, load: fill, run: resumeWatchers },
   "old-list": { keys: 20_000, load: repeated(8, fill), run: listOldRevisions },
+  "list-in-128MiB": { keys: 200_000, memoryLimit: "128MiB", load: fill, run: listAll },
   hashkv: { keys: 200_000, load: fill, run: repeated(5, (client) => client.hashKv(0)) },
   snapshot: { keys: 200_000, load: fill, run: repeated(3, saveSnapshot) },
   "prefix-delete": {
@@ -197,7 +205,9 @@ function measure(context: Context, subject: Subject, name: string, inTurn: Queue
   const operation = operations[name]!;
   const keys = Math.ceil(operation.keys * context.scale);
   const own = { ...context, dir: join(context.dir, name) };
-  return withDeployment(own, subject, shapes.single, async ({ cluster }) => {
+  const hasLimit = operation.memoryLimit !== undefined && subject.name !== "etcd";
+  const flags = [...(subject.flags ?? []), ...(hasLimit ? [`--memory-limit=${operation.memoryLimit}`] : [])];
+  return withDeployment(own, { ...subject, flags }, shapes.single, async ({ cluster }) => {
     const perform = async (step: Step | undefined) => {
       const client = new TestClient(new GrpcClient(cluster.urls[0]!));
       try {

@@ -32,9 +32,8 @@ const figures: readonly Figure[] = [
   },
 ];
 
-/** The metrics behind the README's "counts of keys, snapshots and hashes". */
+/** The metrics behind the README's "snapshots and hashes". */
 const scanTitles = [
-  "count of 1,000,000 keys",
   "Operations on much data: one member, snapshot, server CPU",
   "Operations on much data: one member, hashkv, server CPU",
 ];
@@ -68,8 +67,8 @@ function scanRangeOf(recording: Recording): string {
 export function withHeadline(readme: string, recording: Recording): string {
   const table = /^(\| Measured on .*\n.*\n)(?:\|.*\n)+/m;
   if (!table.test(readme)) throw new Error("the README has no table of measurements");
-  const scanRange = /(?<=snapshots and hashes cost \[)[\d.]+ to [\d.]+/;
-  if (!scanRange.test(readme)) throw new Error("the README has no range for counts, snapshots and hashes");
+  const scanRange = /(?<=Snapshots and hashes cost \[)[\d.]+ to [\d.]+/;
+  if (!scanRange.test(readme)) throw new Error("the README has no range for snapshots and hashes");
 
   const rows = figures.map((figure) => rowOf(figure, recording));
   return readme.replace(table, (_, head) => head + rows.join("")).replace(scanRange, scanRangeOf(recording));
