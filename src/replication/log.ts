@@ -42,6 +42,8 @@ export interface ReplicatedLog {
   readonly stallsBlockReads?: boolean;
   /** Whether this member cannot follow its leader, for example because its disk is full. */
   readonly isStuck?: boolean;
+  /** Set while a leader's snapshot is being received or installed. Each transfer has its own object. */
+  readonly incomingSnapshot?: object | undefined;
   /** The other members to which this one has a connection. Undefined if it needs none. */
   readonly connectedPeers?: readonly Pick<Member, "id" | "isLearner">[];
   /** Whether another member may be serving clients while this one cannot. */

@@ -56,12 +56,25 @@ export function registerProblemMetric(metrics: Metrics, list: () => readonly Pro
   );
 }
 
+const when = (condition: unknown, text: string | undefined) => (condition ? text : undefined);
+
+/** Only a catch-up without progress is critical. `wait` is set until a starting member serves clients. */
+function lagFault({ hasLeader, log }: EtcdServer, catchUp: CatchUpCheck, wait: string | undefined): Fault {
+  if (catchUp.problem !== undefined) {
+    const remedy =
+      "wait if it is receiving a snapshot; otherwise check the link to the leader, including its MTU";
+    return { kind: "replication", subject: "lag", text: catchUp.problem, remedy };
+  }
+
+  const transfer = when(log.incomingSnapshot, "is receiving a snapshot from the leader");
+  return { kind: "catching-up", text: when(hasLeader, wait ?? transfer) };
+}
+
 function faultsOf(
   { server, monitor, data: { diskMonitor: disks } }: Watched,
   catchUp: CatchUpCheck,
 ): Fault[] {
   const { cluster, log, machine, status } = server;
-  const when = (condition: unknown, text: string | undefined) => (condition ? text : undefined);
 
   // An alarm outlives the member that has raised it, and still rejects writes.
   const isOwnOrRemoved = (id: MemberId) => id === cluster.localId || cluster.member(id) === undefined;
@@ -81,7 +94,6 @@ function faultsOf(
   const fullDisk = when(disks.isFull, "disk is full") ?? usedReserve;
   const { absence, startWait } = server.availability;
   const wait = when(startWait, `serves no clients yet: it is ${startWait}`);
-  const lag = catchUp.problem ?? when(server.hasLeader, wait);
   const noLeader = when(wait, `has no leader, and ${wait}`) ?? "has no leader";
   return [
     ...(absence === undefined ? [] : [absenceFault(absence)]),
@@ -103,12 +115,7 @@ function faultsOf(
       remedy: splitRemedy,
     },
     { kind: "replication", text: pairSplit ? undefined : log.problem },
-    {
-      kind: "replication",
-      subject: "lag",
-      text: isLagExplained ? undefined : lag,
-      remedy: "wait if it is receiving a snapshot; otherwise check the link to the leader, including its MTU",
-    },
+    ...(isLagExplained ? [] : [lagFault(server, catchUp, wait)]),
     { kind: "shared-log", text: log.dependency?.problem },
     { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
     { kind: "disk-full", text: fullDisk },

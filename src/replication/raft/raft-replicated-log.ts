@@ -243,6 +243,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.snapshotSpace.problem ?? this.#lostTail.problem ?? this.witness.problem;
   }
 
+  get incomingSnapshot(): object | undefined {
+    return this.#receiver.incoming;
+  }
+
   get connectedPeers(): readonly Member[] {
     const { localId } = this.#cluster;
     return this.#cluster

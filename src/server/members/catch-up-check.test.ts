@@ -6,7 +6,8 @@ import type { ReplicatedLog } from "../../replication/log.ts";
 import { CatchUpCheck } from "./catch-up-check.ts";
 
 function follower(readIndex: ReplicatedLog["readIndex"]) {
-  const log = { leader: 1n as MemberId, isLeader: false, readIndex };
+  const incomingSnapshot = undefined as object | undefined;
+  const log = { leader: 1n as MemberId, isLeader: false, readIndex, incomingSnapshot };
   const machine = { appliedIndex: 7 as RaftIndex };
   const check = new CatchUpCheck({ log, machine });
   const problemAfter = (polls: number) => {
@@ -34,6 +35,18 @@ describe("the catch-up check", () => {
 
     machine.appliedIndex++;
     assert.deepEqual([problemAfter(0), problemAfter(5)], ["", ""]);
+  });
+
+  it("does not report a long snapshot transfer, but transfers that keep failing", () => {
+    const { log, problemAfter } = follower(() => {});
+    log.incomingSnapshot = {};
+    assert.equal(problemAfter(100), "");
+
+    for (let transfer = 0; transfer < 5; transfer++) {
+      log.incomingSnapshot = {};
+      problemAfter(4);
+    }
+    assert.match(problemAfter(0), /cannot catch up/);
   });
 
   it("does not count the time without a leader", () => {

@@ -10,14 +10,15 @@ import type { ReplicatedLog } from "../../replication/log.ts";
 const stalledPollsMax = 4;
 
 export interface CatchUpCheckOptions {
-  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex">;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex" | "incomingSnapshot">;
   readonly machine: { readonly appliedIndex: RaftIndex };
 }
 
 export class CatchUpCheck {
   readonly #options: CatchUpCheckOptions;
   #polledIndex: RaftIndex | undefined;
-  /** The polls since an entry was applied or a read succeeded. */
+  #polledSnapshot: object | undefined;
+  /** The polls without progress since an entry was applied or a read succeeded. */
   #stalledPolls = 0;
   #isReading = false;
 
@@ -39,10 +40,15 @@ export class CatchUpCheck {
   /** Call every few seconds. Sends nothing while entries are being applied. */
   poll(): void {
     const { appliedIndex } = this.#options.machine;
+    const { incomingSnapshot } = this.#options.log;
+    // A silent transfer times out. Its first poll counts, so that transfers that keep failing are reported.
+    const isTransferring = incomingSnapshot !== undefined && incomingSnapshot === this.#polledSnapshot;
+    this.#polledSnapshot = incomingSnapshot;
+
     if (appliedIndex !== this.#polledIndex) {
       this.#polledIndex = appliedIndex;
       this.#stalledPolls = 0;
-    } else if (this.#isIdleFollower) {
+    } else if (this.#isIdleFollower && !isTransferring) {
       this.#stalledPolls++;
       if (!this.#isReading) this.#read();
     }

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import { problemOf } from "../../lib/problems.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
@@ -75,8 +76,8 @@ describe("MemberStates", () => {
 });
 
 describe("the risk of stopping a member", () => {
+  const current = { header: {}, leader: 1n, raftIndex: 20n, raftAppliedIndex: 20n };
   const riskWith = (...others: (object | "down")[]) => {
-    const current = { header: {}, leader: 1n, raftIndex: 20n, raftAppliedIndex: 20n };
     const statuses = others.map((other) => (other === "down" ? undefined : { ...current, ...other }));
     const states = [current, current, ...statuses].map((status, at) => ({
       member: { id: BigInt(at), name: `m${at}` },
@@ -90,6 +91,17 @@ describe("the risk of stopping a member", () => {
     assert.equal(riskWith({}), "");
     assert.match(riskWith({ raftAppliedIndex: 19n }), /m2 is still catching up/);
     assert.match(riskWith({ header: undefined }), /m2 is etcd/);
+  });
+
+  it("exists while a voter catches up, even if it has applied the commit index", () => {
+    const problems = [problemOf({ kind: "catching-up", text: "serves no clients yet" })];
+    const states = members.map((member, at) => ({
+      member,
+      status: current,
+      problem: "",
+      problems: at === 2 ? problems : [],
+    }));
+    assert.match(riskOf(withAllProblems(states as never), "majority", 20n), /One more failure/);
   });
 
   it("does not exist while more than a quorum is healthy", () => {

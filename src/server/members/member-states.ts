@@ -6,7 +6,7 @@
 import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { type Problem, problemOf } from "../../lib/problems.ts";
+import { type Problem, type ProblemKind, problemOf } from "../../lib/problems.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
@@ -79,6 +79,9 @@ function commitIndexOf(states: readonly MemberState[]): bigint {
 const isVoterBehind = ({ member, status }: MemberState, index: bigint): boolean =>
   !member.isLearner && status?.header !== undefined && (status.raftAppliedIndex ?? 0n) < index;
 
+/** The warnings with which a member cannot be relied on for the quorum. */
+const impairingWarnings: ReadonlySet<string> = new Set<ProblemKind>(["peer", "witness", "catching-up"]);
+
 /**
  * Returns why a stop of one member could stop the cluster, or "". A single member has no such promise to
  * keep.
@@ -91,7 +94,7 @@ export function riskOf(
   if (states.length === 1) return "";
   const voters = states.filter(({ member }) => !member.isLearner);
   const impaired = voters.filter((state) =>
-    state.problems.some(({ kind, isCritical }) => isCritical || kind === "peer" || kind === "witness"),
+    state.problems.some(({ kind, isCritical }) => isCritical || impairingWarnings.has(kind)),
   );
   if (states.every(({ status }) => !status?.leader)) return "The cluster accepts no writes.";
 

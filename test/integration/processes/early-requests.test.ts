@@ -4,8 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
-import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { EtcdCluster } from "../../../src/embed/npm/index.ts";
+import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
+import { PeerNetwork } from "../../framework/cluster/peer-network.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-first-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -40,6 +42,47 @@ describe("a member", () => {
 
     await cluster.startMember(second);
     assert.equal((await served).count, "1");
+  });
+
+  it("that catches up over a slow link has a warning, and no critical problem", { timeout }, async () => {
+    const network = new PeerNetwork();
+    const flags = ["--snapshot-count=5", "--snapshot-catchup-entries=1"];
+    await using cluster = await Cluster.start({ dir: join(dir, "slow"), size: 3, flags, network });
+    const [first, late] = [cluster.members[0]!, cluster.members[2]!];
+    await late.stop();
+    for (let i = 0; i < 20; i++) await first.postPut(`large/${i}`, "x".repeat(500_000));
+
+    network.throttle(late.name, 50_000);
+    await cluster.startMember(late);
+    const findWait = async () => {
+      const { out } = await ctl([`--endpoints=${first.url}`, "status", "--write-out=json"]);
+      const { members } = JSON.parse(out) as { members: { problems: { text: string }[] }[] };
+      const problems = members.flatMap((member) => member.problems);
+      return problems.find(({ text }) => text.includes("catching up with the cluster")) ?? false;
+    };
+    const wait = await eventually("the member lists its wait", findWait, { retryOnError: true });
+    assert.partialDeepStrictEqual(wait, { kind: "catching-up", critical: false });
+  });
+
+  it("that has lost its solo leader gets no advice against a forced start", { timeout }, async () => {
+    await using pair = await EtcdCluster.start({ members: 2, witness: true });
+    const statusOf = async (url: string) => (await ctl([`--endpoints=${url}`, "status"])).out;
+    const reports = (url: string, text: RegExp) =>
+      eventually(
+        `the status has ${text}`,
+        async () => assert.match(await statusOf(url), text),
+        despiteErrors,
+      );
+    const [solo, survivor] = pair.endpoints as [string, string];
+
+    await reports(solo, /Any one member may stop/);
+    await pair.kill("m2");
+    await reports(solo, /leads alone/);
+    await pair.kill("m1");
+    await pair.restore("m2");
+
+    await reports(survivor, /could not take over .* led alone .*--force-new-cluster/);
+    assert.doesNotMatch(await statusOf(survivor), /stop neither/);
   });
 
   it("that is joining serves no reads until it has caught up", { timeout }, async () => {

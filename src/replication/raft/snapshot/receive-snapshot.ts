@@ -35,9 +35,9 @@ export interface SnapshotReceiverOptions {
 }
 
 export class SnapshotReceiver {
-  readonly #options: SnapshotReceiverOptions;
   /** Set until the current snapshot is installed or dropped. Only one is handled at a time. */
-  #busy = false;
+  incoming: SnapshotMetadata | undefined;
+  readonly #options: SnapshotReceiverOptions;
   /** Metadata of the snapshot in the next store, while Raft decides whether to accept it. */
   #offered: SnapshotMetadata | undefined;
   #accepted = false;
@@ -54,14 +54,14 @@ export class SnapshotReceiver {
     const { node, logger, machine } = this.#options;
     const metadata = message.snapshot?.metadata;
     if (metadata === undefined) throw new Error("snapshot has no metadata");
-    if (this.#busy) throw new Error("another snapshot is being installed");
+    if (this.incoming !== undefined) throw new Error("another snapshot is being installed");
     const fields = { from: formatId(message.from), "snapshot-index": metadata.index };
     if (metadata.index <= node.commitIndex) {
       logger.info("ignored stale snapshot", fields);
       this.#step(message);
       return;
     }
-    this.#busy = true;
+    this.incoming = metadata;
     this.#accepted = false;
     try {
       logger.info("receiving database snapshot", fields);
@@ -70,7 +70,7 @@ export class SnapshotReceiver {
     } finally {
       if (!this.#accepted) {
         await machine.abortRestore().finally(() => {
-          this.#busy = false;
+          this.incoming = undefined;
         });
       }
     }
@@ -86,7 +86,7 @@ export class SnapshotReceiver {
 
   /** Call when the accepted snapshot has become the current store. */
   installed(): void {
-    this.#busy = false;
+    this.incoming = undefined;
   }
 
   /** Steps the message into Raft and processes the result synchronously. */
