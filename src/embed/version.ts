@@ -1,14 +1,14 @@
 /**
  * The output of `--version`: etcd's lines, which other tools parse, followed by etclite's version and build.
  */
-import packageJson from "../../package.json" with { type: "json" };
 import { isAotBuild } from "../lib/build.ts";
 import { etcdVersion } from "../lib/versions.ts";
 
 /** Defined at build time by compile.ts. */
 declare const ETCLITE_GIT_SHA: string | undefined;
 
-export const etcliteVersion: string = packageJson.version;
+/** The version in package.json, which the binary must not bundle: see test/tidy/bans.ts. */
+export const etcliteVersion: string = "0.1.0";
 export const gitSha: string = typeof ETCLITE_GIT_SHA === "string" ? ETCLITE_GIT_SHA : "Not provided";
 
 /** Go's OS and architecture names, where they differ from Node's. */

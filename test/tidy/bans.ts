@@ -137,6 +137,13 @@ const bans: readonly Ban[] = [
     in: "code",
   },
   {
+    pattern: /\bfrom "[./]+package\.json"/,
+    reason:
+      "while the manifest's `main` exists in dist/npm, machine code that bundles it contains the name of the clone's directory",
+    where: product,
+    in: "code and strings",
+  },
+  {
     pattern: /^[ \t]*private (?!constructor\b)/m,
     reason: "use #private members",
     where: handwritten,
