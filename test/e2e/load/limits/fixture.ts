@@ -33,12 +33,17 @@ export const under = (prefix: string) => ({
 export const times = <T>(count: number, make: (index: number) => T): T[] =>
   Array.from({ length: count }, (_, index) => make(index));
 
+/** The flags of a server that a `Fixture` populates. */
+export const fixtureFlags = ["--bcrypt-cost=4", "--auth-token-ttl=86400"];
+
 export class Fixture {
+  readonly url: string;
   token = "";
   #longKeys = 0;
   readonly #client: GrpcClient;
 
   constructor(url: string) {
+    this.url = url;
     this.#client = new GrpcClient(url);
   }
 

@@ -11,8 +11,10 @@ import { Report } from "../../../framework/report.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { printTable } from "../../../framework/table.ts";
+import { methodNameOf, prepareCall } from "./call.ts";
 import { type Case, cases, largestTxn } from "./cases.ts";
-import { Fixture, methods } from "./fixture.ts";
+import { Fixture, fixtureFlags, methods } from "./fixture.ts";
+import { compareHostDefaults } from "./host-defaults.ts";
 import type { Sample } from "./probe.ts";
 import { type Protocol, protocols } from "./protocols.ts";
 
@@ -30,24 +32,21 @@ const attemptsMax = 3;
  * transaction. A slow host takes longer for both, so its speed does not decide the verdict.
  */
 const delayShareMax = 0.2;
-/**
- * Also the server's memory limit. By default, the server sizes its caches and collects its garbage according
- * to the host's memory, so the host would decide the verdict.
- */
+/** Also the server's memory limit, so that the host does not decide the verdict: see host-defaults.ts. */
 const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
-const methodOf = ({ name }: Case) => name.split(" ")[0]!;
 
 await report.check("every method has a case", () => {
-  assert.deepEqual(new Set(cases.map(methodOf)), new Set(methods.keys()));
+  assert.deepEqual(new Set(cases.map(methodNameOf)), new Set(methods.keys()));
 });
 
-const flags = [
-  "--bcrypt-cost=4",
-  "--auth-token-ttl=86400",
-  `--audit-log=${join(dir, "audit.log")}`,
-  `--memory-limit=${rssMiBMax}MiB`,
-];
+await report.check(
+  "with the host's defaults, large ranges take no more memory than in etcd",
+  () => compareHostDefaults(binary, dir),
+  1_800_000,
+);
+
+const flags = [...fixtureFlags, `--audit-log=${join(dir, "audit.log")}`, `--memory-limit=${rssMiBMax}MiB`];
 const server = await ServerProcess.ready({ binary, dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();
@@ -64,7 +63,7 @@ console.log(
 const rows: string[][] = [];
 for (const testCase of cases) {
   const cells = new Map<Protocol, string>();
-  for (const protocol of protocols.filter(({ serves }) => serves(methods.get(methodOf(testCase))!))) {
+  for (const protocol of protocols.filter(({ serves }) => serves(methods.get(methodNameOf(testCase))!))) {
     const check = async () => {
       const { delayMs, rssBytes } = await bestAttempt(testCase, protocol);
       const [ms, mib] = [Math.round(delayMs), Math.round(rssBytes / mebibyte)];
@@ -100,15 +99,10 @@ async function bestAttempt(testCase: Case, protocol: Protocol): Promise<Omit<Sam
 }
 
 async function measure(testCase: Case, protocol: Protocol): Promise<Sample> {
-  const { bytesMin = 1, error, isEndless } = testCase;
-  const request = (await testCase.request?.(fixture)) ?? {};
-  const method = methods.get(methodOf(testCase))!;
-  const cancelAfterBytes = isEndless ? bytesMin : Number.POSITIVE_INFINITY;
+  const call = await prepareCall(testCase, protocol, fixture);
   await takeSample();
   try {
-    const call = protocol.call({ url: server.url, token: fixture.token, method, request, cancelAfterBytes });
-    if (error) await assert.rejects(call, ({ message }: Error) => error.test(message.replaceAll("%20", " ")));
-    else assert.ok((await call) >= bytesMin, `expected ${bytesMin} response bytes, got ${await call}`);
+    await call();
     return await takeSample();
   } finally {
     await testCase.cleanUp?.(fixture);

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import type { Case } from "./cases.ts";
+import { type Fixture, methods } from "./fixture.ts";
+import type { Protocol } from "./protocols.ts";
+
+export const methodNameOf = ({ name }: Case): string => name.split(" ")[0]!;
+
+/** Prepares the server for a case. Resolves with a function that makes the call and checks its outcome. */
+export async function prepareCall(
+  testCase: Case,
+  protocol: Protocol,
+  fixture: Fixture,
+): Promise<() => Promise<void>> {
+  const { bytesMin = 1, error, isEndless } = testCase;
+  const request = (await testCase.request?.(fixture)) ?? {};
+  const method = methods.get(methodNameOf(testCase))!;
+  const cancelAfterBytes = isEndless ? bytesMin : Number.POSITIVE_INFINITY;
+
+  return async () => {
+    const call = protocol.call({ url: fixture.url, token: fixture.token, method, request, cancelAfterBytes });
+    if (error) await assert.rejects(call, ({ message }: Error) => error.test(message.replaceAll("%20", " ")));
+    else assert.ok((await call) >= bytesMin, `expected ${bytesMin} response bytes, got ${await call}`);
+  };
+}
