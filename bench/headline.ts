@@ -1,4 +1,7 @@
-/** The README's figures: the table on its first screen, and the range among its limitations. */
+/**
+ * The README's figures: the table on its first screen, the JIT build's below it, and the range among its
+ * limitations.
+ */
 import type { Recording } from "./chart.ts";
 import { format, isTie } from "./results.ts";
 
@@ -38,6 +41,8 @@ const scanTitles = [
   "Operations on much data: one member, hashkv, server CPU",
 ];
 
+const jitTitle = "JIT build under Kubernetes: three members with TLS, geometric mean, server CPU";
+
 function comparisonOf(title: string, { metrics }: Recording) {
   const metric = metrics.find((candidate) => candidate.title === title);
   const [etcd, own] = [metric?.etcd?.median, metric?.ours.median];
@@ -60,8 +65,23 @@ function scanRangeOf(recording: Recording): string {
   return `${Math.min(...ratios).toFixed(1)} to ${Math.max(...ratios).toFixed(1)}`;
 }
 
+/** The figure names its commit, so it stays valid beside a recording that omits the JIT build. */
+function withJitFigure(readme: string, recording: Recording): string {
+  const figure = /[\d.]+ times etcd's CPU time\]\((\S+)\) \(at commit \w+\)/;
+  if (!figure.test(readme)) throw new Error("the README has no figure for the JIT build");
+  if (!recording.metrics.some(({ title }) => title === jitTitle)) return readme;
+
+  const { etcd, own } = comparisonOf(jitTitle, recording);
+  const commit = /Git SHA: (\w+)/.exec(recording.source.join("\n"))![1];
+  return readme.replace(
+    figure,
+    `${(own / etcd).toFixed(1)} times etcd's CPU time]($1) (at commit ${commit})`,
+  );
+}
+
 /**
- * Replaces the rows of the README's table of measurements, and the range of the cost of scans.
+ * Replaces the rows of the README's table of measurements, the JIT build's figure, and the range of the cost
+ * of scans.
  * @throws Error if the README lacks one of those places, or the recording lacks a figure.
  */
 export function withHeadline(readme: string, recording: Recording): string {
@@ -71,5 +91,7 @@ export function withHeadline(readme: string, recording: Recording): string {
   if (!scanRange.test(readme)) throw new Error("the README has no range for snapshots and hashes");
 
   const rows = figures.map((figure) => rowOf(figure, recording));
-  return readme.replace(table, (_, head) => head + rows.join("")).replace(scanRange, scanRangeOf(recording));
+  return withJitFigure(readme, recording)
+    .replace(table, (_, head) => head + rows.join(""))
+    .replace(scanRange, scanRangeOf(recording));
 }

@@ -18,6 +18,7 @@ import type { KubeClient } from "../test/compat/kubernetes/kube-client.ts";
 import { metric } from "../test/compat/kubernetes/metrics.ts";
 import type { Daemon } from "../test/framework/daemon.ts";
 import { mustExec } from "../test/framework/exec.ts";
+import { buildJitBinary } from "../test/tiers/jit-binary.ts";
 import { type Column, compare, describeSettings } from "./comparison.ts";
 import { type Context, extraFlagsOf, mebibytes, orderForRound, type Subject, sleep } from "./context.ts";
 import { shapes } from "./deployment.ts";
@@ -59,7 +60,24 @@ const sizeOf = ({ scale, applications }: Context) => ({
 });
 type Size = ReturnType<typeof sizeOf>;
 
-export async function kubernetes(context: Context): Promise<void> {
+export const kubernetes = (context: Context): Promise<void> =>
+  compareControlPlanes(context, "Kubernetes control plane", columns);
+
+/** Measures the JIT build of the work tree in place of the binary under test. It has no goals. */
+export async function kubernetesOnJit(context: Context): Promise<void> {
+  const binary = await buildJitBinary(join(context.dir, "jit"));
+  const subjects = context.subjects.map((subject) =>
+    subject.name === "etclite" ? { ...subject, binary } : subject,
+  );
+  const withoutGoals = columns.map((column) => ({ ...column, meanGoal: undefined }));
+  await compareControlPlanes({ ...context, subjects }, "JIT build under Kubernetes", withoutGoals);
+}
+
+async function compareControlPlanes(
+  context: Context,
+  title: string,
+  shown: readonly Column<keyof Cost>[],
+): Promise<void> {
   if (context.applications.peerLatencyMs > 0) throw new Error("--peer-latency is not supported");
   const binaries = await kubeBinaries(context.kubernetesDir);
   const version = (await mustExec(binaries.apiserver, ["--version"])).stdout.trim();
@@ -72,13 +90,13 @@ export async function kubernetes(context: Context): Promise<void> {
   }
 
   const comparison = {
-    title: `Kubernetes control plane: ${shapes.cluster.title}`,
+    title: `${title}: ${shapes.cluster.title}`,
     settings: describeSettings(context, [
       version,
       `Rounds: ${context.rounds}, with all control planes running at once`,
     ]),
     workloads: ["boot", "rollout", "steady", "reboot", "teardown"],
-    columns,
+    columns: shown,
     measure: async (subject: Subject, phase: string, round: number) => runs[round]!.get(subject)![phase]!,
   };
   await compare(context, [comparison]);

@@ -9,7 +9,7 @@ import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
 import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
-import { kubernetes } from "./kubernetes.ts";
+import { kubernetes, kubernetesOnJit } from "./kubernetes.ts";
 import { slowCard, slowNetwork } from "./latency.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
@@ -29,6 +29,7 @@ interface Workload {
 /** The workloads of docs/reference/performance.md, which run by default. */
 export const publishedNames = [
   "kubernetes",
+  "jit",
   "cold",
   "applications",
   "growth",
@@ -50,6 +51,7 @@ export const fastetcdNames = ["applications", "slow-disk"];
 
 export const workloads: readonly Workload[] = [
   { names: ["kubernetes"], run: kubernetes },
+  { names: ["jit"], run: kubernetesOnJit },
   { names: ["cold"], run: cold },
   { names: ["applications"], run: applications },
   { names: ["growth"], run: growth },

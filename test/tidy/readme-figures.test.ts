@@ -27,6 +27,18 @@ it("updates the README's range and its winners from another recording", () => {
   assert.notEqual(isEtcliteBold(after!), isEtcliteBold(before!));
 });
 
+it("updates the README's figure for the JIT build, and its commit, from a recording that has one", () => {
+  const jit = {
+    title: "JIT build under Kubernetes: three members with TLS, geometric mean, server CPU",
+    unit: "ms",
+    ours: { median: 723, figures: [] },
+    etcd: { median: 100, figures: [] },
+  };
+  const metrics = [jit, ...recording.metrics];
+  const readme = withHeadline(read("README.md"), { source: ["Git SHA: abc123. Rounds: 3."], metrics });
+  assert.match(readme, /about 7\.2 times etcd's CPU time\]\(docs\S+\) \(at commit abc123\)/);
+});
+
 it("marks neither server in the README as the winner of a tie", () => {
   for (const median of [95, 105]) {
     const tie = { ours: { median, figures: [] }, etcd: { median: 100, figures: [] } };
