@@ -14,10 +14,14 @@ export async function pack(): Promise<void> {
 }
 
 /** Returns the directory of a new project that has `tarball` and `packages` installed. */
-export async function projectWith(...packages: readonly string[]): Promise<string> {
+export const projectWith = (...packages: readonly string[]): Promise<string> =>
+  projectOf(tarball, ...packages);
+
+/** Returns the directory of a new project that has only `packages` installed. */
+export async function projectOf(...packages: readonly string[]): Promise<string> {
   const cwd = scratchDir("project");
   writeFileSync(join(cwd, "package.json"), '{ "type": "module", "private": true }\n');
-  const args = ["install", "--no-audit", "--no-fund", "--loglevel=error", tarball, ...packages];
+  const args = ["install", "--no-audit", "--no-fund", "--loglevel=error", ...packages];
   await mustExec("npm", args, { cwd, timeoutMs: 600_000 });
   return cwd;
 }

@@ -10,3 +10,11 @@ const ports = new FreePorts(first, last);
 
 /** Returns a free port on 127.0.0.1. No other test gets the same port until this process exits. */
 export const freePort = (): Promise<number> => ports.take();
+
+/** Returns a free port whose successor is free too. */
+export async function freePortPair(): Promise<number> {
+  for (;;) {
+    const port = await ports.take();
+    if ((await ports.take(port + 1)) === port + 1) return port;
+  }
+}

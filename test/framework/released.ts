@@ -1,41 +1,53 @@
 /** Builds released versions of etclite from their commits. */
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
+import { prepareOnce } from "./tools.ts";
 
-export const releasedVersions = ["0.1.0"] as const;
+/** The proven commit of each version. Unlike a tag, it is in every clone that has the complete history. */
+const commits = {
+  "0.1.0": "9b6a1828ad6aad615668fe2678d6de671fb8d3e8",
+} as const;
 
-export type Released = (typeof releasedVersions)[number];
+export type Released = keyof typeof commits;
 
-/**
- * Resolves with the path of a released version's binary, compiling it on first use, or with undefined if the
- * version has no tag.
- */
-export async function releasedBinary(version: Released): Promise<string | undefined> {
-  const commit = await taggedCommit(version);
-  if (commit === undefined) return undefined;
+export const releasedVersions = Object.keys(commits) as readonly Released[];
 
-  const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
-  const binary = join(dir, "etclite");
-  if (existsSync(binary)) return binary;
-  console.error(`building etclite ${version} from ${commit}`);
-  const source = `${dir}.${process.pid}`;
-  mkdirSync(dir, { recursive: true });
-  try {
-    await mustExec("git", ["clone", "--quiet", "--no-checkout", repository, source]);
-    await mustExec("git", ["checkout", "--quiet", commit], { cwd: source });
-    await mustExec("npm", ["run", "compile"], { cwd: source, timeoutMs: 600_000 });
-    renameSync(join(source, "dist", "etclite"), binary);
-  } finally {
-    rmSync(source, { recursive: true, force: true });
-  }
-  return binary;
+/** A version of etclite, and the paths of its files. */
+export interface Build {
+  readonly name: string;
+  readonly binary: string;
+  /** The npm package. */
+  readonly tarball: string;
 }
 
-/** Resolves with the commit of a version's tag, such as "v0.1.0", or with undefined if there is none. */
-async function taggedCommit(version: Released): Promise<string | undefined> {
-  const args = ["rev-parse", "--verify", "--quiet", `refs/tags/v${version}^{commit}`];
-  const { status, stdout } = await exec("git", args, { cwd: repository });
-  return status === 0 ? stdout.trim() : undefined;
+/**
+ * Resolves with the files of a released version, building them on first use.
+ * @throws Error if this clone lacks the version's commit, even if the files have been built before.
+ */
+export async function releasedBuild(version: Released): Promise<Build> {
+  const commit = commits[version];
+  const lookup = await exec("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: repository });
+  if (lookup.status !== 0)
+    throw new Error(
+      `etclite ${version} is commit ${commit}, which git cannot find in ${repository}. ` +
+        `Use a clone with the complete history, or run "git fetch --unshallow".\n${lookup.stderr}`,
+    );
+
+  const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
+  const build = { name: version, binary: join(dir, "etclite"), tarball: join(dir, "etclite.tgz") };
+  await prepareOnce(`etclite ${version}`, dir, async () => {
+    const source = join(dir, "source");
+    mkdirSync(dir);
+    await mustExec("git", ["clone", "--quiet", "--no-checkout", repository, source]);
+    await mustExec("git", ["checkout", "--quiet", commit], { cwd: source });
+    for (const script of ["compile", "pack"])
+      await mustExec("npm", ["run", script], { cwd: source, timeoutMs: 1_200_000 });
+
+    renameSync(join(source, "dist", "etclite"), build.binary);
+    renameSync(join(source, "dist", `etclite-${version}.tgz`), build.tarball);
+    rmSync(source, { recursive: true });
+  });
+  return build;
 }

@@ -1,9 +1,13 @@
 /** Captures a member's state through the API, to compare what one version wrote with what another reads. */
+import { createHash } from "node:crypto";
 import { type DescMethodUnary, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
 import { Auth, Cluster, KV, Lease, Maintenance } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { TestClient } from "../framework/test-client.ts";
 
 const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true };
+
+export const currentKeys = (client: TestClient): Promise<JsonObject> =>
+  responseJson(client, KV.method.range, allKeys);
 
 /**
  * Returns the state that is readable without a leader: keys and hashes at the latest and oldest retained
@@ -14,7 +18,7 @@ export async function storedState(client: TestClient): Promise<JsonObject> {
   const oldest = compactRevision + 1n;
   return {
     revision: Number(header!.revision),
-    keys: await responseJson(client, KV.method.range, allKeys),
+    keys: await currentKeys(client),
     oldestKeys: await responseJson(client, KV.method.range, { ...allKeys, revision: oldest }),
     compacted: await errorMessageOf(
       client.call(KV.method.range, { ...allKeys, revision: compactRevision - 1n }),
@@ -60,7 +64,7 @@ async function each<T>(
 
 /**
  * Returns the response as JSON without its header, which identifies the member and has a term that changes on
- * every restart.
+ * every restart. Large values are replaced by their digests.
  */
 async function responseJson<Method extends DescMethodUnary>(
   client: TestClient,
@@ -68,7 +72,12 @@ async function responseJson<Method extends DescMethodUnary>(
   request: MessageInitShape<Method["input"]>,
 ): Promise<JsonObject> {
   const { header: _, ...rest } = toJson(method.output, await client.call(method, request)) as JsonObject;
-  return rest;
+  return JSON.parse(JSON.stringify(rest, (_, value) => shortened(value)));
+}
+
+function shortened(value: unknown): unknown {
+  const isLong = typeof value === "string" && value.length > 100;
+  return isLong ? `sha256:${createHash("sha256").update(value).digest("hex")}` : value;
 }
 
 const errorMessageOf = (call: Promise<unknown>): Promise<string> =>

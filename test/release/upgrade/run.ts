@@ -1,14 +1,14 @@
 /**
- * `npm run suite -- upgrade`: upgrades three members from a released version to the binary under test and
- * back, one at a time, while clients write and watch. The checks are those of the faults suite
- * (../../robustness/faults/DESIGN.md).
+ * `npm run suite -- upgrade`: upgrades each deployment from a released version to the build under test and
+ * back, and has each version read what the other has written. See DESIGN.md.
  */
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../../framework/exec.ts";
+import { tarball } from "../../framework/npm-package.ts";
 import { repository } from "../../framework/paths.ts";
 import { seedFrom } from "../../framework/random.ts";
-import { releasedBinary, releasedVersions } from "../../framework/released.ts";
+import { releasedBuild, releasedVersions } from "../../framework/released.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
@@ -16,12 +16,22 @@ import { buildGoBinary } from "../../framework/tools.ts";
 import { FaultRun } from "../../robustness/faults/fault-run.ts";
 import type { NemesisContext } from "../../robustness/faults/faults.ts";
 import { printReport } from "../../robustness/faults/print-report.ts";
+import { deployments } from "./deployments.ts";
+import { upgradeEmbedded } from "./embedded.ts";
+import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
+import { upgradeServers } from "./servers.ts";
+import type { Upgrade } from "./upgrade.ts";
 
 const { options, binary, dir } = setUpSuite(
   "upgrade",
-  { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
-  `  --seed S        repeat the clients' operations, but not their timing
+  {
+    only: { type: "string" },
+    seed: { type: "string" },
+    verbose: { type: "boolean", short: "v", default: false },
+  },
+  `  --only REGEX    run only the checks whose names match
+  --seed S        repeat the operations of the linearizability check, but not their timing
   --verbose, -v   log each step`,
 );
 
@@ -29,7 +39,7 @@ const seed = seedFrom(options.seed);
 const log = (line: string): void => {
   if (options.verbose) console.log(line);
 };
-const report = new Report();
+const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 console.log(`seed ${seed}`);
 
 await report.check(
@@ -43,28 +53,48 @@ await report.check(
   600_000,
 );
 
-for (const version of releasedVersions) {
-  const name = `three members upgrade from ${version} to the current build and back without data loss`;
-  const released = await releasedBinary(version);
-  if (released === undefined) {
-    report.skipped(name, `${version} is not released: this clone has no tag v${version}`);
-    continue;
-  }
-
-  const binaries = new Map([
-    ["the current build", binary],
-    [version, released],
-  ]);
+async function upgradeThroughSnapshots({ released, current, dir }: Upgrade): Promise<void> {
+  const binaries = new Map([current, released].map(({ name, binary }) => [name, binary]));
   const nemesis = (context: NemesisContext) => new RollingUpgrade(context, binaries);
-  await report.check(
-    name,
-    async () => {
-      const paths = { binary: released, dir: join(dir, version) };
-      printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
-    },
-    900_000,
-  );
+  printReport(await new FaultRun({ binary: released.binary, dir, seed, nemesis, snapshotCount, log }).run());
 }
+
+const current = { name: "the current build", binary, tarball };
+for (const version of releasedVersions) {
+  const released = await releasedBuild(version);
+  const check = (name: string, body: (upgrade: Upgrade) => Promise<void>) =>
+    report.check(
+      name,
+      () => body({ released, current, log, dir: mkdtempSync(join(dir, "check-")) }),
+      900_000,
+    );
+
+  for (const [writer, reader] of [
+    [released, current],
+    [current, released],
+  ] as const) {
+    await check(`formats: ${reader.name} takes over a host that ${writer.name} has set up`, ({ dir }) =>
+      takeOverHost(writer, reader, dir),
+    );
+    await check(
+      `formats: ${reader.name} restores an encrypted backup with the token of ${writer.name}`,
+      ({ dir }) => rebuildCluster(writer, reader, dir),
+    );
+  }
+  await check(`formats: the current build restores a dump of a shared log of ${version}`, (upgrade) =>
+    restoreSharedLog(version, upgrade),
+  );
+
+  const roundTrip = `from ${version} and back`;
+  for (const [name, deploy] of Object.entries(deployments))
+    await check(`servers: ${name}, ${roundTrip}`, (upgrade) => upgradeServers(deploy, upgrade));
+  await check(
+    `servers: linearizable while members catch up by snapshot, ${roundTrip}`,
+    upgradeThroughSnapshots,
+  );
+  await check(`embedded: an application on Node, ${roundTrip}`, upgradeEmbedded);
+}
+
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);

@@ -1,0 +1,144 @@
+/**
+ * A host with one member, a configuration file and a home directory, on which any version can be installed.
+ */
+import assert from "node:assert/strict";
+import { appendFileSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { Settings } from "../../framework/cluster/member.ts";
+import { mustExec } from "../../framework/exec.ts";
+import { freePortPair } from "../../framework/ports.ts";
+import type { Build } from "../../framework/released.ts";
+import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+
+export class Host {
+  readonly name: string;
+  readonly dir: string;
+  /** The client port. As `init` requires, the peer port is the next one. */
+  readonly port: number;
+  /** The version that commands and the next start use. */
+  installed: Build;
+  /** For `ctl` on a host without the context that `init` and `join` write. */
+  ctlFlags: { endpoints?: string; user?: string } = {};
+  #server: ServerProcess | undefined;
+
+  private constructor(name: string, dir: string, port: number, installed: Build) {
+    this.name = name;
+    this.dir = dir;
+    this.port = port;
+    this.installed = installed;
+    mkdirSync(dir, { recursive: true });
+  }
+
+  static async create(name: string, parent: string, installed: Build): Promise<Host> {
+    return new Host(name, join(parent, name), await freePortPair(), installed);
+  }
+
+  get address(): string {
+    return `127.0.0.1:${this.port}`;
+  }
+
+  get #configFile(): string {
+    return join(this.dir, "etclite.yml");
+  }
+
+  get #env(): NodeJS.ProcessEnv {
+    return { ...cleanEnvironment(), HOME: this.dir, XDG_CONFIG_HOME: this.dir };
+  }
+
+  async #run(args: readonly string[], input = ""): Promise<string> {
+    const options = { cwd: this.dir, env: this.#env, input, timeoutMs: 120_000 };
+    return (await mustExec(this.installed.binary, args, options)).stdout.trim();
+  }
+
+  /** Runs a command as root, and resolves with its output. */
+  ctl(...args: string[]): Promise<string> {
+    return this.#ctlWith(this.ctlFlags, args);
+  }
+
+  async saveSnapshot(endpoint: string, file: string): Promise<void> {
+    await this.#ctlWith({ ...this.ctlFlags, endpoints: endpoint }, ["snapshot", "save", file]);
+  }
+
+  #ctlWith(flags: Host["ctlFlags"], args: readonly string[]): Promise<string> {
+    return this.#run(["ctl", ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`), ...args]);
+  }
+
+  /** Resolves with the join token. */
+  init(members: readonly Host[], ...flags: string[]): Promise<string> {
+    const listed = members.map(({ name, address }) => `${name}=${address}`);
+    return this.#run([
+      "init",
+      ...listed,
+      `--name=${this.name}`,
+      `--config-file=${this.#configFile}`,
+      ...flags,
+    ]);
+  }
+
+  async join(token: string): Promise<void> {
+    await this.#run(["join", `--name=${this.name}`, `--config-file=${this.#configFile}`], token);
+  }
+
+  /** Configures this host as the only one of a lost cluster. */
+  async initFrom(token: string): Promise<void> {
+    await this.#run(["init", "--from-token", `--config-file=${this.#configFile}`], token);
+  }
+
+  printToken(): Promise<string> {
+    return this.#run(["utl", "join-token", `--config-file=${this.#configFile}`]);
+  }
+
+  printBackupKey(): Promise<string> {
+    return this.#run(["utl", "keygen"]);
+  }
+
+  /** Appends to the configuration file. */
+  configure(settings: Settings): void {
+    const lines = Object.entries(settings).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
+    appendFileSync(this.#configFile, lines.join(""));
+  }
+
+  start(): void {
+    this.#server = new ServerProcess({
+      binary: this.installed.binary,
+      dir: this.dir,
+      clientPort: this.port,
+      peerPort: this.port + 1,
+      configFile: this.#configFile,
+      env: this.#env,
+    });
+  }
+
+  /** Waits until the cluster has no problem, and any one member may stop. */
+  async waitUntilHealthy(): Promise<void> {
+    await this.ctl("status", "--wait=1m").catch(({ message }: Error) => {
+      throw new Error(`${message}\nThe log of ${this.name} ends with:\n${this.#server!.logTail()}`);
+    });
+  }
+
+  /** Stops the member, and starts it with `build`. Resolves once the cluster is healthy. */
+  async switchTo(build: Build, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+    assert.equal(this.#server!.exit, undefined, `${this.name} has exited:\n${this.#server!.logTail()}`);
+    await (signal === "SIGTERM" ? this.#server!.stop() : this.#server!.kill());
+
+    this.installed = build;
+    this.start();
+    await this.waitUntilHealthy();
+  }
+
+  /** Replaces this host with an empty one that has `build`. Resolves once the cluster is healthy. */
+  async replace(build: Build, setUp: () => Promise<void>): Promise<void> {
+    await this.#server!.kill();
+    rmSync(this.dir, { recursive: true });
+    mkdirSync(this.dir);
+
+    this.installed = build;
+    await setUp();
+    this.start();
+    await this.waitUntilHealthy();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#server?.kill();
+  }
+}

@@ -1,0 +1,76 @@
+/** Checks what a load has observed, across any number of restarts. */
+import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { expiringPrefix, type Observation, type Revisions } from "./load.ts";
+
+/** The number of acknowledged writes that shows that a store serves. */
+const progressWrites = 100;
+
+const expires = (key: string): boolean => key.startsWith(expiringPrefix);
+
+export class Ledger {
+  /** The first write to an empty store has revision 2. */
+  watchFrom = 2;
+  readonly #acknowledged = new Map<string, number>();
+  readonly #watched = new Map<string, number>();
+  readonly #deleted = new Set<string>();
+  #failure: unknown;
+
+  get acknowledgedCount(): number {
+    return this.#acknowledged.size;
+  }
+
+  /** The writes that have been acknowledged so far, except for those that expire. */
+  get permanent(): Revisions {
+    return Object.fromEntries([...this.#acknowledged].filter(([key]) => !expires(key)));
+  }
+
+  add({ kind, key, revision }: Observation): void {
+    if (kind === "acknowledged") {
+      this.#acknowledged.set(key, revision);
+      return;
+    }
+
+    // Each revision of the load has one event.
+    if (revision !== this.watchFrom)
+      this.fail(new Error(`the watch got revision ${revision}, expected ${this.watchFrom}`));
+    this.watchFrom = revision + 1;
+
+    if (kind === "watched put") this.#watched.set(key, revision);
+    else if (expires(key)) this.#deleted.add(key);
+    else this.fail(new Error(`${key} was deleted at revision ${revision}`));
+  }
+
+  /** Makes `confirm` reject with the first `error`. */
+  fail(error: unknown): void {
+    this.#failure ??= error;
+  }
+
+  /**
+   * Waits until the running load has made further writes, its watch has reported every acknowledged one, and
+   * the keys with a TTL among those have expired.
+   */
+  async confirm(): Promise<void> {
+    const count = this.#acknowledged.size + progressWrites;
+    await this.#until("writes are acknowledged", () => this.#acknowledged.size >= count);
+
+    for (const [key, revision] of [...this.#acknowledged]) {
+      await this.#until(`the watch reaches revision ${revision}`, () => this.watchFrom > revision);
+      assert.equal(this.#watched.get(key), revision, `the watch lacks the acknowledged write of ${key}`);
+      if (expires(key)) await this.#until(`${key} expires`, () => this.#deleted.has(key));
+    }
+  }
+
+  #until(what: string, condition: () => boolean): Promise<void> {
+    return eventually(what, () => {
+      if (this.#failure !== undefined) throw this.#failure;
+      return condition();
+    });
+  }
+}
+
+/** Asserts that `stored` has each of the `acknowledged` writes, with its revision. */
+export function assertNothingLost(stored: Revisions, acknowledged: Revisions): void {
+  for (const [key, revision] of Object.entries(acknowledged))
+    assert.equal(stored[key], revision, `the acknowledged write of ${key} is lost`);
+}

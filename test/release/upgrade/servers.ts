@@ -1,0 +1,114 @@
+/**
+ * Upgrades a deployment of servers and rolls it back, as docs/operations/upgrading.md describes, under load.
+ */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { connect, type EtcdClient } from "../../../src/embed/npm/client.ts";
+import type { Build } from "../../framework/released.ts";
+import type { Deployment, Site } from "./deployments.ts";
+import { Host } from "./host.ts";
+import { assertNothingLost, Ledger } from "./ledger.ts";
+import { readStored, runLoad } from "./load.ts";
+import { checkBackup, checkSnapshot } from "./restores.ts";
+import type { Upgrade } from "./upgrade.ts";
+
+interface Run extends Deployment, Pick<Upgrade, "dir" | "log"> {
+  readonly backupTo: string;
+  readonly client: EtcdClient;
+  readonly ledger: Ledger;
+}
+
+export async function upgradeServers(
+  deploy: (site: Site) => Promise<Deployment>,
+  { released, current, dir, log }: Upgrade,
+): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const backupTo = join(dir, "backup");
+  const deployment = await deploy({
+    addHost: async (name) => stack.use(await Host.create(name, dir, released)),
+    defer: (cleanUp) => stack.defer(cleanUp),
+    backupTo,
+  });
+
+  // One client lasts through all restarts. The ledger judges the outages that it would log.
+  const client = stack.use(await connect({ ...deployment.clientOptions, onRetry: () => {} }));
+  const ledger = new Ledger();
+  const loading = new AbortController();
+  stack.defer(() => loading.abort());
+  runLoad(client, {
+    name: "load",
+    watchFrom: ledger.watchFrom,
+    observe: (observation) => ledger.add(observation),
+    signal: loading.signal,
+  }).catch((error: unknown) => ledger.fail(error));
+  await ledger.confirm();
+
+  const run = { ...deployment, dir, log, backupTo, client, ledger };
+  await rollOut(run, current);
+  // The token is printed again, so that each version joins with one from the other.
+  await rollOut({ ...run, ...(run.token && { token: await run.members[0]!.printToken() }) }, released);
+  console.log(`  ${ledger.acknowledgedCount} acknowledged writes`);
+}
+
+/** Moves all hosts from the version that they have to `build`. */
+async function rollOut(run: Run, build: Build): Promise<void> {
+  const { members, hub, token, ledger } = run;
+  const step = async (what: string, action: Promise<unknown>) => {
+    run.log(what);
+    await action;
+    await ledger.confirm();
+  };
+  await step(`${build.name} restores the backup and a snapshot`, checkRestores(run, build));
+
+  // An old leader gets a new follower, and then a new leader gets old followers.
+  const [first, ...others] = members as [Host, ...Host[]];
+  const last = others.at(-1) ?? first;
+  if (others.length > 0) await makeLeader(last);
+  for (const host of members) {
+    // Only a kill leaves writes of the previous version in the WAL that are not in the database.
+    const signal = host === last ? "SIGKILL" : "SIGTERM";
+    await step(`${host.name} switches to ${build.name} after ${signal}`, host.switchTo(build, signal));
+    if (host !== last && host === first) await step(`${host.name} leads`, makeLeader(host));
+  }
+
+  if (hub !== undefined) await step(`the hub switches to ${build.name}`, hub.switchTo(build, "SIGTERM"));
+  await checkData(run);
+
+  if (token !== undefined) {
+    const replaced = last.replace(build, () => last.join(token));
+    await step(`a new ${last.name} joins with the other version's token`, replaced);
+    await checkData(run);
+  }
+}
+
+async function makeLeader(host: Host): Promise<void> {
+  const { members } = JSON.parse(await host.ctl("status", "--wait=1m", "--write-out=json")) as {
+    members: { id: string; name: string; role: string }[];
+  };
+  const { id, role } = members.find(({ name }) => name === host.name)!;
+  if (role !== "leader") await host.ctl("move-leader", id);
+  await host.waitUntilHealthy();
+}
+
+async function checkRestores(run: Run, reader: Build): Promise<void> {
+  const { members, clientOptions, ledger, dir } = run;
+  const restore = { reader, acknowledged: ledger.permanent, user: clientOptions.user, dir };
+
+  const file = join(dir, "snapshot.db");
+  await members[0]!.saveSnapshot(clientOptions.endpoints[0]!, file);
+  await checkSnapshot(file, restore);
+  await checkBackup(run.backupTo, restore);
+}
+
+/** Checks that the cluster has every acknowledged write, and that all members have the same history. */
+async function checkData({ members, client, ledger }: Run): Promise<void> {
+  const acknowledged = ledger.permanent;
+  assertNothingLost(await readStored(client), acknowledged);
+
+  const host = members[0]!;
+  await host.waitUntilHealthy();
+  const revision = Math.max(...Object.values(acknowledged));
+  const output = await host.ctl("endpoint", "hashkv", "--cluster", `--rev=${revision}`, "--write-out=json");
+  const hashes = (JSON.parse(output) as { HashKV: { hash: number } }[]).map(({ HashKV }) => HashKV.hash);
+  assert.deepEqual(hashes, Array(members.length).fill(hashes[0]));
+}
