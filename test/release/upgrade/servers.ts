@@ -30,7 +30,7 @@ export async function upgradeServers(
     backupTo,
   });
 
-  // One client lasts through all restarts. The ledger judges the outages that it would log.
+  // One client lasts through all restarts. The outages that it would log are expected.
   const client = stack.use(await connect({ ...deployment.clientOptions, onRetry: () => {} }));
   const ledger = new Ledger();
   const loading = new AbortController();
