@@ -3,6 +3,7 @@
  * library in a few files. Cut into the parts that each command needs, it takes Node much longer to load.
  */
 import "../embed/npm/index.ts";
+import "../embed/server-code.ts";
 
 // With a top-level `await`, the bundler cuts the library again.
 void import("./main.ts");

@@ -24,6 +24,8 @@ import type { LocalMember } from "./local-member.ts";
 import { MemoryWitness } from "./memory-witness.ts";
 import { type ClusterUser, checkOptions, type EtcdClusterOptions, type MemberStatus } from "./options.ts";
 
+const serverCode = () => import("../server-code.ts");
+
 const pollIntervalMs = 10;
 /** How long to wait for a leader or a restored member, in election timeouts. */
 const electionsMax = 15;
@@ -67,7 +69,7 @@ export class EtcdCluster implements AsyncDisposable {
     } catch (error) {
       // Ignore cleanup errors so that the original error is reported.
       await cluster.close().catch(() => {});
-      const { asStartFailure } = await import("../start-failure.ts");
+      const { asStartFailure } = await serverCode();
       throw asStartFailure(error, options.signal);
     }
     return cluster;
@@ -218,7 +220,7 @@ export class EtcdCluster implements AsyncDisposable {
     const { seed, command } = options;
     let keys: KeyAndValue[] | undefined;
     if (seed !== undefined) {
-      const { readSeed } = await import("./seed.ts");
+      const { readSeed } = await (await serverCode()).loadSeed();
       keys = await readSeed(seed);
     }
 
@@ -226,7 +228,7 @@ export class EtcdCluster implements AsyncDisposable {
     const hasFaults = command?.hasFaults ?? true;
     const { configs, linkPorts } = await layOut(options, settings, hasFaults, this.#ports);
 
-    const { LocalMember } = await import("./local-member.ts");
+    const { LocalMember } = await (await serverCode()).loadLocalMember();
     const failed = new AbortController();
     const shared = {
       logger: options.command?.logger ?? callbackLogger(options.onLog, options.logLevel ?? "info"),
@@ -282,7 +284,7 @@ export class EtcdCluster implements AsyncDisposable {
     const hasUsers = this.#users.length > 0;
     if (keys === undefined && !hasUsers) return;
 
-    const { catchUp, writeSeed, writeUsers } = await import("./provision.ts");
+    const { catchUp, writeSeed, writeUsers } = await (await serverCode()).loadProvision();
     const leader = await this.#resolve("leader");
     const { server } = leader.running!;
     await catchUp(server);
@@ -298,7 +300,7 @@ export class EtcdCluster implements AsyncDisposable {
   /** Generates the certificates, and returns `settings` with the server's files. */
   async #withTls(settings: SettingsInput, dataDir: string | undefined): Promise<SettingsInput> {
     if (dataDir === undefined) this.#temporaryDir = await mkdtemp(join(tmpdir(), "etclite-tls-"));
-    const { generateCertificates } = await import("./certificates.ts");
+    const { generateCertificates } = await (await serverCode()).loadCertificates();
     const { caFile, server, client } = await generateCertificates(
       this.#temporaryDir ?? join(dataDir!, "tls"),
     );

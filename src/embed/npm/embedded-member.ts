@@ -1,6 +1,5 @@
 /**
- * A member that runs in this thread, and may restart within it. This is the only file of the library's
- * `Etcd` that loads the server.
+ * A member that runs in this thread, and may restart within it. It loads the server, so a guest must not import it.
  */
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -9,8 +8,8 @@ import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import type { StandardRequest } from "../../transport/http/standard-exchange.ts";
 import type { RunningMember } from "../member.ts";
-import { asStartFailure } from "../start-failure.ts";
-import { type SuperviseOptions, superviseMember } from "../supervise-member.ts";
+import { asStartFailure, superviseMember } from "../server-code.ts";
+import type { SuperviseOptions } from "../supervise-member.ts";
 import { MemberCall } from "./member-call.ts";
 import type { CallHead, Role, RoleListener } from "./role.ts";
 import { hasListener } from "./store-settings.ts";

@@ -42,7 +42,7 @@ export class ProcessesDir {
     const path = join(dataDir, names.processes);
     try {
       if (!existsSync(path)) {
-        const { ensureDataDir } = await import("../../../server/datadir/data-access.ts");
+        const { ensureDataDir } = await import("../../server-code.ts");
         // The member warns about a directory that exists.
         await ensureDataDir(config, existsSync(dataDir) ? silentLogger : logger);
         makeUnsyncedDir(path);
