@@ -41,11 +41,8 @@ export type OriginCheck = (origin: string, host: string | undefined, peer: Peer)
 
 /** Keeps the data of a response message available until `release` is called. */
 export interface ResponseSource {
-  /**
-   * Produces the message from its first byte or, with `skipsStart`, from the end of the `start` that was
-   * passed to `respondInBatches`. Undefined marks a point at which it may pause.
-   */
-  read(skipsStart?: boolean): Iterator<Uint8Array | undefined, void>;
+  /** Produces the message from its first byte. Undefined marks a point at which it may pause. */
+  read(): Iterator<Uint8Array | undefined, void>;
   /** Idempotent. */
   release(): void;
 }
@@ -107,12 +104,10 @@ export interface GrpcCall {
    */
   respondParts(parts: readonly Uint8Array[], reread?: Reread): void;
   /**
-   * Like `respond`, for a message of `bytes` that is never in memory as a whole. `start` has its first parts,
-   * which the transport may send instead of reading them again. Not all implementations provide it.
+   * Like `respond`, for a message of `bytes` that is never in memory as a whole. Not all implementations
+   * provide it.
    */
-  readonly respondInBatches?:
-    | ((bytes: number, reread: Reread, start?: readonly Uint8Array[]) => void)
-    | undefined;
+  readonly respondInBatches?: ((bytes: number, reread: Reread) => void) | undefined;
 
   /**
    * Sends the response headers now, as a watch stream does before its first message. Calling it is optional.

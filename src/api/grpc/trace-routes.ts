@@ -200,9 +200,9 @@ class TracedCall implements GrpcCall {
     this.startMessage = call.startMessage?.bind(call);
     this.writeInBatches = call.writeInBatches?.bind(call);
     if (call.respondInBatches !== undefined) {
-      this.respondInBatches = (bytes, reread, start) => {
+      this.respondInBatches = (bytes, reread) => {
         this.#end(GrpcCode.ok);
-        call.respondInBatches!(bytes, reread, start);
+        call.respondInBatches!(bytes, reread);
       };
     }
     call.onCancel(() => this.#end(GrpcCode.canceled, "context canceled"));

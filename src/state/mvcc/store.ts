@@ -10,6 +10,7 @@ import { errors } from "../../codec/errors/table.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
+  EncodedRange,
   KeyValue,
   PutRequest,
   PutResponse,
@@ -42,11 +43,9 @@ import {
   type Batches,
   type BatchOptions,
   type CollectedRange,
-  collectOrMeasure,
   collectRange,
   defaultBatches,
-  type KeepLimit,
-  type MeasuredRange,
+  measureRange,
   type RangeTotals,
   readRange,
   readRevision,
@@ -248,13 +247,14 @@ export class MvccStore {
     return yield* this.#pins.read(read, (view) => readRange(view, request, options));
   }
 
-  /** Like `range`, but only measures the rows beyond `limit`. Requires ascending key order and no filters. */
-  measuredRange(
+  /**
+   * Like `range`, but returns only the size of the rows. Requires ascending key order, and no filters or
+   * `countOnly`.
+   */
+  measureRange(
     request: RangeRequest,
-    options: BatchOptions,
-    limit: KeepLimit,
-  ): Steps<MeasuredRange & { readonly revision: Revision }> {
-    return this.#read(request.revision, (view) => collectOrMeasure(view, request, options, limit));
+  ): Steps<Omit<EncodedRange, "batches"> & { readonly revision: Revision }> {
+    return this.#read(request.revision, (view) => measureRange(view, request));
   }
 
   /** The size of the row cache in bytes. */

@@ -49,7 +49,6 @@ const discardedBytesMin = { first: 128 * 1024, again: 512 * 1024 };
 const undiscardedBytes = 4096;
 
 const noParts: readonly Uint8Array[] = [];
-const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
@@ -348,7 +347,8 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   respondParts(parts: readonly Uint8Array[], reread?: Reread): void {
     this.#releaseRequest();
     if (this.isOver) return;
-    const length = sizeOf(parts);
+    let length = 0;
+    for (const part of parts) length += part.length;
     this.#response = parts;
     this.sendHeaders();
     this.#countSent(length);
@@ -359,16 +359,14 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.end();
   }
 
-  respondInBatches(bytes: number, reread: Reread, start = noParts): void {
+  respondInBatches(bytes: number, reread: Reread): void {
     this.#releaseRequest();
     if (this.isOver) return;
     this.sendHeaders();
     this.#countSent(bytes);
     this.#finishWith(GrpcCode.ok);
-    const startBytes = sizeOf(start);
-    this.#reread = this.#rereadOf(reread, startBytes, bytes);
-    this.queueMessage([messagePrefix(bytes), ...start], false);
-    if (startBytes > largeResponseBytes) this.connection.sendBudget.addLarge(this);
+    this.#reread = this.#rereadOf(reread, 0, bytes);
+    this.queueMessage([messagePrefix(bytes)], false);
   }
 
   override discardRereadable(): void {

@@ -23,11 +23,9 @@ export interface RereadTarget {
  */
 export class RereadResponse {
   readonly #source: ResponseSource;
-  /** The size of the parts that the handler has provided itself. */
-  readonly #startBytes: number;
   readonly #totalBytes: number;
   readonly #target: RereadTarget;
-  /** The read in progress, and the offset in the message that it has reached. */
+  /** The read in progress, and the bytes that it has produced. */
   #batches: ReturnType<ResponseSource["read"]> | undefined = undefined;
   #readBytes = 0;
   /** Bytes that have been passed to the target. */
@@ -35,11 +33,10 @@ export class RereadResponse {
   #isScheduled = false;
   #cancelWait: (() => void) | undefined = undefined;
 
-  /** The first `startBytes` of the message's `totalBytes` have been passed to `target`. */
-  constructor(reread: Reread, startBytes: number, totalBytes: number, target: RereadTarget) {
+  /** The first `sentBytes` of the message's `totalBytes` have been passed to `target`. */
+  constructor(reread: Reread, sentBytes: number, totalBytes: number, target: RereadTarget) {
     this.#source = reread();
-    this.#startBytes = startBytes;
-    this.#sentBytes = startBytes;
+    this.#sentBytes = sentBytes;
     this.#totalBytes = totalBytes;
     this.#target = target;
   }
@@ -85,7 +82,8 @@ export class RereadResponse {
   }
 
   #step(): void {
-    this.#batches ??= this.#startRead();
+    if (this.#batches === undefined) this.#target.account.charge(readAheadBytes);
+    this.#batches ??= this.#source.read();
     const step = this.#batches.next();
     const batch = step.value ?? new Uint8Array(0);
     const bytes = batch.subarray(Math.min(this.#sentBytes - this.#readBytes, batch.length));
@@ -96,13 +94,6 @@ export class RereadResponse {
     const isLast = this.#sentBytes === this.#totalBytes;
     if (isLast) this.#endRead();
     if (bytes.length > 0) this.#target.send(bytes, isLast);
-  }
-
-  #startRead(): ReturnType<ResponseSource["read"]> {
-    this.#target.account.charge(readAheadBytes);
-    const skipsStart = this.#sentBytes >= this.#startBytes;
-    this.#readBytes = skipsStart ? this.#startBytes : 0;
-    return this.#source.read(skipsStart);
   }
 
   #endRead(): void {

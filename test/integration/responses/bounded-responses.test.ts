@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
-import { after, before, describe, it, type TestContext } from "node:test";
+import { after, before, describe, it } from "node:test";
 import {
   create as createMessage,
   fromBinary,
@@ -259,87 +259,18 @@ describe("unread responses", () => {
     await eventually("all memory to be released", () => server.holdsNothing(...slow));
   });
 
-  describe("that exceed the budget", () => {
+  it("are never in memory as a whole if they exceed the budget, and end at an urgent compaction", async () => {
+    await server.fill("m", 300, largeValueBytes);
     const both = { key: text("l"), rangeEnd: text("n"), limit: 490n };
-
-    before(() => server.fill("m", 300, largeValueBytes));
-
-    /**
-     * Returns the response to a range request, and the key from which the server has read it while sending.
-     */
-    async function streamed(context: TestContext, init: RangeInit) {
-      const repeatRange = context.mock.method(server.server.store, "repeatRange");
-      const response = fromBinary(RangeResponseSchema, grpcMessages(await bodyOf(init))[0]!);
-      assert.equal(repeatRange.mock.callCount(), 1);
-      return { response, from: Buffer.from(repeatRange.mock.calls[0]!.arguments[0]!.key).toString() };
-    }
-
-    /** Resolves once a new client has received the first `bytes` of its response, and reads no further. */
-    async function stalledAfter(bytes: number): Promise<RawClient> {
-      const client = await server.stalledClient();
-      client.unary(1, rangePath, rangeMessage(both));
-      client.windowUpdate(1, bytes);
-      await client.until("the first bytes", () => client.bodyOf(1).length === bytes || undefined);
-      return client;
-    }
-
-    it("are read only once", async (context) => {
-      await eventually("all memory to be released", () => server.holdsNothing(bystander));
-      const { response, from } = await streamed(context, both);
-      const { kvs, count, more } = response;
-      const keys = new Set(kvs.map(({ key }) => Buffer.from(key).toString()));
-      assert.deepEqual([kvs.length, keys.size, count, more], [490, 490, 500n, true]);
-      assert.ok(from > "m", from);
-    });
-
-    it("keep no rows during their measurement if another client needs the memory", async (context) => {
-      const other = await server.stalledClient();
-      other.unary(1, "/etcdserverpb.KV/Txn", txnMessage(all("a")));
-      await eventually("the other response", () => server.ports.sendBudget.pendingBytes > rows * 1000);
-
-      const { response, from } = await streamed(context, both);
-      assert.deepEqual([response.kvs.length, from], [490, "l"]);
-      other.destroy();
-    });
-
-    it("do not keep a long key to continue from", async (context) => {
-      const prefix = "x".repeat(5000);
-      await server.fill(prefix, 250, largeValueBytes);
-      await eventually("all memory to be released", () => server.holdsNothing(bystander));
-
-      const { response, from } = await streamed(context, all("x"));
-      assert.deepEqual([response.kvs.length, from], [250, "x"]);
-    });
-
-    it("stay within it, and give their first rows back when another client needs the memory", async () => {
-      const expected = await bodyOf(both);
-      await eventually("all memory to be released", () => server.holdsNothing(bystander));
-      const slow = await stalledAfter(1000);
-      assert.ok(server.usedBytes <= limits.serverBytes, `${server.usedBytes} bytes`);
-
-      const other = await server.stalledClient();
-      other.unary(1, "/etcdserverpb.KV/Txn", txnMessage(all("a")));
-      await eventually("the memory to be taken back", () => server.usedBytes < limits.serverBytes / 4);
-      other.destroy();
-
-      server.read(slow);
-      assert.ok((await slow.response(1)).body.equals(expected));
-    });
-
-    it("do not delay the other calls of their connection", async () => {
-      await eventually("all memory to be released", () => server.holdsNothing(bystander));
-      const client = await stalledAfter(1000);
-      client.unary(3, rangePath, rangeMessage({ key: text("absent") }));
-      client.windowUpdate(3, 1000);
-      assert.equal((await client.response(3)).trailers["grpc-status"], "0");
-      client.destroy();
-    });
-
-    it("end at an urgent compaction", async () => {
-      const client = await stalledAfter(1000);
-      await compact();
-      server.read(client);
-      assert.equal(await client.resetCode(1), enhanceYourCalm);
-    });
+    const response = fromBinary(RangeResponseSchema, grpcMessages(await bodyOf(both))[0]!);
+    assert.deepEqual([response.kvs.length, response.count, response.more], [490, 500n, true]);
+    const client = await server.stalledClient();
+    client.unary(1, rangePath, rangeMessage(both));
+    client.windowUpdate(1, 1000);
+    await client.until("the first bytes", () => client.bodyOf(1).length === 1000 || undefined);
+    assert.ok(server.usedBytes < limits.serverBytes / 4, `${server.usedBytes} bytes`);
+    await compact();
+    server.read(client);
+    assert.equal(await client.resetCode(1), enhanceYourCalm);
   });
 });

@@ -21,7 +21,6 @@ import {
   defaultBatches,
   hasRevisionFilters,
   isKeyOrdered,
-  type MeasuredRange,
   rangeTooLarge,
 } from "../../../state/mvcc/read/range.ts";
 import type { ReadPins } from "../../../state/mvcc/read/read-pins.ts";
@@ -172,11 +171,11 @@ class RangeCall {
       isLarge,
       steps: (reservation) => encodeRows(server, request, caller, { keptBytesMax, reservation }),
       done: (response) => {
-        const { head, batches, rest, tail, rows, bytes } = response;
+        const { head, batches, tail, rows, bytes } = response;
         this.#recordRead({ rows, bytes });
         const reread = mayReread ? rereadOf(server, request, response) : undefined;
-        if (rest === undefined) call.respondParts([head, ...batches, tail], reread);
-        else call.respondInBatches!(bytes, reread!, [head, ...batches]);
+        if (batches === undefined) call.respondInBatches!(bytes, reread!);
+        else call.respondParts([head, ...batches, tail], reread);
       },
       failed,
     });
@@ -206,9 +205,8 @@ function isPlainGet(request: RangeRequest): boolean {
 /** An encoded RangeResponse. */
 interface EncodedResponse {
   readonly head: Uint8Array;
-  readonly batches: readonly Uint8Array[];
-  /** Set if rows follow `batches` that were only measured: the request for them. */
-  readonly rest?: RangeRequest | undefined;
+  /** Undefined if the rows were only measured. */
+  readonly batches: readonly Uint8Array[] | undefined;
   readonly tail: Uint8Array;
   readonly rows: number;
   /** The size of the entire response. */
@@ -220,7 +218,7 @@ interface EncodedResponse {
 }
 
 /**
- * Reads and encodes a range. It only measures the rows beyond `keptBytesMax`.
+ * Reads and encodes a range. If the rows exceed `keptBytesMax`, it drops them and only measures the range.
  * @throws ResponseTooLargeError if there is no `keptBytesMax`, and the rows do not fit into memory.
  */
 function* encodeRows(
@@ -232,52 +230,55 @@ function* encodeRows(
     reservation,
   }: { readonly keptBytesMax: number | undefined; readonly reservation: ReadReservation },
 ): Steps<EncodedResponse> {
-  const { store } = server;
-  const { pins } = store;
+  const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
+  const meter = (bytes: number) => reservation.add(bytes);
+  const { pins } = server.store;
   const { heldResponseBytesMax: heldBytesMax = Number.POSITIVE_INFINITY } = server.settings;
-  const isMemoryShort = () => reservation.budget?.isServerOverLimit === true;
-  const sizes = isMemoryShort() ? smallBatches : defaultBatches;
-  const options = { ...sizes, heldBytesMax, meter: (bytes: number) => reservation.add(bytes) };
+  const kept = yield* rowsWithin(
+    server,
+    request,
+    { ...sizes, meter, heldBytesMax },
+    keptBytesMax ?? heldBytesMax,
+  );
+  if (kept === undefined && keptBytesMax === undefined) throw rangeTooLarge(heldBytesMax);
 
-  // The first rows fill the send budget, so other large reads would have to wait for the entire measurement.
-  const mustDrop = (rest: RangeRequest) => isMemoryShort() || rest.key.length > rereadKeyBytesMax;
-  const range = yield* keptBytesMax === undefined
-    ? entireRange(server, request, options, heldBytesMax)
-    : store.measuredRange(request, options, { bytesMax: keptBytesMax, mustDrop });
+  const range = kept ?? (yield* server.store.measureRange(request));
   checkNotStale(server, caller);
 
   // The read may have started later than the call, so the header uses the revision that was read.
-  const { batches, rest, rows, revision } = range;
+  const { rows, bytes, revision } = range;
   const head = encodeHeader(server.headerAt(revision));
   const tail = encodeRangeEnd(range);
-  const bytes = head.length + range.bytes + tail.length;
-  return { head, batches, rest, tail, rows, bytes, revision, pins };
+  return {
+    head,
+    batches: kept?.batches,
+    tail,
+    rows,
+    bytes: head.length + bytes + tail.length,
+    revision,
+    pins,
+  };
 }
 
-function* entireRange(
-  server: ServerView,
-  request: RangeRequest,
-  options: BatchOptions,
-  bytesMax: number,
-): Steps<MeasuredRange & { readonly revision: Revision }> {
+function* rowsWithin(server: ServerView, request: RangeRequest, options: BatchOptions, bytesMax: number) {
   const range = yield* server.store.range(request, options, bytesMax);
-  if (range.isTruncated) throw rangeTooLarge(bytesMax);
-  return range;
+  if (!range.isTruncated) return range;
+  options.meter?.(-range.bytes);
+  return undefined;
 }
 
 /** Produces `response` again, in small batches. The result does not keep the response's rows alive. */
 function rereadOf(
   server: ServerView,
   request: RangeRequest,
-  { head, rest = request, tail, revision, pins }: Omit<EncodedResponse, "batches" | "rows" | "bytes">,
+  { head, tail, revision, pins }: Pick<EncodedResponse, "head" | "tail" | "revision" | "pins">,
 ): Reread {
   return () => {
-    const readRevision = request.revision > 0 ? (request.revision as Revision) : revision;
-    const pin = pins.retain(readRevision);
+    const pinned = request.revision > 0 ? request : { ...request, revision };
+    const pin = pins.retain(pinned.revision as Revision);
     return {
-      *read(skipsStart = false) {
-        if (!skipsStart) yield head;
-        const pinned = { ...(skipsStart ? rest : request), revision: readRevision };
+      *read() {
+        yield head;
         for (const batch of server.store.repeatRange(pinned, smallBatches, pin)) yield batch?.bytes;
         yield tail;
       },

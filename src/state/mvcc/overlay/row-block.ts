@@ -87,7 +87,9 @@ export class RowBlock implements EncodedRows {
   }
 
   #keyOf(row: number): BinaryKey {
-    return toBinaryKey(keyAt(this.bytes, this.#startOf(row)));
+    const reader = new Reader(this.bytes);
+    reader.at = this.#startOf(row) + 1;
+    return toBinaryKey(decodeKeyValue(reader.bytesField()).key);
   }
 
   #startOf(row: number): number {
@@ -103,22 +105,4 @@ export class RowBlock implements EncodedRows {
     }
     return this.#starts[row]!;
   }
-}
-
-/** Returns the key of the last row in `bytes`, which must have one. */
-export function lastKeyOf(bytes: Uint8Array): Uint8Array {
-  const reader = new Reader(bytes);
-  let start = 0;
-  while (reader.at < bytes.length) {
-    start = reader.at;
-    reader.skip(reader.tag());
-  }
-  return keyAt(bytes, start);
-}
-
-/** Returns the key of the row that starts at offset `start`. */
-function keyAt(bytes: Uint8Array, start: number): Uint8Array {
-  const reader = new Reader(bytes);
-  reader.at = start + 1;
-  return decodeKeyValue(reader.bytesField()).key;
 }

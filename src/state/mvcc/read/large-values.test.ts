@@ -6,7 +6,6 @@ import { MvccStore } from "../store.ts";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { decodedRange } from "../testing/decode.ts";
 import { indexes, leaseId, putRequest, rangeRequest, term } from "../testing/requests.ts";
-import { defaultBatches } from "./range.ts";
 
 it("reads and measures ranges whose values are in the value file", async () => {
   const { backend, dispose } = await backendsUnderTest.sqlite!();
@@ -32,33 +31,8 @@ it("reads and measures ranges whose values are in the value file", async () => {
   check({ sortOrder: SortOrder.descend }, values.toReversed());
   for (const options of [{}, { limit: 77 }, { limit: 200 }, { keysOnly: true }, { revision: 150 }]) {
     const request = rangeRequest("k", "l", options);
-    const { batches, ...totals } = finish(store.range(request));
-
-    for (const [bytesMax, drops] of [
-      [0, false],
-      [2000, false],
-      [300_000, false],
-      [300_000, true],
-    ] as const) {
-      let meteredBytes = 0;
-      const meter = (bytes: number) => {
-        meteredBytes += bytes;
-      };
-      const steps = store.measuredRange(
-        request,
-        { ...defaultBatches, rows: 7, meter },
-        { bytesMax, mustDrop: () => drops },
-      );
-      const { batches: first, rest, ...measured } = finish(steps);
-      assert.deepEqual(measured, totals);
-
-      const kept = Buffer.concat(first);
-      assert.ok(kept.length <= (drops && rest ? 0 : bytesMax), `${kept.length} bytes`);
-      assert.equal(meteredBytes, kept.length);
-
-      const later = rest === undefined ? [] : finish(store.range(rest)).batches;
-      assert.ok(Buffer.concat([kept, ...later]).equals(Buffer.concat(batches)));
-    }
+    const { batches: _, ...totals } = finish(store.range(request));
+    assert.deepEqual(finish(store.measureRange(request)), totals);
   }
   await dispose();
 });

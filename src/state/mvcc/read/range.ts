@@ -8,12 +8,12 @@ import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { type EncodedRange, type RangeRequest, SortOrder, SortTarget } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { compareBytes, concatBytes } from "../../../lib/bytes.ts";
+import { compareBytes } from "../../../lib/bytes.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { type Compare, itemsPerStepMax, sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
-import { type EncodedRows, lastKeyOf, RowBlock } from "../overlay/row-block.ts";
+import { type EncodedRows, RowBlock } from "../overlay/row-block.ts";
 import type { CacheHit } from "../overlay/row-cache.ts";
 import { countLive } from "./count.ts";
 import { MergedScan, rowOverheadBytes } from "./merged-scan.ts";
@@ -132,10 +132,7 @@ export function readRange(
  * If `isTruncated` is set, `batches` lacks the batch that exceeded the size limit and all later ones, and
  * `count` is 0.
  */
-export interface CollectedRange extends EncodedRange {
-  readonly batches: Uint8Array[];
-  readonly isTruncated?: true;
-}
+export type CollectedRange = EncodedRange & { readonly isTruncated?: true };
 
 /** Reads a range up to `bytesMax` bytes. The meter also counts the returned rows. */
 export function* collectRange(
@@ -170,64 +167,11 @@ export function* collectRange(
   }
 }
 
-/** `rows` and `bytes` are those of the entire range, even if `batches` has only its first rows. */
-export interface MeasuredRange extends EncodedRange {
-  /** Set if `batches` is incomplete: the request for the rows that follow, at the same revision. */
-  readonly rest?: RangeRequest | undefined;
-}
-
-/** Limits the rows that `collectOrMeasure` keeps in memory. */
-export interface KeepLimit {
-  readonly bytesMax: number;
-  /** Called before each step of the measurement. Once it returns true, no row is kept. */
-  mustDrop(rest: RangeRequest): boolean;
-}
-
 /**
- * Reads a range up to `limit.bytesMax` bytes, and only measures what follows. Requires ascending key order
- * and no filters. The meter counts the returned rows.
+ * Returns the totals and the size of a range in ascending key order without filters. It does not read large
+ * values.
  */
-export function* collectOrMeasure(
-  view: ReadView,
-  request: RangeRequest,
-  options: BatchOptions,
-  limit: KeepLimit,
-): Steps<MeasuredRange> {
-  const start = yield* collectRange(view, request, options, limit.bytesMax);
-  if (!start.isTruncated) return start;
-
-  const { batches } = start;
-  let rest = requestAfter(request, start);
-  const measurement = measureRange(view, rest);
-  for (;;) {
-    if (batches.length > 0 && limit.mustDrop(rest)) {
-      // Emptied in place, because `start` would keep the rows alive.
-      batches.length = 0;
-      options.meter?.(-start.bytes);
-      rest = request;
-    }
-
-    const { done, value } = measurement.next();
-    if (done) {
-      const rows = start.rows + value.rows;
-      const count = start.rows + value.count;
-      return { batches, rest, rows, bytes: start.bytes + value.bytes, count, more: value.more };
-    }
-    yield;
-  }
-}
-
-/** Returns the request for the rows that a truncated range in ascending key order lacks. */
-function requestAfter(request: RangeRequest, { batches, rows }: EncodedRange): RangeRequest {
-  const last = batches.at(-1);
-  if (last === undefined) return request;
-
-  const key = concatBytes([lastKeyOf(last), Uint8Array.of(0)]);
-  return { ...request, key, limit: request.limit > 0 ? request.limit - rows : 0 };
-}
-
-/** Returns the totals and the size of a range. It does not read large values. */
-function* measureRange(view: ReadView, request: RangeRequest): Steps<Omit<EncodedRange, "batches">> {
+export function* measureRange(view: ReadView, request: RangeRequest): Steps<Omit<EncodedRange, "batches">> {
   const { keysOnly } = request;
   const span = spanOfRequest(request);
   const limit = limitOf(request);
