@@ -200,6 +200,21 @@ describe("a count after writes", () => {
     });
   }
 
+  it("discards at most one count of the backend if the overlay's keys come first", () => {
+    let counted = 0;
+    class MeteredBackend extends PlainBackend {
+      override count(span: KeySpan, atRevision: Revision, limit: number) {
+        const result = super.count(span, atRevision, limit);
+        counted += result.count;
+        return result;
+      }
+    }
+
+    const stored = few.map((key) => `kz${key}`);
+    checkCount(new MeteredBackend(), { stored, sealed: [], active: many });
+    assert.ok(counted <= 2 * stored.length, `${counted} rows`);
+  });
+
   it("is correct if the backend covers less of a span at the second attempt", () => {
     /** Every second count ends early, as it may on a slow disk. */
     class UnevenBackend extends PlainBackend {

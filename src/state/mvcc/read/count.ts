@@ -30,6 +30,7 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
   if (isEmpty(span)) return 0;
 
   const { layers } = view;
+  const sizing = { rowsMax: rowsPerSegment, endsInOverlay: false };
   for (let segments = 1; ; segments++) {
     const since = netKeysAddedSince(view, span);
     if (since === undefined) return yield* countPast(view, span);
@@ -38,7 +39,7 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
     if (typeof sum === "number") return sum - since;
 
     const { slowReads } = layers;
-    const isComplete = countAndRecord(layers, sum);
+    const isComplete = countAndRecord(layers, sum, sizing);
     // Avoid yielding in a short count, because its next step could be delayed until a client has read its
     // large responses.
     const wasSlow = layers.slowReads !== slowReads;
@@ -91,10 +92,10 @@ function netKeysAddedIn(memtable: Memtable | undefined, revision: Revision, { fr
  * Counts as much of `part` as fits into one step and records the result. Returns whether all of it was
  * counted.
  */
-function countAndRecord(layers: Layers, part: KeySpan): boolean {
+function countAndRecord(layers: Layers, part: KeySpan, sizing: PartSizing): boolean {
   const view = new ReadView(layers, layers.writeRevision);
   if (!view.prepareIndexes()) return false;
-  const { live, end } = countPart(view, part, rowsPerSegment);
+  const { live, end } = countPart(view, part, sizing);
   layers.liveCounts.record({ from: part.from, to: end }, live);
   return end === part.to;
 }
@@ -117,12 +118,13 @@ function* countPast(view: ReadView, span: KeySpan): Steps<number> {
 }
 
 function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
+  const sizing = { rowsMax: rowsPerStep, endsInOverlay: false };
   let total = 0;
   for (;;) {
     const current = view.at(view.revision);
     const isPrepared = current.prepareIndexes();
     if (isPrepared) {
-      const { live, end } = countPart(current, { from, to }, rowsPerStep);
+      const { live, end } = countPart(current, { from, to }, sizing);
       total += live;
       if (end === to) return total;
       from = end!;
@@ -137,13 +139,21 @@ interface PartialCount {
   readonly end: BinaryKey | undefined;
 }
 
+/** What limits the parts of one count. */
+interface PartSizing {
+  /** Backend rows per part. */
+  readonly rowsMax: number;
+  /** Whether the overlay's limit has ended the previous part, and so probably ends the next. */
+  endsInOverlay: boolean;
+}
+
 function rangeTombstonesIn({ active, sealed }: Layers, { from, to }: KeySpan): RangeTombstone[] {
   const ranges = (sealed?.rangeTombstones?.all ?? []).concat(active.rangeTombstones?.all ?? []);
   return ranges.filter(({ firstKey, lastKey }) => lastKey >= from && (to === undefined || firstKey < to));
 }
 
 /** Counts the start of a span. The view must have been created in this step. */
-function countPart(view: ReadView, span: KeySpan, rowsMax: number): PartialCount {
+function countPart(view: ReadView, span: KeySpan, sizing: PartSizing): PartialCount {
   let { to } = span;
   for (const { firstKey, modRevision } of rangeTombstonesIn(view.layers, span)) {
     if (modRevision > view.revision) break;
@@ -151,7 +161,7 @@ function countPart(view: ReadView, span: KeySpan, rowsMax: number): PartialCount
     if (firstKey <= span.from) return countByScan(view, span);
     if (to === undefined || firstKey < to) to = firstKey;
   }
-  return countByChains(view, { from: span.from, to }, rowsMax);
+  return countByChains(view, { from: span.from, to }, sizing);
 }
 
 function countByScan(view: ReadView, span: KeySpan): PartialCount {
@@ -174,13 +184,20 @@ function countByScan(view: ReadView, span: KeySpan): PartialCount {
  * whether its key was live before the memtable, so no key needs a backend lookup. The adjustment applies to
  * the backend at `baseRevision`, so the view must have been created in this step.
  */
-function countByChains(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
-  // The backend goes first, because its limit usually ends the part long before the overlay's.
-  let stored = countStored(view, { from, to }, rowsMax);
+function countByChains(view: ReadView, { from, to }: KeySpan, sizing: PartSizing): PartialCount {
+  // Work beyond the end of the part is discarded, so the layer that probably ends it goes first.
+  const { rowsMax } = sizing;
+  const firstEnd = sizing.endsInOverlay ? chainsOfStep(view, { from, to }).end : to;
+  let stored = countStored(view, { from, to: firstEnd }, rowsMax);
+  sizing.endsInOverlay = stored.end === firstEnd;
+
   for (;;) {
     const inOverlay = correction(view, { from, to: stored.end });
     const { end } = inOverlay;
-    if (end !== stored.end) stored = countStored(view, { from, to: end }, rowsMax);
+    if (end !== stored.end) {
+      sizing.endsInOverlay = true;
+      stored = countStored(view, { from, to: end }, rowsMax);
+    }
     // A time limit can end the backend's second count even earlier.
     if (end === stored.end) return { live: stored.live + inOverlay.live, end };
   }
@@ -192,23 +209,28 @@ function countStored(view: ReadView, span: KeySpan, rowsMax: number): PartialCou
 }
 
 /** Returns the overlay's adjustment to the backend's count, for as much of the span as fits into one step. */
-function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
-  if (!view.touchesOverlay) return { live: 0, end: to };
-
-  const { active, sealed } = view;
-  const inSealed = firstChains(sealed, { from, to });
-  const { chains, end } = firstChains(active, { from, to: inSealed.end });
+function correction(view: ReadView, span: KeySpan): PartialCount {
+  const { inSealed, inActive, end } = chainsOfStep(view, span);
 
   let live = 0;
-  for (const chain of inSealed.chains) {
+  for (const chain of inSealed) {
     const isCovered = end === undefined || chain.key < end;
     if (isCovered) live += correctionBy(view, chain);
   }
-  for (const chain of chains) {
+  for (const chain of inActive) {
     // Of a key's two chains, only the sealed one records whether the key is live in the backend.
-    if (sealed?.chains.has(chain.key) !== true) live += correctionBy(view, chain);
+    if (view.sealed?.chains.has(chain.key) !== true) live += correctionBy(view, chain);
   }
   return { live, end };
+}
+
+/** Returns the overlay's chains up to `end`, as many as fit into one step. Sealed ones may exceed it. */
+function chainsOfStep(view: ReadView, { from, to }: KeySpan) {
+  if (!view.touchesOverlay) return { inSealed: [], inActive: [], end: to };
+
+  const sealed = firstChains(view.sealed, { from, to });
+  const active = firstChains(view.active, { from, to: sealed.end });
+  return { inSealed: sealed.chains, inActive: active.chains, end: active.end };
 }
 
 /** Returns a memtable's chains from the start of the span up to `end`, as many as fit into one step. */
