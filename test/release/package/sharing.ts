@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { randomSeed } from "../../../src/lib/testing/random-seed.ts";
-import { killOnExit } from "../../framework/exec.ts";
+import { killOnExit, mustExec } from "../../framework/exec.ts";
 import { projectWith } from "../../framework/npm-package.ts";
 import { Random } from "../../framework/random.ts";
 import type { Report } from "../../framework/report.ts";
@@ -92,7 +92,45 @@ process.stdin.resume().on("end", async () => {
 });
 `;
 
+/** Prints the size of each file of the package that a holder has loaded, and then the same for a guest. */
+const loader = `import { statSync } from "node:fs";
+import { registerHooks } from "node:module";
+import { fork } from "node:child_process";
+
+const sizes = [];
+registerHooks({
+  load(url, context, next) {
+    if (url.startsWith("file:")) sizes.push(statSync(new URL(url)).size);
+    return next(url, context);
+  },
+});
+const { Etcd } = await import("etclite");
+const etcd = await Etcd.start({ dataDir: "app.etcd" });
+await etcd.client.kv.put("key", "value");
+console.log(JSON.stringify(sizes));
+if (!process.send) fork(import.meta.filename);
+`;
+
+async function checkLoadedFiles(): Promise<void> {
+  const cwd = await projectWith();
+  write(cwd, { "app.js": loader });
+  const { stdout } = await mustExec(await fetchBinary(node), ["app.js"], { cwd });
+
+  const [holder, guest] = stdout
+    .trim()
+    .split("\n")
+    .map((line): number[] => JSON.parse(line));
+  assert.ok(holder!.length <= 30, `a holder has loaded ${holder!.length} files`);
+  assert.ok(!guest!.includes(Math.max(...holder!)), "a guest has loaded the server");
+}
+
 export async function checkSharing(report: Report): Promise<void> {
+  await report.check(
+    "sharing: a holder loads few files, and a guest not the server",
+    checkLoadedFiles,
+    timeoutMs,
+  );
+
   const runtimes = {
     Node: [await fetchBinary(node)],
     Bun: [process.execPath],
