@@ -167,7 +167,8 @@ export class FrameSocket {
       const end = at + this.#neededBytes;
       if (end > bytes.length) break;
 
-      const payload = new Uint8Array(bytes.subarray(at + headerBytes, end));
+      const start = at + headerBytes;
+      const payload = start === end ? noBytes : new Uint8Array(bytes.subarray(start, end));
       this.listener.onFrame(bytes[at + 4] as FrameType, bytes.readUIntLE(at + 5, idBytes), payload);
       at = end;
     }
