@@ -112,7 +112,9 @@ async function compareRoles(): Promise<void> {
   await holder.close();
   record("a takeover's CPU time (ms), against a cold start", await guest.measure("put"), holder.cpuMs);
 
+  // The former guest is the holder now. Its server warms up first, because both figures depend on it.
   const next = await start(dataDir);
+  await guest.measure("puts");
   const [guestPuts, holderPuts] = [await next.measure("puts"), await guest.measure("puts")];
   record("a guest's puts/s with 32 callers, against the holder's", guestPuts, holderPuts);
   await next.close();
