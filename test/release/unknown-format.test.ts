@@ -65,9 +65,9 @@ function inLaterFormat(segment: string): Buffer {
   return bytes;
 }
 
-/** Opening a database creates SQLite's temporary files, and a start rewrites its lock. */
+/** Opening a database creates SQLite's temporary files, and a start rewrites its lock and its record. */
 const dataIn = ({ dir }: MemberWithBackup) =>
-  Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$|lock\.pid$/.test(path));
+  Object.entries(filesIn(dir)).filter(([path]) => !/-(shm|wal)$|reserve$|lock\.pid$|holder$/.test(path));
 
 async function assertAllRejected(site: MemberWithBackup, expected: RegExp): Promise<void> {
   const before = dataIn(site);

@@ -159,7 +159,7 @@ describe("a member whose parts are on disks of their own", () => {
   async function assertKeptOnDisks(site: MemberWithBackup): Promise<void> {
     await using etcd = await site.start();
     assert.deepEqual(await keysOf(etcd), ["kept"]);
-    assert.deepEqual(readdirSync(site.dataDir), ["member"]);
+    assert.deepEqual(readdirSync(site.dataDir).sort(), ["member", "processes"]);
     assert.ok(existsSync(join(site.dir, "snap", "etclite", "store", "store.db")));
     assert.ok(readdirSync(join(site.dir, "wal")).some((name) => name.endsWith(".wal")));
   }
