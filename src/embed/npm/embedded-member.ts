@@ -1,5 +1,6 @@
 /**
- * A member that runs in this thread, and may restart within it. It loads the server, so a guest must not import it.
+ * A member that runs in this thread, and may restart within it. It loads the server, so a guest must not
+ * import it.
  */
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { errors } from "../../codec/errors/table.ts";

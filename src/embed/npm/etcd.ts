@@ -32,7 +32,10 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
    * member.
    */
   readonly listenPeerUrls?: string | readonly string[];
-  /** Receives each server log line as JSON. Without it, and in a guest, nothing is logged. */
+  /**
+   * Receives each server log line as JSON. Without it, nothing is logged. A guest does not get the holder's
+   * lines.
+   */
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
   /**
