@@ -106,6 +106,11 @@ function abandonFileCalls(status: number): void {
   const hasFileCall = process.getActiveResourcesInfo().some((name) => /^(FSReq|CloseReq)/.test(name));
   if (!hasFileCall) return;
 
+  // A failed `execve` aborts Node. The executable may be gone after an upgrade, or run under an emulator.
+  const { spawnSync } = process.getBuiltinModule("node:child_process");
+  const isExecutable = spawnSync(process.execPath, ["--version"], { env: {}, stdio: "ignore" }).status === 0;
+  if (!isExecutable) return;
+
   try {
     process.execve?.(process.execPath, [process.execPath, "--eval", `process.exit(${status})`], {});
   } catch {

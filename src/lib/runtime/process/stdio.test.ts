@@ -1,0 +1,17 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { describe, it } from "node:test";
+
+const isNode = !("bun" in process.versions || "deno" in process.versions);
+
+describe("exitProcess", { skip: !isNode && "only Node replaces its process" }, () => {
+  it("keeps its status if a file call is in flight, and the executable is gone", () => {
+    const script = `
+      import { stat } from "node:fs";
+      import { exitProcess } from ${JSON.stringify(new URL("stdio.ts", import.meta.url))};
+      process.execPath += ".missing";
+      stat(".", () => {});
+      exitProcess(3);`;
+    assert.equal(spawnSync(process.execPath, ["--input-type=module", "--eval", script]).status, 3);
+  });
+});
