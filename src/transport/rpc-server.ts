@@ -16,12 +16,8 @@ import { ResponseBlocks, trailersOnly } from "./grpc-server/response-blocks.ts";
 import { defaultFetchLimits, type FetchLimits } from "./http/fetch-limits.ts";
 import { type FetchPlan, Http2Exchange, planFetch } from "./http/http2-exchange.ts";
 import type { FetchService } from "./http/respond.ts";
-import {
-  type ExchangeHost,
-  StandardExchange,
-  type StandardRequest,
-  unavailable,
-} from "./http/standard-exchange.ts";
+import { type ExchangeHost, StandardExchange, type StandardRequest } from "./http/standard-exchange.ts";
+import { unavailableResponse } from "./http/standard-responses.ts";
 import type { FetchHandler } from "./http.ts";
 import { Http1Server } from "./http1/server/server.ts";
 import { Http2Connection } from "./http2/connection.ts";
@@ -238,10 +234,10 @@ export class RpcServer implements AdmittingServer {
    * @throws TypeError if its body has been read.
    */
   async fetch(request: StandardRequest, { holdsProcess = true } = {}): Promise<Response> {
-    if (this.#isStopping) return unavailable(errors.stopped().message);
+    if (this.#isStopping) return unavailableResponse(errors.stopped().message);
 
     const isAdmitted = this.admission.admit();
-    if (!isAdmitted) return unavailable(errors.tooManyRequests().message);
+    if (!isAdmitted) return unavailableResponse(errors.tooManyRequests().message);
 
     const host: ExchangeHost = {
       service: this.#fetchService,

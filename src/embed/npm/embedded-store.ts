@@ -7,16 +7,11 @@ import { childController, pause } from "../../client/waiting.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Logger, LogLevel } from "../../lib/logger.ts";
 import { beforeProcessEnds, holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { canceledResponse, unavailableResponse } from "../../transport/http/standard-responses.ts";
 import { callbackLogger, printFatal } from "../callback-logger.ts";
 import type { RunningMember } from "../member.ts";
 import type { LocalStore } from "./local-channel.ts";
-import {
-  type CallHead,
-  canceledResponse,
-  type Role,
-  type RoleListener,
-  unavailableResponse,
-} from "./role.ts";
+import type { CallHead, Role, RoleListener } from "./role.ts";
 import { findRole, type RoleSearch } from "./sharing/find-role.ts";
 import { sharingVersion } from "./sharing/frames.ts";
 import { inUseError, obstacles } from "./sharing/obstacles.ts";

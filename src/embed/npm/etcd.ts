@@ -13,9 +13,9 @@ import type { SettingsInput } from "../../config/from-object.ts";
 import type { LogLevel } from "../../lib/logger.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { checkRuntimeVersion } from "../../lib/runtime/runtime-version.ts";
+import { unavailableResponse } from "../../transport/http/standard-responses.ts";
 import { EmbeddedStore, type StoreUser } from "./embedded-store.ts";
 import { inProcessClient } from "./local-channel.ts";
-import { unavailableResponse } from "./role.ts";
 import { anyPort, storeSettingsOf } from "./store-settings.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {

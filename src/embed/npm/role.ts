@@ -58,9 +58,3 @@ export function fromPlainError({ code, message, reason, isNotApplied }: PlainErr
   const error = new EtcdError(code, message, { reason });
   return isNotApplied ? new NotAppliedError(error) : error;
 }
-
-/** Status 503, from which clients of gRPC-web and Connect derive Unavailable. */
-export const unavailableResponse = (text: string): Response => new Response(`${text}\n`, { status: 503 });
-
-/** The response to a request whose signal has aborted. */
-export const canceledResponse = (): Response => new Response(null, { status: 499 });

@@ -5,6 +5,7 @@ import { type CompleteResponse, HeaderMap, type HttpRequestHead } from "../http.
 import { BodyQueue, type BodySource } from "./body-queue.ts";
 import { IncomingRequest } from "./incoming-request.ts";
 import { badRequest, bodyTooLarge, type FetchService, type ResponseSink, runHandler } from "./respond.ts";
+import { canceledResponse, unavailableResponse } from "./standard-responses.ts";
 
 /** The parts of a `Request` that are used. */
 export interface StandardRequest extends Pick<Request, "method" | "url" | "signal"> {
@@ -177,7 +178,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
     if (this.isClosed) return;
     const message = `etclite: ${reason}`;
     if (this.#output !== undefined) this.#output.error(new Error(message));
-    else this.#response.resolve(unavailable(message));
+    else this.#response.resolve(unavailableResponse(message));
     this.#close();
   }
 
@@ -204,7 +205,7 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
     this.#close();
 
     // The status of a cancelled call, unless the response has started.
-    this.#response.resolve(new Response(null, { status: 499 }));
+    this.#response.resolve(canceledResponse());
     // A truncated body must not look complete. A server would log the error, but cancels the body first.
     setImmediate(() => this.#output?.error(this.#source.signal.reason));
   };
@@ -225,9 +226,6 @@ export class StandardExchange implements ResponseSink, BodySource, AccountOwner 
     this.#host.onClosed(this);
   }
 }
-
-/** Clients of gRPC-web and Connect derive Unavailable from this status. */
-export const unavailable = (message: string): Response => new Response(`${message}\n`, { status: 503 });
 
 function headOf(request: StandardRequest, { protocol, host, pathname, search }: URL): HttpRequestHead {
   const headers = new HeaderMap(request.headers);

@@ -11,8 +11,9 @@ import { onAbort } from "../../../client/waiting.ts";
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import { holdProcess } from "../../../lib/runtime/process/lifetime.ts";
+import { canceledResponse, unavailableResponse } from "../../../transport/http/standard-responses.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
-import { type CallHead, canceledResponse, type Role, unavailableResponse } from "../role.ts";
+import type { CallHead, Role } from "../role.ts";
 import { creditBytes, fromJson, toJson } from "./frames.ts";
 
 export const fetchPath = "fetch";

@@ -5,6 +5,7 @@ import type { Config } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { type Logger, silentLogger } from "../../../lib/logger.ts";
 import { makeUnsyncedDir } from "../../../lib/runtime/files/dir-owner.ts";
+import { isMissing } from "../../../lib/runtime/files/exists.ts";
 import { names } from "../../../server/datadir/layout.ts";
 
 /** Written by a holder when it has the directory's lock, and removed before it releases that. */
@@ -59,8 +60,7 @@ export class ProcessesDir {
     try {
       return identityOf(this.path) !== this.identity;
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      return code === "ENOENT" || code === "ENOTDIR";
+      return isMissing(error);
     }
   }
 
