@@ -21,7 +21,7 @@ export function putExpiring(space: Keyspace, write: ExpiringWrite, call: Request
   const { embedding } = space.connection;
   if (embedding !== undefined) return embedding.calls.track(embedding.timedPuts.put(space, write, call));
 
-  return withAnyLease(() => putWithRandomLease(space, write, call));
+  return withAnyLease(() => putWithNewLease(space, write, randomLeaseId(write.key), call));
 }
 
 /** Tries lease IDs until the put can use one. */
@@ -38,14 +38,8 @@ export async function withAnyLease(tryPut: Attempt): Promise<Written> {
   }
 }
 
-export function putWithRandomLease(
-  space: Keyspace,
-  write: ExpiringWrite,
-  call: RequestOptions,
-): Promise<Written> {
-  const lease = leaseIdOf(LeaseKind.key, write.key, 1 + Math.floor(Math.random() * payloadMax));
-  return putWithNewLease(space, write, lease, call);
-}
+export const randomLeaseId = (key: Uint8Array): bigint =>
+  leaseIdOf(LeaseKind.key, key, 1 + Math.floor(Math.random() * payloadMax));
 
 export async function putWithNewLease(
   space: Keyspace,

@@ -5,48 +5,110 @@
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { isInPayloadRange, LeaseKind, leaseIdOf, timedPayloadOf } from "../../codec/lease-id.ts";
-import { CallQueue } from "../concurrency/call-queue.ts";
+import { CallQueue, type Ticket } from "../concurrency/call-queue.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";
 import { txn } from "../methods/kv.ts";
 import { leaseTimeToLive } from "../methods/lease.ts";
 import { type RequestOptions, throwIfContextDone } from "../rpc-client.ts";
 import { toByteString } from "../text.ts";
 import { pause, remainingMs } from "../waiting.ts";
-import { putWithNewLease, putWithRandomLease, withAnyLease } from "./expiring-put.ts";
+import { putWithNewLease, randomLeaseId, withAnyLease } from "./expiring-put.ts";
 import type { ExpiringWrite, Keyspace, Written } from "./keyspace.ts";
 
 /** The LEASE value of `Compare.CompareTarget`. */
 const leaseTarget = 4;
 
+/**
+ * Consecutive waiting puts of a key that have the same TTL. The first finds a lease, and the others then
+ * write with it, all in one sync. They were called before it was granted or renewed, so each gets its full
+ * TTL.
+ */
+interface Group {
+  readonly ttlSeconds: number;
+  /** Resolves when the first put has ended: with its lease, or with undefined if it failed. */
+  readonly lease: PromiseWithResolvers<bigint | undefined>;
+}
+
 export class TimedPuts {
   /** Concurrent puts of a key would compete for one lease ID, and a retry would overwrite a later put. */
   readonly #queue = new CallQueue(1);
+  /** The last group of each key, until its first put stops waiting. */
+  readonly #openGroups = new Map<string, Group>();
 
   /** @see putExpiring */
   async put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> {
-    const ticket = this.#queue.enter([toByteString(write.key)]);
+    const id = toByteString(write.key);
+    const ticket = this.#queue.enter([id]);
     try {
-      if (ticket.admitted) await untilAdmitted(space, ticket.admitted, call);
+      const group = this.#openGroups.get(id);
+      if (group?.ttlSeconds !== write.ttlSeconds) return await this.#putFirst(id, ticket, space, write, call);
 
-      return await withAnyLease((attempt) => {
-        const lease = timedLeaseId(write, attempt);
-        if (lease === undefined) return putWithRandomLease(space, write, call);
-        return putWithTimedLease(space, write, lease, call);
-      });
+      await waitFor(group.lease.promise, space, call);
+      const lease = await group.lease.promise;
+      const written = lease === undefined ? undefined : await putIfKeyHasLease(space, write, lease, call);
+      if (written !== undefined) return written;
+
+      await waitFor(ticket.admitted, space, call);
+      return (await putAlone(space, write, call)).written;
     } finally {
       ticket.leave();
     }
   }
+
+  async #putFirst(
+    id: string,
+    { admitted }: Ticket,
+    space: Keyspace,
+    write: ExpiringWrite,
+    call: RequestOptions,
+  ): Promise<Written> {
+    const group: Group = { ttlSeconds: write.ttlSeconds, lease: Promise.withResolvers() };
+    this.#openGroups.set(id, group);
+    try {
+      await waitFor(admitted, space, call).finally(() => {
+        if (this.#openGroups.get(id) === group) this.#openGroups.delete(id);
+      });
+
+      const { written, lease } = await putAlone(space, write, call);
+      group.lease.resolve(lease);
+      return written;
+    } catch (error) {
+      group.lease.resolve(undefined);
+      throw error;
+    }
+  }
 }
 
-/** Rejects if the call times out or is aborted first. */
-async function untilAdmitted(space: Keyspace, admitted: Promise<void>, call: RequestOptions): Promise<void> {
-  await pause(remainingMs(call.deadlineMs), call.signal, admitted);
+/** Rejects if the call times out or is aborted before `event`, if there is one. */
+async function waitFor(
+  event: Promise<unknown> | undefined,
+  space: Keyspace,
+  call: RequestOptions,
+): Promise<void> {
+  if (event === undefined) return;
+
+  await pause(remainingMs(call.deadlineMs), call.signal, event);
   try {
     throwIfContextDone(call);
   } catch (error) {
     throw space.failure(error, call);
   }
+}
+
+/** Finds a lease, and writes with it. No other put of this client may do so for the key meanwhile. */
+async function putAlone(
+  space: Keyspace,
+  write: ExpiringWrite,
+  call: RequestOptions,
+): Promise<{ written: Written; lease: bigint }> {
+  let lease = 0n;
+  const written = await withAnyLease((attempt) => {
+    const timed = timedLeaseId(write, attempt);
+    lease = timed ?? randomLeaseId(write.key);
+    const put = timed === undefined ? putWithNewLease : putWithTimedLease;
+    return put(space, write, lease, call);
+  });
+  return { written, lease };
 }
 
 /**
@@ -100,21 +162,27 @@ async function unlessDenied<T>(result: Promise<T>): Promise<T | undefined> {
 /** Renews the key's lease, and keeps it. Returns undefined if it has another TTL, or has lost the key. */
 async function putWithSameLease(
   space: Keyspace,
-  { key, value, ttlSeconds }: ExpiringWrite,
+  write: ExpiringWrite,
   lease: bigint,
   call: RequestOptions,
 ): Promise<Written | undefined> {
   const renewal = await keepAliveOnce(space.rpc, lease, call).catch((error: unknown) => {
     throw space.failure(error, call);
   });
-  if (renewal.TTL !== BigInt(ttlSeconds)) return undefined;
+  if (renewal.TTL !== BigInt(write.ttlSeconds)) return undefined;
 
-  // The put that took the key from the lease may be about to revoke it, which would delete this write.
+  return putIfKeyHasLease(space, write, lease, call);
+}
+
+/** The put that took the key from the lease may be about to revoke it, which would delete this write. */
+async function putIfKeyHasLease(
+  space: Keyspace,
+  { key, value }: ExpiringWrite,
+  lease: bigint,
+  call: RequestOptions,
+): Promise<Written | undefined> {
   const compare = [{ key, target: leaseTarget, lease }];
-  const response = await space.call(
-    txn,
-    { compare, success: [{ request_put: { key, value, lease } }] },
-    call,
-  );
-  return response.succeeded ? response : undefined;
+  const success = [{ request_put: { key, value, lease } }];
+  const response = await unlessDenied(space.call(txn, { compare, success }, call));
+  return response?.succeeded ? response : undefined;
 }

@@ -21,6 +21,13 @@ const newDataDir = () => join(scratchDir("expiry"), "data");
 const keysOf = async ({ kv }: EtcdClient) => (await kv.list("")).map(({ key }) => key);
 const leaseCountOf = async ({ raw }: EtcdClient) => (await raw.unary(lease.leaseLeases, {})).leases.length;
 
+function assertAscending(revisions: readonly number[]): void {
+  assert.deepEqual(
+    revisions,
+    revisions.toSorted((a, b) => a - b),
+  );
+}
+
 async function keysAfterStart(dataDir: string, wallMs: number): Promise<string[]> {
   setClock(wallMs);
   await using etcd = await Etcd.start({ dataDir });
@@ -102,6 +109,62 @@ describe("a put with a TTL in an embedded store", () => {
     });
   });
 
+  it("sends one client's waiting puts of a key together", slow, async () => {
+    for (const wallMs of [startMs, minuteMs]) {
+      await written(wallMs, async ({ kv, raw }) => {
+        let inFlight = 0;
+        let inFlightMax = 0;
+        const unary = raw.unary.bind(raw);
+        raw.unary = (method, ...rest) => {
+          inFlight++;
+          inFlightMax = Math.max(inFlightMax, inFlight);
+          return unary(method, ...rest).finally(() => inFlight--);
+        };
+
+        const puts = Array.from({ length: 50 }, (_, at) => kv.put("k", `${at}`, { ttlSeconds: 600 }));
+        assertAscending(await Promise.all(puts));
+        assert.equal(inFlightMax, 49, "only the first put needs to find a lease");
+      });
+    }
+  });
+
+  it("keeps the order of waiting puts that cannot use the lease of their first", slow, async () => {
+    await written(startMs, async ({ kv, raw }, etcd) => {
+      const other = etcd.clientAs({ name: "app", password: "secret" });
+      let interruption: Promise<unknown> | undefined;
+      const unary = raw.unary.bind(raw);
+      raw.unary = async (method, ...rest) => {
+        if (method.path.endsWith("/Txn")) {
+          interruption ??= other.kv.put("k", "other");
+          await interruption;
+        }
+        return unary(method, ...rest);
+      };
+
+      const ttls = [600, 600, 600, 900, 900, 600];
+      const puts = ttls.map((ttlSeconds, at) => kv.put("k", `${at}`, { ttlSeconds }));
+      assertAscending(await Promise.all(puts));
+      assert.ok(interruption);
+    });
+  });
+
+  it("gives a put its full TTL although an earlier put is still running", slow, async () => {
+    const dataDir = await written(startMs, async ({ kv, raw }) => {
+      let second: Promise<unknown> | undefined;
+      const unary = raw.unary.bind(raw);
+      raw.unary = (method, ...rest) => {
+        if (second === undefined && method.path.endsWith("/Put")) {
+          setClock(startMs + 5 * minuteMs);
+          second = kv.put("k", "2", { ttlSeconds: 600 });
+        }
+        return unary(method, ...rest);
+      };
+      await kv.put("k", "1", { ttlSeconds: 600 });
+      await second;
+    });
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + 12 * minuteMs), ["k"]);
+  });
+
   it("can be aborted while it waits for an earlier put of its key", slow, async () => {
     await written(startMs, async ({ kv, raw }) => {
       const resumed = Promise.withResolvers<void>();
@@ -109,14 +172,17 @@ describe("a put with a TTL in an embedded store", () => {
       raw.unary = (method, ...rest) => resumed.promise.then(() => unary(method, ...rest));
 
       const controller = new AbortController();
+      const { signal } = controller;
       const first = kv.put("k", "1", { ttlSeconds: 600 });
-      const second = kv.put("k", "2", { ttlSeconds: 600, signal: controller.signal });
+      // One of these waits for the lease of the first put, and the other for its turn.
+      const aborted = [600, 900].map((ttlSeconds) => kv.put("k", "aborted", { ttlSeconds, signal }));
+      const last = kv.put("k", "2", { ttlSeconds: 900 });
       controller.abort();
-      await assert.rejects(second, { name: "AbortError" });
+      await Promise.all(aborted.map((put) => assert.rejects(put, { name: "AbortError" })));
 
       resumed.resolve();
-      await first;
-      assert.equal((await kv.get("k"))?.value, "1");
+      assert.equal(await last, (await first) + 1);
+      assert.equal((await kv.get("k"))?.value, "2");
     });
   });
 
