@@ -73,7 +73,7 @@ const healing: readonly Situation[] = [
   ],
   ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), restore }))],
   [
-    "A disk is missing, full or locked, a call other than a read fails, or the member has peers",
+    "A disk is missing, full or locked, a call fails on data that may be intact, or the member has peers",
     factsOf(failed({ repair: unrepaired("blocked") })),
   ],
 ];

@@ -6,6 +6,16 @@ export function systemErrorOf(error: unknown): NodeJS.ErrnoException | undefined
   return "syscall" in error ? (error as NodeJS.ErrnoException) : systemErrorOf(error.cause);
 }
 
+/** Linux's EBADMSG and EUCLEAN. Node has no names for them. */
+const corruptFileSystemErrnos: readonly unknown[] = [-74, -117];
+
+/**
+ * Whether a call has failed because the file system has found its own structures corrupt, such as an inode.
+ * Every later call on that file fails too, until fsck has run.
+ */
+export const isFileSystemCorrupt = ({ errno }: NodeJS.ErrnoException): boolean =>
+  process.platform === "linux" && corruptFileSystemErrnos.includes(errno);
+
 /** Adds `path` to the error of a call on a descriptor, which names no file. Returns the same error. */
 export function withPath<Caught>(error: Caught, path: string): Caught {
   const failure = error as NodeJS.ErrnoException;

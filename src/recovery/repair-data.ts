@@ -5,7 +5,7 @@ import type { Logger } from "../lib/logger.ts";
 import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
 import { DirInUseError, LockFailedError } from "../lib/runtime/files/dir-lock.ts";
 import { isMissing } from "../lib/runtime/files/exists.ts";
-import { systemErrorOf } from "../lib/system-error.ts";
+import { isFileSystemCorrupt, systemErrorOf } from "../lib/system-error.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { hasEntry, takeInventory } from "../server/datadir/inventory.ts";
@@ -36,9 +36,9 @@ function isObstacle(error: unknown): boolean {
   const failedCall = systemErrorOf(error);
   if (failedCall === undefined) return false;
 
-  // A read that keeps failing with EIO means that the data is lost.
+  // A read that keeps failing with EIO means that the data is lost, and so does a corrupt inode.
   const isUnreadable = failedCall.code === "EIO" && failedCall.syscall === "read";
-  return !isUnreadable && !isMissing(failedCall);
+  return !isUnreadable && !isFileSystemCorrupt(failedCall) && !isMissing(failedCall);
 }
 
 /**

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
+import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { repairData } from "../../../src/recovery/repair-data.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
@@ -32,6 +33,29 @@ describe("a repair that a failed call has ended", {
       assert.equal(failure?.kind, "blocked", failure?.reason);
     });
   }
+});
+
+describe("a repair that cannot open a WAL segment", {
+  skip: process.platform !== "linux" && "injects Linux's errors",
+}, () => {
+  const kinds = {
+    EBADMSG: "loses keys",
+    EUCLEAN: "loses keys",
+    EMFILE: "blocked",
+    EACCES: "blocked",
+  } as const;
+
+  it("calls for a restore only if the file system is corrupt", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["a"]);
+    site.zeroDatabaseHeader();
+
+    for (const name of Object.keys(kinds) as (keyof typeof kinds)[]) {
+      using _ = failOpen(".wal", name);
+      const failure = await repair(site);
+      assert.equal(failure?.kind, kinds[name], failure?.reason);
+    }
+  });
 });
 
 describe("an embedded member with unusable data", () => {
