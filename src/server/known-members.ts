@@ -7,7 +7,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
-import { readState } from "../lib/runtime/files/read-state.ts";
+import { readOptionalState } from "../lib/runtime/files/read-state.ts";
 import { encodeState } from "../lib/state-file.ts";
 
 export interface KnownMember {
@@ -47,13 +47,8 @@ export function membersFileOf({ name, clusterSecretFile }: RecordOwner): string 
  * @throws the system's other errors: without its peers, a member that has no data could start a new cluster.
  */
 export async function readMembersRecord(owner: RecordOwner): Promise<MembersRecord | undefined> {
-  const state = await readState<MembersRecord>(nodeDisk, membersFileOf(owner)).catch(
-    (error: NodeJS.ErrnoException) => {
-      if (error.code !== "EACCES") throw error;
-      return undefined;
-    },
-  );
-  return state?.value?.initialClusterToken === owner.initialClusterToken ? state.value : undefined;
+  const record = await readOptionalState<MembersRecord>(nodeDisk, membersFileOf(owner));
+  return record?.initialClusterToken === owner.initialClusterToken ? record : undefined;
 }
 
 export function writeMembersRecord(owner: RecordOwner, record: MembersRecord): Promise<void> {

@@ -8,7 +8,7 @@ import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { appendFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { readState } from "../../lib/runtime/files/read-state.ts";
+import { readOptionalState } from "../../lib/runtime/files/read-state.ts";
 import type { RecoveryPoint } from "../names.ts";
 
 /** A recovery point with its entry's term, which the log reader uses to verify the entry. */
@@ -19,7 +19,7 @@ const staleLinesMax = 4096;
 
 /** A small text file. Tests use an in-memory implementation. */
 export interface TextFile {
-  /** Returns an empty string if the file does not exist or stays unreadable (EIO). */
+  /** Returns an empty string if the file does not exist or stays unreadable; see `readOptionalState`. */
   read(): Promise<string>;
   /** Does not sync. */
   append(text: string): Promise<void>;
@@ -28,7 +28,7 @@ export interface TextFile {
 }
 
 export const textFileAt = (path: string): TextFile => ({
-  read: async () => (await readState(nodeDisk, path, (text) => text)).value ?? "",
+  read: async () => (await readOptionalState(nodeDisk, path, (text) => text)) ?? "",
   append: (text) => appendFile(path, text, { mode: 0o600 }),
   replace: (text) => replaceFile(nodeDisk, dirname(path), basename(path), text),
 });

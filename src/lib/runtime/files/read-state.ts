@@ -1,6 +1,7 @@
 /** The reader of every small file that decides a start. */
 import { type Disk, readFile } from "../../disk.ts";
 import { decodeState, rejectUnknownState } from "../../state-file.ts";
+import { isFileSystemCorrupt } from "../../system-error.ts";
 import { confirmRead } from "../disk/confirm-read.ts";
 import { isMissing } from "./exists.ts";
 
@@ -36,4 +37,24 @@ export function readState<T>(
     if (codeOf(error) === "EIO") return { isCorrupt: true };
     throw error;
   });
+}
+
+/**
+ * Like `readState`, for a file that a member can serve without. It also resolves with undefined if the file
+ * is another user's or has a corrupt inode, because that error would end every start.
+ * @throws the system's other errors, or UnknownFormatError.
+ */
+export async function readOptionalState<T>(
+  disk: Disk,
+  path: string,
+  decode?: (text: string) => T | undefined,
+): Promise<T | undefined> {
+  try {
+    const { value } = await readState(disk, path, decode);
+    return value;
+  } catch (caught) {
+    const error = caught as NodeJS.ErrnoException;
+    if (error.code === "EACCES" || isFileSystemCorrupt(error)) return undefined;
+    throw error;
+  }
 }
