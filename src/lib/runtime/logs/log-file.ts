@@ -6,7 +6,7 @@
  * example by logrotate, is also created again by the next write.
  */
 import { appendFileSync, write, writeSync } from "node:fs";
-import { appendFile, open } from "node:fs/promises";
+import { appendFile, open, stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** The methods fail with the system's error. */
@@ -67,12 +67,13 @@ export async function openSpecialFile(path: string): Promise<LogFile> {
   return { ...stream, close: () => handle.close() };
 }
 
-/** Creates the file if it is missing, now and at every write. */
+/** Creates the file if it is missing. A write creates it again, with the mode that it has now. */
 export async function openRegularFile(path: string): Promise<LogFile> {
   await appendTo(path, Buffer.alloc(0));
+  const mode = (await stat(path)).mode & 0o777;
   return {
-    append: (lines) => appendTo(path, lines),
-    appendSync: (lines) => appendFileSync(path, lines),
+    append: (lines) => appendTo(path, lines, mode),
+    appendSync: (lines) => appendFileSync(path, lines, { mode }),
   };
 }
 

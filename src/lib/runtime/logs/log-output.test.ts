@@ -9,6 +9,7 @@ import {
   readSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from "node:fs";
 import { stat } from "node:fs/promises";
@@ -70,6 +71,18 @@ describe("log output", () => {
     output.write("next\n", false);
     await output.close(60_000);
     assert.equal(readFileSync(path, "utf8"), "next\n");
+  });
+
+  it("keeps a private file private when it creates it again", {
+    skip: process.platform === "win32" && "no modes",
+  }, async () => {
+    const path = join(dir, "private.log");
+    writeFileSync(path, "", { mode: 0o600 });
+    const output = await openLogOutput([path]);
+    renameSync(path, `${path}.1`);
+    output.write("next\n", false);
+    await output.close(60_000);
+    assert.equal(statSync(path).mode & 0o777, 0o600);
   });
 
   it("keeps the urgent lines and the last batch of a backlog, after the report", async () => {
