@@ -30,6 +30,12 @@ export interface ChannelOptions {
   /** Lets the calls reach a member that is still starting: see transport/listen/operator-mark.ts. */
   readonly isOperator?: boolean | undefined;
   readonly keepAlive?: KeepAlive;
+  /**
+   * Uses the runtime's own TCP keepalive probes, which on Bun and Node close the connection to a dead host
+   * after 25 s instead of 150 s. Set it only if `keepAlive` ends the calls of such a connection sooner. It
+   * then affects only a connection without calls, on which servers forbid pings.
+   */
+  readonly hasFastProbes?: boolean | undefined;
   /** Larger requests are rejected without being sent. Default: 2 MiB. */
   readonly maxSendBytes?: number;
   /** Larger responses are rejected. Default: 2^31 - 1. */
@@ -177,11 +183,12 @@ class Subchannel {
    * Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining.
    */
   async #connect(): Promise<ClientConnection> {
-    const { loadTls, isOperator, keepAlive = noKeepAlive } = this.#options;
+    const { loadTls, isOperator, hasFastProbes, keepAlive = noKeepAlive } = this.#options;
     const { signal } = this.#closed;
     const tls = (await loadTls?.(signal)) ?? this.#options.tls;
     const proxy = this.#options.proxyFor?.(this.endpoint);
-    const socket = await dial(this.endpoint, { tls, proxy, isOperator, timeoutMs: connectTimeoutMs, signal });
+    const dialOptions = { tls, proxy, isOperator, hasFastProbes, timeoutMs: connectTimeoutMs, signal };
+    const socket = await dial(this.endpoint, dialOptions);
     const close = (): void => connection.close();
     const connection = new ClientConnection(socket, keepAlive, () =>
       signal.removeEventListener("abort", close),

@@ -127,7 +127,8 @@ const bans: readonly Ban[] = [
     pattern: /\.setKeepAlive\(/,
     reason: "its probes end a connection after an outage of 10 s; use enableKeepAlive",
     where: (source) =>
-      productOutsideRuntime(source) && source.path !== "src/replication/shared-log/postgres/dial.ts",
+      productOutsideRuntime(source) &&
+      !["src/client/http2/dial.ts", "src/replication/shared-log/postgres/dial.ts"].includes(source.path),
     in: "code",
   },
   {

@@ -16,6 +16,8 @@ export interface DialOptions {
   readonly proxy?: HttpProxy | undefined;
   /** Adds the mark of operator-mark.ts to the TLS handshake. */
   readonly isOperator?: boolean | undefined;
+  /** @see ChannelOptions.hasFastProbes */
+  readonly hasFastProbes?: boolean | undefined;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
@@ -41,7 +43,8 @@ export async function dial(endpoint: Endpoint, options: DialOptions): Promise<So
     },
   );
   socket.setNoDelay(true);
-  enableKeepAlive(socket, keepAliveDelayMs);
+  if (options.hasFastProbes) socket.setKeepAlive(true, keepAliveDelayMs);
+  else enableKeepAlive(socket, keepAliveDelayMs);
   if (!isSecure) return socket;
 
   const { connectVerified, verified } = await import("../../transport/tls/connect-verified.ts");

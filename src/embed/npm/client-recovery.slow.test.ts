@@ -6,6 +6,7 @@ import { WatchMultiplexer } from "../../client/watch-multiplexer.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { decode, encode } from "../../codec/messages.ts";
+import { canReadSockets, keepAliveOf } from "../../lib/runtime/testing/socket-options.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import {
   type ConnectOptions,
@@ -113,6 +114,19 @@ describe("a client with one endpoint", { timeout }, () => {
       await eventually("more endpoints", () => client.raw.endpoints.length > given.length);
       assert.deepEqual(client.raw.endpoints, [...given, ...learned]);
     }
+  });
+});
+
+describe("an idle client", { timeout }, () => {
+  it("closes its connection within 25 s after the server's host has died", {
+    skip: (!canReadSockets || "deno" in process.versions) && "needs Linux, Perl, and Bun or Node",
+  }, async () => {
+    await using server = await scripted({});
+    await using _client = await connectTo(server.url);
+
+    const remotePort = Number(server.url.split(":").at(-1));
+    const probes = keepAliveOf({ remotePort });
+    assert.deepEqual(probes, { isEnabled: true, idleSeconds: 15, intervalSeconds: 1, count: 10 });
   });
 });
 

@@ -71,6 +71,8 @@ export async function connect(target: ConnectOptions | string | readonly string[
     tls: tls?.latest,
     loadTls: tls && ((signal: AbortSignal) => tls.load(signal)),
     keepAlive: canFailOver ? failoverKeepAlive : singleKeepAlive,
+    // A write that is sent to a dead host fails, and cannot be repeated on another.
+    hasFastProbes: true,
     firstRetryMs: 100,
     maxRetryMs: 2_000,
     ...(maxRequestBytes !== undefined && { maxSendBytes: maxRequestBytes }),
