@@ -132,13 +132,20 @@ describe("a put with a TTL in an embedded store", () => {
     await written(startMs, async ({ kv, raw }, etcd) => {
       const other = etcd.clientAs({ name: "app", password: "secret" });
       let interruption: Promise<unknown> | undefined;
+      let isGranting = false;
       const unary = raw.unary.bind(raw);
       raw.unary = async (method, ...rest) => {
         if (method.path.endsWith("/Txn")) {
           interruption ??= other.kv.put("k", "other");
           await interruption;
         }
-        return unary(method, ...rest);
+        if (!method.path.endsWith("/LeaseGrant")) return unary(method, ...rest);
+
+        assert.ok(!isGranting, "two puts look for a lease at once");
+        isGranting = true;
+        return unary(method, ...rest).finally(() => {
+          isGranting = false;
+        });
       };
 
       const ttls = [600, 600, 600, 900, 900, 600];
@@ -146,6 +153,13 @@ describe("a put with a TTL in an embedded store", () => {
       assertAscending(await Promise.all(puts));
       assert.ok(interruption);
     });
+  });
+
+  it("gives a waiting put its own TTL", slow, async () => {
+    const dataDir = await written(startMs, ({ kv }) =>
+      Promise.all([600, 900].map((ttlSeconds) => kv.put("k", "v", { ttlSeconds }))),
+    );
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + 12 * minuteMs), ["k"]);
   });
 
   it("gives a put its full TTL although an earlier put is still running", slow, async () => {
