@@ -15,6 +15,7 @@ import { freePort } from "../../framework/ports.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { createLossStats, PowerDisk } from "./power-disk.ts";
+import { readThreads } from "./threads.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 /** The waits for the backup, the audit log and the server log add up to 8 s. */
@@ -42,7 +43,7 @@ export async function hungShare({ binary, dir, random }: TrialOptions): Promise<
     await eventually("the backup has started", () => readdirSync(join(share, "backup")).length > 1);
 
     stderr.fill();
-    disk.suspend();
+    await disk.suspend();
     await useEveryPath(client, connect);
     const dropped = await overflowAuditLog(client, server);
 
@@ -121,19 +122,23 @@ async function overflowAuditLog(client: TestClient, server: ServerProcess): Prom
 }
 
 /**
- * The kernel lets no process exit while it cannot close a file, so the share must hang while none is open.
+ * The kernel lets no process exit while it cannot close a file, or while a FUSE server holds one of its
+ * calls. So the share must hang while no file is open and no call is in flight.
  */
 async function suspendBetweenCalls(disk: PowerDisk, { pid }: ServerProcess, share: string): Promise<void> {
   const hasOpenFile = () =>
     readdirSync(`/proc/${pid}/fd`).some((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`).startsWith(share));
+  // The wait channel of a runnable thread is 0, also if it has sent a call and is about to wait for it.
+  const mayBeInCall = () => readThreads(pid, "wchan").some((name) => /^0$|request_wait|fuse/.test(name));
+  const isIdle = () => !mayBeInCall() && !hasOpenFile();
 
-  const isSuspended = () => {
+  const isSuspended = async () => {
     disk.resume();
-    if (hasOpenFile()) return false;
-    disk.suspend();
-    return !hasOpenFile();
+    if (!isIdle()) return false;
+    await disk.suspend();
+    return isIdle();
   };
-  await eventually("the server has no file open on the share", isSuspended, { retryOnError: true });
+  await eventually("the server does not use the share", isSuspended, { retryOnError: true });
 }
 
 /** Unlike `ServerProcess.stop`, it does not rely on SIGKILL, which a hung share can delay. */

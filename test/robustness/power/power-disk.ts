@@ -6,9 +6,11 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { Random } from "../../framework/random.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { buildGoBinary } from "../../framework/tools.ts";
+import { readThreads } from "./threads.ts";
 
 /** Number of power failures that lost file contents, directory entries, or nothing. */
 export interface LossStats {
@@ -124,9 +126,16 @@ export class PowerDisk {
     return Number(changeCount);
   }
 
-  /** Makes all operations wait until `resume`. A process can be killed during that wait. */
-  suspend(): void {
-    this.#process?.kill("SIGSTOP");
+  /**
+   * Makes all operations wait until `resume`. A process can be killed during that wait, unless the disk had
+   * already received the operation.
+   */
+  async suspend(): Promise<void> {
+    const running = this.#process!;
+    running.kill("SIGSTOP");
+    await eventually("the disk is suspended", () =>
+      readThreads(running.pid!, "status").every((status) => /^State:\tT/m.test(status)),
+    );
   }
 
   resume(): void {
