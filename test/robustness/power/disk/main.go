@@ -79,11 +79,12 @@ func run(from, ignored string, syncDelay time.Duration, writeRate int64) error {
 		fmt.Println(reply)
 	}
 	d.fail()
-	if err := server.Unmount(); err != nil {
-		// A process still has a file open, so unmount lazily.
-		return syscall.Unmount(mountPoint, syscall.MNT_DETACH)
+	// server.Unmount waits for every copy of the mount, and each new mount namespace has one.
+	if syscall.Unmount(mountPoint, syscall.MNT_DETACH) == nil {
+		return nil
 	}
-	return nil
+	// Users other than root need fusermount.
+	return server.Unmount()
 }
 
 func (d *disk) execute(command string) (string, error) {
