@@ -141,7 +141,7 @@ describe("a put with a TTL in an embedded store", () => {
         }
         if (!method.path.endsWith("/LeaseGrant")) return unary(method, ...rest);
 
-        assert.ok(!isGranting, "two puts look for a lease at once");
+        assert.ok(!isGranting, "two puts request a lease at once");
         isGranting = true;
         return unary(method, ...rest).finally(() => {
           isGranting = false;
