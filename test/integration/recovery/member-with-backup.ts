@@ -51,11 +51,16 @@ export class MemberWithBackup {
    * revision.
    */
   async write(keys: readonly string[], options?: EtcdOptions): Promise<number> {
-    await using etcd = await this.start(options);
-    let revision = 0;
-    for (const key of keys) revision = await etcd.client.kv.put(key, `value of ${key}`);
-    await this.uploaded(revision);
-    return revision;
+    // A test also loads this file on Node 22, which cannot parse `await using`.
+    const etcd = await this.start(options);
+    try {
+      let revision = 0;
+      for (const key of keys) revision = await etcd.client.kv.put(key, `value of ${key}`);
+      await this.uploaded(revision);
+      return revision;
+    } finally {
+      await etcd.close();
+    }
   }
 
   uploaded(revision: number): Promise<unknown> {
