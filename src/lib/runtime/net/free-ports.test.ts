@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { it } from "node:test";
+import { eventually } from "../../testing/eventually.ts";
 import { FreePorts } from "./free-ports.ts";
 
 it("returns the preferred ports, and substitutes those in use from below the ephemeral range", async () => {
@@ -27,6 +28,8 @@ it("gives an unbound port to no other caller until it is released", async () => 
   const other = new FreePorts(port, port);
   await assert.rejects(other.take(), { message: `no free port on 127.0.0.1 from ${port} to ${port}` });
   await owner.release();
-  assert.equal(await other.take(), port);
+
+  // Deno can report that a UDP socket is closed before it closes the file descriptor.
+  assert.equal(await eventually("the port is free", () => other.take(), { retryOnError: true }), port);
   await other.release();
 });
