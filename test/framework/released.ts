@@ -8,6 +8,7 @@ import { prepareOnce } from "./tools.ts";
 /** The proven commit of each version. Unlike a tag, it is in every clone that has the complete history. */
 const commits = {
   "0.1.0": "9b6a1828ad6aad615668fe2678d6de671fb8d3e8",
+  "0.2.0": "4e67dd750b2de1a689b0a19579f220446e64f427",
 } as const;
 
 export type Released = keyof typeof commits;

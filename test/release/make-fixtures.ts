@@ -174,13 +174,17 @@ async function pair(): Promise<void> {
   const cluster = await Cluster.start({ binary, dir, size: 2, settings: { witness: hub.url + witnessKey } });
   await untilRedundant(cluster.members.map(({ clientPort }) => clientPort));
 
+  // The leader writes this field shortly after the pair has become redundant.
+  const readRecord = async () => JSON.parse((await hub.client.get(witnessKey))!) as JsonObject;
+  await eventually("the record has a paired term", async () => "pairedTerm" in (await readRecord()));
+
   const [solo, other] = cluster.members as [ClusterMember, ClusterMember];
   await solo.client.put("paired", "on both members");
   await other.stop();
   await solo.postPut("solo", "only on n1");
   await solo.kill();
 
-  saveJson("pair", { record: JSON.parse((await hub.client.get(witnessKey))!) });
+  saveJson("pair", { record: await readRecord() });
   await hub.stop();
   await saveFiles("pair", dataDirsOf([hub, solo, other]));
 }
