@@ -71,6 +71,21 @@ export class MemberClock implements Clock {
     else this.#frozen.push(callback);
   }
 
+  /**
+   * Starts `work` if the process is alive. The result stays pending if the process has died before its end.
+   */
+  whileAlive<T>(work: () => Promise<T>): Promise<T> {
+    const { isAlive } = this.#options;
+
+    return new Promise((resolve, reject) => {
+      if (!isAlive()) return;
+      work().then(
+        (value) => isAlive() && resolve(value),
+        (error: unknown) => isAlive() && reject(error),
+      );
+    });
+  }
+
   get isFrozen(): boolean {
     return this.#frozen !== undefined;
   }

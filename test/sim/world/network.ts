@@ -118,8 +118,7 @@ export class Network {
   /**
    * Sends a request to the station that `there` returns on arrival, and awaits the response. If either is
    * lost, rejects after a delay, like a timeout. `isThere` decides whether a station can receive the request
-   * or the response. Never settles if the sender's incarnation ends first, because a process that has died
-   * must not continue.
+   * or the response.
    */
   requestAt<T>(
     from: Station,
@@ -127,15 +126,9 @@ export class Network {
     handle: (to: Station) => Promise<T>,
     isThere: (station: Station) => boolean = ({ isUp }) => isUp,
   ): Promise<T> {
-    const senderIncarnation = from.incarnation;
-    const settle = (deliver: () => void) => {
-      if (from.incarnation === senderIncarnation) deliver();
-    };
-
     return new Promise((resolve, reject) => {
       const lose = () => {
-        const fail = () => reject(new Error("connection lost"));
-        this.#events.after(500 + this.#random.below(1500), () => settle(fail));
+        this.#events.after(500 + this.#random.below(1500), () => reject(new Error("connection lost")));
       };
       const arrive = (to: Station | undefined) => {
         if (to === undefined) {
@@ -143,7 +136,7 @@ export class Network {
           return;
         }
         const back = (deliver: () => void) => {
-          const returned = (found: Station | undefined) => (found === undefined ? lose() : settle(deliver));
+          const returned = (found: Station | undefined) => (found === undefined ? lose() : deliver());
           this.#carry(to, () => from, returned, isThere);
         };
         let hasResponded = false;

@@ -12,7 +12,8 @@ import type { MemberReport } from "../../../src/server/members/member-report.ts"
 import type { LeaseTimes, PeerHash, Peers } from "../../../src/server/peers.ts";
 import type { RaftServer } from "../../../src/server/raft-server.ts";
 import type { Member } from "../../../src/state/membership/member.ts";
-import type { Network } from "./network.ts";
+import type { MemberClock } from "./member-clock.ts";
+import type { Network, Station } from "./network.ts";
 import type { SimMember } from "./sim-member.ts";
 
 /** Snapshot throughput of a simulated connection. */
@@ -23,6 +24,7 @@ export class SimPeers implements Peers {
   readonly #local: SimMember;
   /** The process that this transport belongs to. */
   readonly #incarnation: number;
+  readonly #clock: MemberClock;
   /** Peer URLs by member. A member known only from its requests is reachable at any address. */
   readonly #known = new Map<MemberId, readonly string[] | "anywhere">();
 
@@ -34,6 +36,7 @@ export class SimPeers implements Peers {
     this.#network = network;
     this.#local = local;
     this.#incarnation = local.incarnation;
+    this.#clock = local.clock!;
   }
 
   get #isOver(): boolean {
@@ -170,10 +173,13 @@ export class SimPeers implements Peers {
   #request<T>(id: MemberId, handle: (to: LiveMember) => Promise<T>): Promise<T> {
     if (!this.#reaches(id)) return Promise.reject(new Error("unknown peer"));
     const there = () => this.#station(id);
-    return this.#network.requestAt(this.#local, there, (station) => {
+    const respond = (station: Station) => {
       const to = station as SimMember;
       return to.server === undefined ? Promise.reject(errors.stopped()) : handle(to as LiveMember);
-    });
+    };
+
+    // Even a lost connection would let a dead process continue, and append to its log.
+    return this.#clock.whileAlive(() => this.#network.requestAt(this.#local, there, respond));
   }
 }
 
