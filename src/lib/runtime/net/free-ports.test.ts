@@ -30,6 +30,8 @@ it("gives an unbound port to no other caller until it is released", async () => 
   await owner.release();
 
   // Deno can report that a UDP socket is closed before it closes the file descriptor.
-  assert.equal(await eventually("the port is free", () => other.take(), { retryOnError: true }), port);
+  const take = () => other.take();
+  const isDeno = process.versions["deno"] !== undefined;
+  assert.equal(await (isDeno ? eventually("the port is free", take, { retryOnError: true }) : take()), port);
   await other.release();
 });
