@@ -245,8 +245,10 @@ export class HealingSimulation {
     const isWaiting = member.staleReason !== undefined;
     const isStale = isWaiting && history.kind === "behind";
 
-    // Only its own history in the backup can replace keys that a repair loses.
-    const hasNoCopy = member.isHalted && repairOutcome === "loses keys" && history.kind !== "in sync";
+    // Only its own history in the backup can replace keys that a repair loses, and only if that has every
+    // write that the member has served. A member whose apply loop waits for a corrupt row uploads no more.
+    const isBackupUnfit = history.kind !== "in sync" || member.isAheadOfBackup;
+    const hasNoCopy = member.isHalted && repairOutcome === "loses keys" && isBackupUnfit;
     const needsRepair = member.hasUnusableData && (member.recovery !== "automatic" || hasNoCopy);
     const needsRestore = isWaiting && member.recovery === "manual" && backup.isReachable;
     if (!isStale && !needsRepair && !needsRestore) return;
@@ -269,7 +271,7 @@ export class HealingSimulation {
 
     switch (kind) {
       case "power loss":
-        this.#whileDown(() => {});
+        this.#losePower();
         break;
       case "terminate":
         void member.stop();
@@ -301,6 +303,16 @@ export class HealingSimulation {
     }
   }
 
+  #losePower(): void {
+    const member = this.#member;
+
+    this.#whileDown(() => {
+      // A corrupt row can block the replay of the WAL. The member then cannot serve, and takes the backup.
+      const needsBackup = member.hasUnusableData && member.repairOutcome === "loses keys";
+      if (needsBackup) this.#mayLoseAfter(this.#backedUpValue);
+    });
+  }
+
   #keepImage(): void {
     // A rollback to an image without data would be a lost disk.
     const hasData = this.#member.isUp || this.#member.history.kind === "behind";
@@ -322,10 +334,11 @@ export class HealingSimulation {
     });
   }
 
-  /** It may cost nothing, because the member knows the revision that it has served. */
+  /** By itself it may cost nothing, because the member knows the revision that it has served. */
   #corruptRow(): void {
     const member = this.#member;
-    if (!member.isUp || member.hasUnusableData) return;
+    const hasRow = this.#floor > 0;
+    if (!member.isUp || member.hasUnusableData || !hasRow) return;
 
     member.repairOutcome = this.#random.pick(["complete", "loses keys", "blocked"] as const);
     (member.stores!.current as DurableStore).corrupt(backedUpKey);
