@@ -41,7 +41,7 @@ const value = "v".repeat(256);
 /** Each store syncs a write to disk before it acknowledges it. */
 const stores: Readonly<Record<string, () => Promise<Store>>> = {
   async etclite() {
-    const library: typeof import("../src/embed/npm/index.ts") = await import(process.env["ETCLITE_LIBRARY"]!);
+    const library: typeof import("../src/embed/index.ts") = await import(process.env["ETCLITE_LIBRARY"]!);
     const etcd = await library.Etcd.start({ dataDir: join(dir, "data") });
     const { kv } = etcd.client;
     return { get: (key) => kv.get(key), put: (key, text) => kv.put(key, text), close: () => etcd.close() };

@@ -1,7 +1,7 @@
 /** Entry point of `etclite grpc-proxy`. Supplies the proxy with this process's profiles and metrics. */
 
-import { loadProfiles } from "../embed/monitoring/debug.ts";
-import { registerProcessMetrics } from "../embed/monitoring/process-metrics.ts";
+import { loadProfiles } from "../member/monitoring/debug.ts";
+import { registerProcessMetrics } from "../member/monitoring/process-metrics.ts";
 import { type CommandOutput, runCommand } from "./flags/command.ts";
 import { grpcProxyCommands } from "./proxy/grpc/grpc-proxy.ts";
 

@@ -109,7 +109,7 @@ async function startCtl(args: readonly string[], isNamed: boolean): Promise<numb
 async function startServer(args: readonly string[], isNamed: boolean): Promise<number> {
   const wantsVersion = args.length === 1 && (args[0] === "--version" || args[0] === "-version");
   if (wantsVersion) {
-    const { versionText } = await import("../embed/version.ts");
+    const { versionText } = await import("../member/version.ts");
     writeAll(1, versionText());
     return 0;
   }

@@ -47,7 +47,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
   });
   switch (loaded.kind) {
     case "version": {
-      const { versionText } = await import("../embed/version.ts");
+      const { versionText } = await import("../member/version.ts");
       writeAll(1, versionText());
       return 0;
     }
@@ -130,7 +130,7 @@ async function serve(
   stop: Stop,
   onReady: (clientPorts: readonly number[]) => void,
 ): Promise<number> {
-  const { runMember } = await import("../embed/run-member.ts");
+  const { runMember } = await import("../member/run-member.ts");
   let hasStarted = false;
   const running = runMember({
     config,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
-import { dirCycles, layerViolations } from "./imports.ts";
+import { dirCycles, eagerServerImports, layerViolations } from "./imports.ts";
 import { longFiles, wideComments } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
@@ -115,6 +115,31 @@ describe("imports", () => {
       dirCycles(repo({ ...files, "src/server/b/two.ts": back })),
       /server\/a -> src\/server\/b -> src\/server\/a$/,
     );
+  });
+});
+
+describe("the library's entry point", () => {
+  const problemsWith = (holder: string) =>
+    eagerServerImports(
+      repo({
+        "src/embed/index.ts": `export { Etcd } from "./sharing/holder.ts";`,
+        "src/embed/sharing/holder.ts": holder,
+        "src/embed/embedded-member.ts": `import {\n  x,\n} from "../member/member.ts";`,
+      }),
+    );
+
+  it("must not reach the server through static imports", () => {
+    const trail =
+      /^src\/embed\/index\.ts -> \S+\/holder\.ts -> \S+\/embedded-member\.ts -> src\/member\/member\.ts:/;
+    assertOneProblem(problemsWith(`import { x } from "../embedded-member.ts";`), trail);
+    assertOneProblem(problemsWith(`import { type X, x } from "../embedded-member.ts";`), trail);
+    assertOneProblem(problemsWith(`import "../embedded-member.ts";`), trail);
+    assertOneProblem(problemsWith(`export * from "../embedded-member.ts";`), trail);
+  });
+  it("may use the server's types, load it on demand, and import the exempt files", () => {
+    assert.deepEqual(problemsWith(`import type { X } from "../embedded-member.ts";`), []);
+    assert.deepEqual(problemsWith(`const { x } = await import("../embedded-member.ts");`), []);
+    assert.deepEqual(problemsWith(`import { StartError } from "../../member/start-error.ts";`), []);
   });
 });
 

@@ -6,8 +6,8 @@
 import { copyFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { buildExecutable, orderFiles } from "../../scripts/executable.ts";
-import { compare, connect, type EtcdClient, op } from "../../src/embed/npm/client.ts";
-import { maintenance } from "../../src/embed/npm/methods.ts";
+import { compare, connect, type EtcdClient, op } from "../../src/client/entry/client.ts";
+import { maintenance } from "../../src/client/entry/methods.ts";
 import { issueCertificate } from "../framework/cluster/certificate.ts";
 import { Cluster } from "../framework/cluster/cluster.ts";
 import { httpGet } from "../framework/http.ts";

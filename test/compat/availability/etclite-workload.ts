@@ -1,5 +1,5 @@
 /** Runs the workload with `etclite/client`. */
-import { connect } from "../../../src/embed/npm/client.ts";
+import { connect } from "../../../src/client/entry/client.ts";
 import { runWorkload } from "./workload.ts";
 
 await runWorkload(async ({ endpoints, timeoutMs, ttlSeconds }) => {

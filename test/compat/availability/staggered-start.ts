@@ -1,7 +1,7 @@
 /** All members lose power, and one boots long before its peers, while jetcd clients with a password wait. */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "../../../src/embed/npm/client.ts";
+import { connect } from "../../../src/client/entry/client.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { CompactedError, type EtcdClient, type KeyValue } from "../../../src/embed/npm/client.ts";
+import { CompactedError, type EtcdClient, type KeyValue } from "../../../src/client/entry/client.ts";
 
 export interface History {
   readonly revision: number;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { CompactedError, connect, type EtcdClient } from "../../../src/embed/npm/client.ts";
+import { CompactedError, connect, type EtcdClient } from "../../../src/client/entry/client.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { exec, mustExec } from "../../framework/exec.ts";

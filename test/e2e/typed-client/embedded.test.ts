@@ -1,6 +1,6 @@
 /** Runs the client contract in-process. `npm run suite -- typed-client` runs it over the network. */
 import { after, before, describe, it } from "node:test";
-import { Etcd } from "../../../src/embed/npm/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
 import { contract } from "./contract.ts";
 
 describe("the embedded client", () => {

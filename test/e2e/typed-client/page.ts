@@ -1,5 +1,5 @@
 /** Runs in Chromium, with the browser build of the client. The suite provides `inject`. */
-import { connect } from "../../../src/embed/npm/client-browser.ts";
+import { connect } from "../../../src/client/entry/client-browser.ts";
 import { type Platform, runCase } from "./failover.ts";
 
 export interface PageGlobals {

@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { ConnectionError, connect } from "../../../src/embed/npm/client.ts";
+import { ConnectionError, connect } from "../../../src/client/entry/client.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { testCertificates } from "../../../src/transport/testing/certificates.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";

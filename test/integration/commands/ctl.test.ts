@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
-import { Etcd } from "../../../src/embed/npm/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";

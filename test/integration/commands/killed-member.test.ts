@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
-import { Etcd } from "../../../src/embed/npm/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
 import { TestClient } from "../../framework/test-client.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-killed-"));

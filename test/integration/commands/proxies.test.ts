@@ -5,7 +5,7 @@ import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { type CommandOutput, runCommand } from "../../../src/cmd/flags/command.ts";
 import { runGrpcProxy } from "../../../src/cmd/grpc-proxy.ts";
 import { gatewayCommands } from "../../../src/cmd/proxy/tcp/gateway.ts";
-import { Etcd } from "../../../src/embed/npm/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
 import { nameResolver } from "../../../src/lib/runtime/dns/lookup-host.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";

@@ -18,7 +18,7 @@ import { importKine } from "../../../src/cmd/etcdutl/kine/import-kine.ts";
 import { type KineSource, rowsWithValues } from "../../../src/cmd/etcdutl/kine/kine-table.ts";
 import { sqliteSource } from "../../../src/cmd/etcdutl/kine/read-sqlite.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
-import { Etcd, type EtcdClient, type KeyValue } from "../../../src/embed/npm/index.ts";
+import { Etcd, type EtcdClient, type KeyValue } from "../../../src/embed/index.ts";
 import type { SqliteDatabase, SqliteParameter } from "../../../src/lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { freePort } from "../../framework/ports.ts";

@@ -8,7 +8,7 @@ import { get } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { Etcd, type EtcdOptions } from "../../../src/embed/npm/etcd.ts";
+import { Etcd, type EtcdOptions } from "../../../src/embed/etcd.ts";
 import { type CertificateSpec, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../framework/ports.ts";
 

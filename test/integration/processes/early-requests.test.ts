@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
-import { EtcdCluster } from "../../../src/embed/npm/index.ts";
+import { EtcdCluster } from "../../../src/embed/index.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import { PeerNetwork } from "../../framework/cluster/peer-network.ts";

@@ -6,7 +6,7 @@ import { after, describe, it } from "node:test";
 import { Client } from "../../../src/client/client.ts";
 import { put, range } from "../../../src/client/methods/kv.ts";
 import { startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
-import { Etcd } from "../../../src/embed/npm/etcd.ts";
+import { Etcd } from "../../../src/embed/etcd.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { testCertificates } from "../../../src/transport/testing/certificates.ts";
 import { proxyFlagsFrom } from "./with-proxy.ts";

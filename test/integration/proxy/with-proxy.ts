@@ -3,7 +3,7 @@ import { Client } from "../../../src/client/client.ts";
 import { parseArgv } from "../../../src/cmd/flags/flags.ts";
 import { type RunningProxy, startProxy } from "../../../src/cmd/proxy/grpc/proxy-server.ts";
 import { proxyFlags } from "../../../src/cmd/proxy/grpc/settings.ts";
-import { Etcd } from "../../../src/embed/npm/etcd.ts";
+import { Etcd } from "../../../src/embed/etcd.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 
 export interface ProxyFixture {

@@ -15,7 +15,7 @@ import { readCatalog } from "../../../src/backup/catalog.ts";
 import { revisionOf } from "../../../src/backup/compare.ts";
 import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
-import { Etcd, type EtcdOptions } from "../../../src/embed/npm/index.ts";
+import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 
 export class MemberWithBackup {

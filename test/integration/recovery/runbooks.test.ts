@@ -16,7 +16,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Etcd, type EtcdOptions } from "../../../src/embed/npm/index.ts";
+import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 

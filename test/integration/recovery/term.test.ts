@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
-import type { EtcdOptions } from "../../../src/embed/npm/index.ts";
+import type { EtcdOptions } from "../../../src/embed/index.ts";
 import { MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-term-"));

@@ -21,7 +21,7 @@ import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { runUtl, utlCommands } from "../../../src/cmd/etcdutl/main.ts";
 import { runInit, withSecretCommands } from "../../../src/cmd/init/commands.ts";
 import { probeMembers } from "../../../src/cmd/init/connect.ts";
-import { Etcd, type EtcdOptions } from "../../../src/embed/npm/etcd.ts";
+import { Etcd, type EtcdOptions } from "../../../src/embed/etcd.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { issueForCtl } from "../../../src/transport/tls/client-certificates.ts";
 import {

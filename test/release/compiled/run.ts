@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { shutdownGraceMs } from "../../../src/embed/shutdown.ts";
+import { shutdownGraceMs } from "../../../src/member/shutdown.ts";
 import { runConcurrentLoad } from "../../framework/concurrent-load.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, postJson } from "../../framework/http.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { EtcdCluster } from "../../../src/embed/npm/index.ts";
+import { EtcdCluster } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { exec } from "../../framework/exec.ts";

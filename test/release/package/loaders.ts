@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Etcd } from "../../../src/embed/npm/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";

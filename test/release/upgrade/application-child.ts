@@ -4,7 +4,7 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import type { EtcdOptions, User } from "../../../src/embed/npm/index.ts";
+import type { EtcdOptions, User } from "../../../src/embed/index.ts";
 import { type LoadOptions, type Observation, type Revisions, readStored, runLoad } from "./load.ts";
 
 export interface ApplicationOptions extends Pick<LoadOptions, "name" | "watchFrom"> {
@@ -18,7 +18,7 @@ export interface ApplicationOptions extends Pick<LoadOptions, "name" | "watchFro
 export type Report = { readonly stored: Revisions } | Observation;
 
 const { project, settings, user, ...load }: ApplicationOptions = JSON.parse(process.argv[2]!);
-const { Etcd }: typeof import("../../../src/embed/npm/index.ts") = createRequire(join(project, "app.js"))(
+const { Etcd }: typeof import("../../../src/embed/index.ts") = createRequire(join(project, "app.js"))(
   "etclite",
 );
 

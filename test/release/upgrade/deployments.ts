@@ -1,6 +1,6 @@
 /** Sets up each deployment of servers as its guide does, with authentication and a backup. */
 import { join } from "node:path";
-import type { ConnectOptions, User } from "../../../src/embed/npm/client.ts";
+import type { ConnectOptions, User } from "../../../src/client/entry/client.ts";
 import type { Settings } from "../../framework/cluster/member.ts";
 import { PostgresServer } from "../../framework/postgres.ts";
 import type { Host } from "./host.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { connect } from "../../../src/embed/npm/client.ts";
+import { connect } from "../../../src/client/entry/client.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import { mustExec } from "../../framework/exec.ts";

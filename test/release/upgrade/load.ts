@@ -3,7 +3,7 @@
  * product code, so that it runs with the client of any version.
  */
 import { setTimeout } from "node:timers/promises";
-import type { EtcdClient } from "../../../src/embed/npm/client.ts";
+import type { EtcdClient } from "../../../src/client/entry/client.ts";
 
 /** The load writes only below this prefix, and nothing else may write keys. */
 export const prefix = "/app/";

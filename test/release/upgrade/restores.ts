@@ -1,7 +1,7 @@
 /** Checks that one version restores what another has saved of a load. */
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
-import { connect, type User } from "../../../src/embed/npm/client.ts";
+import { connect, type User } from "../../../src/client/entry/client.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
 import type { Build } from "../../framework/released.ts";

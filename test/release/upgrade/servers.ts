@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { connect, type EtcdClient } from "../../../src/embed/npm/client.ts";
+import { connect, type EtcdClient } from "../../../src/client/entry/client.ts";
 import type { Build } from "../../framework/released.ts";
 import type { Deployment, Site } from "./deployments.ts";
 import { Host } from "./host.ts";

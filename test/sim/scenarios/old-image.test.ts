@@ -1,7 +1,7 @@
 /** One member of a pair starts from an old image of its disk. The witness is correct. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { openClaimFile } from "../../../src/embed/witness/witness.ts";
+import { openClaimFile } from "../../../src/member/witness/witness.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { claimDir, type SimMember } from "../world/sim-member.ts";
 import { logOf, solo, started, witnessOf } from "./sim-witnessed-cluster.ts";

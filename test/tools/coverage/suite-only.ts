@@ -20,7 +20,7 @@ export const suiteOnly: readonly SuiteOnly[] = [
     paths: [
       "src/cmd/etcdutl/mark-restored.ts",
       "src/cmd/etcdutl/restore-shared-log.ts",
-      "src/embed/shared-log/shared-host.ts",
+      "src/member/shared-log/shared-host.ts",
       "src/replication/shared-log/open-store.ts",
       "src/replication/shared-log/postgres/",
     ],

@@ -1,0 +1,104 @@
+/** A call to a member in this thread. It invokes the same handlers as the network listeners. */
+import type { OpenCall, StreamListener } from "../client/call-channel.ts";
+import { EtcdError } from "../codec/errors/etcd-error.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
+import type { GrpcRoutes, Metadata, Peer } from "../transport/grpc.ts";
+import { joinParts, LocalCall } from "../transport/local/local-call.ts";
+import type { CallHead } from "./role.ts";
+
+const peer: Peer = { address: "in-process", secure: true };
+
+/** Adapts a `LocalCall` to the listener interface that network calls use. */
+export class MemberCall implements OpenCall {
+  /** Whether the call has a stream of requests, like a watch or a renewal. Those resume on any member. */
+  readonly isDuplex: boolean;
+  readonly #call: LocalCall;
+  readonly #listener: StreamListener;
+  readonly #onFinished: (call: MemberCall) => void;
+  /** Resolves when all messages sent so far have reached the handler. */
+  #sent: Promise<void> | undefined;
+  #isFinished = false;
+  #onTake = () => {};
+
+  constructor(
+    routes: GrpcRoutes,
+    { path, metadata, deadlineMs }: CallHead,
+    listener: StreamListener,
+    onFinished: (call: MemberCall) => void,
+  ) {
+    const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
+    this.#call = new LocalCall(routes, { path, metadata: metadataOf(metadata), peer, timeoutMs });
+    this.isDuplex = routes.get(path)?.kind === "stream";
+    this.#listener = listener;
+    this.#onFinished = onFinished;
+    void this.#deliver();
+  }
+
+  send(message: Uint8Array, isLast = false): void {
+    this.#sent = this.#forward(message, this.#sent);
+    if (isLast) this.halfClose();
+  }
+
+  /**
+   * Delivers a message after the previous one, yielding if the event-loop time budget is spent. Local calls
+   * can complete without I/O, so a loop of calls would otherwise starve the event loop.
+   */
+  async #forward(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
+    if (before) await before;
+    if (systemClock.iterationBudget.isOver()) await new Promise<void>(systemClock.nextIteration);
+    await this.#call.send(message);
+  }
+
+  halfClose(): void {
+    if (this.#sent) void this.#sent.then(() => this.#call.halfClose());
+    else this.#call.halfClose();
+  }
+
+  resume(): void {
+    this.#onTake();
+  }
+
+  cancel(): void {
+    if (this.#isFinished) return;
+    this.#finish();
+    this.#call.cancel();
+  }
+
+  /** Fails the call with `error`, because the member has stopped. */
+  abort(error: EtcdError): void {
+    if (this.#isFinished) return;
+    this.cancel();
+    this.#listener.onEnd(error, false);
+  }
+
+  async #deliver(): Promise<void> {
+    let error: EtcdError | undefined;
+    try {
+      for (let parts = await this.#call.next(); parts !== undefined; parts = await this.#call.next()) {
+        if (this.#isFinished) return;
+        // A copy, because the application may modify its bytes and the server may have cached them.
+        if (this.#listener.onMessage(new Uint8Array(joinParts(parts)))) continue;
+        await new Promise<void>((resolve) => {
+          this.#onTake = resolve;
+        });
+      }
+    } catch (cause) {
+      error = EtcdError.from(cause);
+    }
+    if (this.#isFinished) return;
+    this.#finish();
+    this.#listener.onEnd(error, false);
+  }
+
+  #finish(): void {
+    this.#isFinished = true;
+    this.#onFinished(this);
+  }
+}
+
+function metadataOf(fields: CallHead["metadata"]): Metadata {
+  return {
+    get: (name) => fields.find(([known]) => known === name)?.[1],
+    entries: () => fields,
+  };
+}

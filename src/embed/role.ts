@@ -1,0 +1,60 @@
+/** What an embedded store's calls go to: a member in this thread, or the holder of its data directory. */
+import type { OpenCall, StreamListener } from "../client/call-channel.ts";
+import { EtcdError, type GrpcCode, NotAppliedError } from "../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../codec/errors/reasons.ts";
+import type { RunningMember } from "../member/member.ts";
+
+export interface CallHead {
+  /** `/package.Service/Method`. */
+  readonly path: string;
+  readonly metadata: readonly (readonly [name: string, value: string])[];
+  /** On the `performance.now()` clock. */
+  readonly deadlineMs?: number | undefined;
+}
+
+export interface Role {
+  readonly isServing: boolean;
+  /** The member that serves, or has served last. Undefined for a guest. */
+  readonly member: RunningMember | undefined;
+  /** The ID of the process that runs the member. */
+  readonly holderPid: number;
+  /** Whether another process or thread depends on this one. */
+  readonly hasGuests: boolean;
+  /**
+   * Returns undefined if the call must wait for `RoleListener.onChange`. The call does not hold the process.
+   */
+  openNow(head: CallHead, listener: StreamListener): OpenCall | undefined;
+  /** Resolves with undefined, and leaves the request's body unread, if it was not processed and must wait. */
+  fetch(request: Request): Promise<Response | undefined>;
+  /** Returns the fatal error that has stopped the member, if any. */
+  failure(): Error | undefined;
+  /** Completes the calls in flight and releases all resources. The caller must hold the process. */
+  stop(): Promise<void>;
+}
+
+export interface RoleListener {
+  /** The role has started or stopped to accept calls. */
+  onChange(): void;
+  /** The member has stopped for good, and its resources are released. */
+  onFatal(error: Error): void;
+  /** A guest's connection has ended, and so have its calls. */
+  onHolderLost(): void;
+}
+
+/** An `EtcdError` in a form that another process, or another copy of the package, can use. */
+export interface PlainError {
+  readonly code: GrpcCode;
+  readonly message: string;
+  readonly reason: ErrorReason | undefined;
+  readonly isNotApplied: boolean;
+}
+
+export function toPlainError(error: EtcdError): PlainError {
+  const { code, message, reason } = error;
+  return { code, message, reason, isNotApplied: "isNotApplied" in error };
+}
+
+export function fromPlainError({ code, message, reason, isNotApplied }: PlainError): EtcdError {
+  const error = new EtcdError(code, message, { reason });
+  return isNotApplied ? new NotAppliedError(error) : error;
+}

@@ -1,0 +1,32 @@
+/** Why a start can neither share a data directory nor lock it. Each text names a way out. */
+import { join } from "node:path";
+import { DirInUseError, lockFileName } from "../../lib/runtime/files/dir-lock.ts";
+import { findLockHolder } from "../../lib/runtime/files/second-lock.ts";
+import { memberDirOf, names } from "../../server/datadir/layout.ts";
+import type { StoreSettings } from "../store-settings.ts";
+
+const remedy = "stop that server first";
+
+export const obstacles = {
+  sameThread:
+    "a store with listeners or a cluster cannot be shared; close that server first. With hot reload, keep " +
+    "one server: `export const store = () => (globalThis.etcd ??= Etcd.start(options))`",
+  exclusive: `it has listeners or a cluster, so it cannot be shared; ${remedy}`,
+  ownExclusive: `this start has listeners or a cluster, so it cannot share it; remove those options, or ${remedy}`,
+  notEmbedded: `the binary, its tools and version 0.1.0 accept no guests; ${remedy}`,
+  unreachable: `its socket cannot be reached, as from another user or container; ${remedy}`,
+  silent: "it does not respond, because it is blocked or still starting; pass a signal to wait longer",
+  version: `it runs a version of etclite that cannot be shared with this one; ${remedy}`,
+  settings: (fields: readonly string[]) =>
+    `it has another value for ${fields.join(", ")}; pass the same options, or ${remedy}`,
+  failure: (problem: string) => `sharing has failed (${problem}); ${remedy}`,
+} as const;
+
+export function inUseError({ config }: StoreSettings, obstacle: string): DirInUseError {
+  const member = memberDirOf(config.dataDir);
+  const holderOf = (dir: string) => findLockHolder(join(dir, lockFileName));
+
+  // A holder does not have the lock of the data before it has opened it, and while it repairs it.
+  const pid = holderOf(member) ?? holderOf(join(config.dataDir, names.processes));
+  return new DirInUseError(member, pid, obstacle);
+}
