@@ -2,11 +2,12 @@
 import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
 import { errors } from "../codec/errors/table.ts";
 import type { LeaseKeepAliveResponse } from "../codec/gen/plain.ts";
+import { timerMsMax } from "../lib/sleep.ts";
 import { ClientError, LeaseLostError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "./rpc-client.ts";
 import { leaseText } from "./text.ts";
-import { childController, onAbort, pause, remainingMs, timerMsMax } from "./waiting.ts";
+import { childController, onAbort, pause, remainingMs } from "./waiting.ts";
 
 /** A renewal that has failed is sent again after a tenth of the TTL, or after this long if that is sooner. */
 const retryMsMax = 500;

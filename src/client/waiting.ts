@@ -1,8 +1,6 @@
 /** Cancelable waits that use only APIs that browsers also have. */
 import { messageOf } from "../lib/caught.ts";
-
-/** The longest delay that `setTimeout` supports. */
-export const timerMsMax = 2 ** 31 - 1;
+import { limitDelay } from "../lib/sleep.ts";
 
 const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
 
@@ -40,7 +38,7 @@ export function pause(delayMs: number, signal?: AbortSignal, early?: Promise<unk
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    const timer = setTimeout(done, Math.min(Math.max(0, delayMs), timerMsMax));
+    const timer = setTimeout(done, limitDelay(Math.max(0, delayMs)));
     signal?.addEventListener("abort", done);
     early?.then(done, done);
     if (signal?.aborted) done();

@@ -82,6 +82,28 @@ describe("IoAwareTimer", () => {
     );
   });
 
+  it("waits in parts for a delay that setTimeout does not support", async () => {
+    const realSetTimeout = globalThis.setTimeout;
+    const sleeps: { readonly wake: () => void; readonly delayMs: number }[] = [];
+    const fakeSetTimeout = (wake: () => void, delayMs: number) => void sleeps.push({ wake, delayMs });
+    const limitMs = 2 ** 31 - 1;
+    const fired = Promise.withResolvers<void>();
+
+    globalThis.setTimeout = fakeSetTimeout as unknown as typeof setTimeout;
+    try {
+      new IoAwareTimer(2 * limitMs + 60_000, fired.resolve);
+      for (const { wake } of sleeps) wake();
+    } finally {
+      globalThis.setTimeout = realSetTimeout;
+    }
+
+    await fired.promise;
+    assert.deepEqual(
+      sleeps.map(({ delayMs }) => delayMs),
+      [limitMs, limitMs, 60_000],
+    );
+  });
+
   it("can be cancelled in every phase", async () => {
     let runs = 0;
     for (let iterations = 0; iterations < 3; iterations++) {

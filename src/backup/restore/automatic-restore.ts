@@ -5,6 +5,7 @@ import { transferRetryMs } from "../../lib/backoff.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { LogFields } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { limitDelay } from "../../lib/sleep.ts";
 import type { TaskControl } from "../../replication/raft/auto/supervise.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
@@ -128,7 +129,7 @@ class Attempt {
     const plan = planAutomaticRestore(catalog, target.location, timeline.tokenDigest);
     if (replaced !== undefined) checkOwnHistory(catalog, plan, replaced);
 
-    const watchMs = quietMs(catalog, backupDelayMs, systemClock.wallMs());
+    const watchMs = limitDelay(quietMs(catalog, backupDelayMs, systemClock.wallMs()));
     this.#report(`checking for ${Math.ceil(watchMs / 1000)} s that no other cluster writes to the target`);
     await sleep(watchMs, undefined, { signal });
     await whenAllEmpty();

@@ -4,12 +4,13 @@
  * in flight fail, so an attempt that fails or is aborted leaves nothing behind.
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { timerMsMax } from "../../lib/sleep.ts";
 import { ClientError, LeaseLostError, rejectionCodes, TimeoutError } from "../client-error.ts";
 import { Queue, QueueEntry } from "../concurrency/queue.ts";
 import { createdAt } from "../concurrency/waiter-keys.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { type Bytes, toByteString, toText } from "../text.ts";
-import { childController, onAbort, pause, repeat, timerMsMax } from "../waiting.ts";
+import { childController, onAbort, pause, repeat } from "../waiting.ts";
 import { bytesOf, check, checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";

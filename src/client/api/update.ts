@@ -1,12 +1,13 @@
 /** Optimistic read-modify-write of one or several keys. */
 import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
+import { timerMsMax } from "../../lib/sleep.ts";
 import { TimeoutError } from "../client-error.ts";
 import type { Ticket } from "../concurrency/call-queue.ts";
 import { txn } from "../methods/kv.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { toByteString, toText } from "../text.ts";
-import { onAbort, pause, remainingMs, timerMsMax } from "../waiting.ts";
+import { onAbort, pause, remainingMs } from "../waiting.ts";
 import { closedError, type Keyspace } from "./keyspace.ts";
 import { type Found, foundIn, readKeys } from "./read-keys.ts";
 

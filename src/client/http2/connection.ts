@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { limitDelay } from "../../lib/sleep.ts";
 import { HpackDecoder } from "../../transport/hpack/decoder.ts";
 import { FrameReader } from "../../transport/http2/frame-reader.ts";
 import { FrameWriter } from "../../transport/http2/frame-writer.ts";
@@ -158,7 +159,7 @@ export class ClientConnection {
     this.frames.windowUpdate(0, connectionWindowBytes - defaultInitialWindow);
     if (keepAlive.timeMs > 0) {
       const { timeMs, probeAfterMs = timeMs } = keepAlive;
-      this.#timer = setInterval(() => this.#checkKeepAlive(), Math.max(100, probeAfterMs / 2));
+      this.#timer = setInterval(() => this.#checkKeepAlive(), limitDelay(Math.max(100, probeAfterMs / 2)));
       this.#timer.unref?.();
     }
   }

@@ -4,11 +4,12 @@
  */
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import { timerMsMax } from "../../lib/sleep.ts";
 import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";
 import { watch } from "../methods/watch.ts";
-import { pause, remainingMs, timerMsMax } from "../waiting.ts";
+import { pause, remainingMs } from "../waiting.ts";
 import { grpcWebResponses, NetworkError, type WebRequest } from "./grpc-web.ts";
 import { WatchCalls } from "./watch-calls.ts";
 import { WatchSocket } from "./watch-socket.ts";

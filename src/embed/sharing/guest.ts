@@ -1,7 +1,7 @@
 /** The role of a thread whose store runs in another one. */
 import { connect } from "node:net";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
-import { onAbort, remainingMs, timerMsMax } from "../../client/waiting.ts";
+import { onAbort, remainingMs } from "../../client/waiting.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Timer } from "../../lib/clock.ts";
@@ -232,7 +232,7 @@ class GuestCall implements OpenCall {
 
   /** Fails the call after `timeoutMs`. */
   limit(timeoutMs: number): void {
-    if (timeoutMs > timerMsMax) return;
+    if (timeoutMs === Number.POSITIVE_INFINITY) return;
 
     this.#timer = systemClock.after(timeoutMs, () => {
       this.cancel();

@@ -7,6 +7,7 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { assert } from "../../lib/assert.ts";
 import { goQuote } from "../../lib/go-quote.ts";
+import { limitDelay } from "../../lib/sleep.ts";
 import { overheadBytes } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
 import { largeResponseBytes, type PendingResponse } from "../admission/connection-send-budget.ts";
@@ -30,8 +31,6 @@ export const localPendingMaxBytes = 128 * 1024 * 1024;
 
 /** Timeouts up to this value are treated as already expired. */
 const minTimeoutMs = 0.001;
-/** Maximum delay that `setTimeout` supports. */
-const timerMsMax = 2 ** 31 - 1;
 
 /** One message, as parts to be concatenated. */
 export type MessageParts = readonly Uint8Array[];
@@ -121,7 +120,7 @@ export class LocalCall implements GrpcCall {
     const { timeoutMs } = options;
     this.#deadlineMs = timeoutMs === undefined ? undefined : performance.now() + timeoutMs;
     if (timeoutMs !== undefined) {
-      this.#timer = setTimeout(() => this.#expire(), Math.min(timeoutMs, timerMsMax));
+      this.#timer = setTimeout(() => this.#expire(), limitDelay(timeoutMs));
       // A call whose deadline has already expired never reaches the handler.
       if (timeoutMs <= minTimeoutMs) this.#expire();
     }

@@ -16,8 +16,6 @@ const resolutions: readonly (readonly [delayBelowMs: number, resolutionMs: numbe
   [3_600_000, 1_024],
 ];
 const coarsestResolutionMs = 16_384;
-/** Runtime timers fire immediately if the delay exceeds 31 bits, so longer waits are split. */
-const longestSleepMs = 2 ** 31 - 1;
 /** Entries fired before yielding to the event loop. */
 const maxFiredPerIteration = 1_000;
 
@@ -128,7 +126,7 @@ export class CoarseTimers {
   #sleepUntil(atMs: number): void {
     this.#disarm?.();
     this.#wakeAtMs = atMs;
-    const delayMs = Math.min(Math.max(1, atMs - this.#host.now()), longestSleepMs);
+    const delayMs = Math.max(1, atMs - this.#host.now());
     this.#disarm = this.#host.sleep(delayMs, () => this.#wake());
   }
 

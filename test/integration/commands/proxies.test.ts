@@ -10,6 +10,7 @@ import { nameResolver } from "../../../src/lib/runtime/dns/lookup-host.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
+import { overflowsIn } from "../../framework/timer-overflows.ts";
 import { trackSignalHandlers } from "./interrupt.ts";
 
 type StartProxy = (args: string[], output: CommandOutput) => Promise<number>;
@@ -55,6 +56,24 @@ it("the gRPC proxy forwards a write, exports the metrics of its process, and exi
     const { body } = await httpGet(port, "/metrics", 60_000);
     assert.match(body, /^process_resident_memory_bytes \d/m);
   }));
+
+it("both proxies accept durations beyond the limit of setTimeout", async () => {
+  const withFlags = (start: StartProxy, names: readonly string[]): StartProxy => {
+    const flags = names.map((name) => `--${name}=2000h`);
+    return (args, output) => start([...args, ...flags], output);
+  };
+  const grpcDurations = [
+    "endpoints-auto-sync-interval",
+    "dial-keepalive-time",
+    "dial-keepalive-timeout",
+    "grpc-keepalive-min-time",
+    "grpc-keepalive-interval",
+    "grpc-keepalive-timeout",
+  ];
+
+  assert.deepEqual(await overflowsIn(() => checkProxy(withFlags(runGateway, ["retry-delay"]))), []);
+  assert.deepEqual(await overflowsIn(() => checkProxy(withFlags(runGrpcProxy, grpcDurations))), []);
+});
 
 it("the gateway does not use discovered servers without TLS", async () => {
   const { servicesOf } = nameResolver;

@@ -6,6 +6,7 @@ import { clusterState } from "../../../client/methods/admin.ts";
 import { memberList } from "../../../client/methods/cluster.ts";
 import { status } from "../../../client/methods/maintenance.ts";
 import type { ClusterStateResponse, Member } from "../../../codec/gen/plain.ts";
+import { limitDelay } from "../../../lib/sleep.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
 import { downgradeProblem } from "../each-endpoint.ts";
@@ -52,7 +53,7 @@ export async function top(call: CtlCall): Promise<undefined> {
       before = now;
       if (refresh === count) return;
 
-      await delay(flags.durationMs("interval"), undefined, { signal }).catch(() => {});
+      await delay(limitDelay(flags.durationMs("interval")), undefined, { signal }).catch(() => {});
       // If the member list cannot be refreshed, keep showing the known members.
       const listed = client.unary(memberList, {}, { timeoutMs, signal }).then(
         (response) => {

@@ -7,6 +7,7 @@ import { urlOfServer } from "../../../client/discovery/client-servers.ts";
 import { type GivenEndpoints, isDowngrade } from "../../../client/endpoint.ts";
 import { memberList } from "../../../client/methods/cluster.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { limitDelay } from "../../../lib/sleep.ts";
 import type { FlagValues } from "../../flags/flags.ts";
 import { discoveredServers } from "../discovered-servers.ts";
 
@@ -55,6 +56,6 @@ export function keepInSync(
     }
   };
   void sync();
-  const timer = setInterval(() => void sync(), intervalMs);
+  const timer = setInterval(() => void sync(), limitDelay(intervalMs));
   return () => clearInterval(timer);
 }

@@ -5,6 +5,7 @@ import type { Logger } from "../../../lib/logger.ts";
 import { dialHost, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
 import { enableKeepAlive } from "../../../lib/runtime/net/tcp-options.ts";
 import { openFilesMax } from "../../../lib/runtime/process/process-stats.ts";
+import { limitDelay } from "../../../lib/sleep.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
 import { bind } from "../../../transport/listen/bind.ts";
 import type { Remote, Remotes } from "./remotes.ts";
@@ -36,7 +37,7 @@ export class TcpProxy {
     this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true });
     this.#server.maxConnections = connectionsMax;
     this.#server.on("connection", (socket) => this.#serve(socket));
-    this.#monitor = setInterval(() => this.#retry(), options.retryDelayMs);
+    this.#monitor = setInterval(() => this.#retry(), limitDelay(options.retryDelayMs));
   }
 
   /** Resolves once the proxy is listening, or rejects with the system error. */

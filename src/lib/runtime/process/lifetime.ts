@@ -2,13 +2,13 @@
  * Decides how long a server keeps its process alive. The clock's timers are unreferenced, so whatever waits
  * for a server must hold the process.
  */
+import { timerMsMax } from "../../sleep.ts";
 
 /** The application's tests may replace the globals later, with timers that hold nothing. */
 const { setInterval, clearInterval } = globalThis;
-/** The longest interval that runtimes support. The timer exists only to be referenced. */
-const timerMs = 2 ** 31 - 1;
 
 const endListeners = new Set<() => void>();
+/** Exists only to be referenced. */
 let timer: NodeJS.Timeout | undefined;
 let holdCount = 0;
 /** Whether the process has been held since the last `beforeExit` event. */
@@ -30,7 +30,7 @@ function releaseHold(): void {
 /** While a server is open, its calls reuse the timer. A new one for each would cost 7 us on Deno. */
 function updateTimer(): void {
   if (holdCount > 0) {
-    timer ??= setInterval(() => {}, timerMs);
+    timer ??= setInterval(() => {}, timerMsMax);
     timer.ref();
   } else if (endListeners.size > 0) {
     timer?.unref();
