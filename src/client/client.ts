@@ -17,6 +17,8 @@ export interface ClientOptions extends ChannelOptions, RpcOptions {
   readonly channel?: CallChannel;
   /** Timeout for the initial authentication. Default: none. */
   readonly connectTimeoutMs?: number | undefined;
+  /** Cancels the initial authentication. */
+  readonly connectSignal?: AbortSignal | undefined;
 }
 
 export class Client extends RpcClient {
@@ -31,7 +33,7 @@ export class Client extends RpcClient {
   static async connect(options: ClientOptions): Promise<Client> {
     const client = new Client(options);
     try {
-      await client.authenticate({ timeoutMs: options.connectTimeoutMs });
+      await client.authenticate({ timeoutMs: options.connectTimeoutMs, signal: options.connectSignal });
       return client;
     } catch (error) {
       client.close();

@@ -8,7 +8,9 @@ export function aborted(signal: AbortSignal): Promise<void> {
  * Settles like `promise`, unless `signal` is aborted first: it then rejects with the signal's reason, and the
  * work continues.
  */
-export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
+
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);
     if (signal.aborted) onAbort();

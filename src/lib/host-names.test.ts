@@ -28,6 +28,31 @@ function setUp(known: Readonly<Record<string, { readonly fromMs?: number; readon
   return { difference, lookups, logger, nowMs: () => nowMs };
 }
 
+describe("a canceled comparison", () => {
+  const reason = new Error("canceled");
+
+  /** Cancels once `lookup` has been called, and returns the number of calls. */
+  async function cancel(lookup: () => Promise<never>): Promise<number> {
+    const stop = new AbortController();
+    let calls = 0;
+    const counted = () => {
+      calls++;
+      setImmediate(() => stop.abort(reason));
+      return lookup();
+    };
+    const names = new HostNames({ lookup: counted, logger: recordingLogger(), signal: stop.signal });
+
+    const compared = names.difference(parseEtcdUrls("http://a:1"), parseEtcdUrls("http://10.0.0.1:1"));
+    await assert.rejects(compared, (error) => error === reason);
+    return calls;
+  }
+
+  it("does not retry", async () =>
+    assert.equal(await cancel(() => Promise.reject(new Error("no such host"))), 1));
+  it("does not wait for a silent resolver", async () =>
+    assert.equal(await cancel(() => new Promise(() => {})), 1));
+});
+
 describe("URL list comparison", () => {
   const same: [string, string][] = [
     ["http://gone:1", "http://gone:1"],

@@ -176,6 +176,7 @@ describe("bans", () => {
     ["src/api/grpc/a.test.ts", `it(x, { ${"skip"}: a && b }, f)`],
     ["src/api/grpc/a.test.ts", "if (!isRoot) return;"],
     ["src/api/grpc/a.ts", "Bun.file(x)"],
+    ["src/api/grpc/a.ts", "await new Promise<void>((resolve) => this.#clock.after(ms, resolve));"],
     ["src/embed/a.ts", 'join(resolve(dir), "member")'],
     ["src/api/grpc/a.ts", "error?.message === text"],
     ["src/api/grpc/a.ts", "(error as Error).message !== text"],

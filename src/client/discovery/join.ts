@@ -15,6 +15,8 @@ export interface JoinOptions {
   /** This member's peer URLs as `name=URL,name=URL`. */
   readonly urls: string;
   readonly logger: Logger;
+  /** Once it has aborted, a failed call is neither logged nor retried. The caller ends the call in flight. */
+  readonly signal?: AbortSignal | undefined;
   readonly sleep: (ms: number) => Promise<void>;
 }
 
@@ -29,10 +31,11 @@ const backoff = { firstMs: 2_000, maxMs: 256_000 } as const;
 
 /**
  * Registers this member and returns the cluster in the format of `--initial-cluster`.
- * @throws Error with etcd's text if the cluster is full, or its size is missing or invalid.
+ * @throws Error with etcd's text if the cluster is full, or its size is missing or invalid, or the signal's
+ * reason.
  */
 export async function joinByDiscovery(options: JoinOptions): Promise<string> {
-  const { logger } = options;
+  const { logger, signal } = options;
   try {
     const discovery = new Discovery(options);
     await discovery.check();
@@ -43,6 +46,7 @@ export async function joinByDiscovery(options: JoinOptions): Promise<string> {
     logger.info("discovery joined cluster successfully", { cluster });
     return cluster;
   } catch (error) {
+    signal?.throwIfAborted();
     logger.error("discovery failed to join cluster", { cluster: "", error: (error as Error).message });
     throw error;
   }
@@ -95,12 +99,13 @@ class Discovery {
   }
 
   async #size(): Promise<number> {
-    const { service, token, logger } = this.#options;
+    const { service, token, logger, signal } = this.#options;
     const key = sizeKey(token);
     let text: string | undefined;
     try {
       text = await service.get(key);
     } catch (error) {
+      signal?.throwIfAborted();
       const fields = { clusterSizeKey: key, error: (error as Error).message };
       logger.warn("failed to get cluster size from discovery service", fields);
       throw error;
@@ -133,6 +138,7 @@ class Discovery {
         this.#waitMs = backoff.firstMs;
         return result;
       } catch (error) {
+        this.#options.signal?.throwIfAborted();
         if (error instanceof ClusterSizeError) throw error;
         const waitMs = this.#waitMs;
         this.#waitMs = Math.min(backoff.maxMs, 2 * waitMs);

@@ -33,6 +33,8 @@ export interface PeerPortOptions {
   /** Source address of outgoing peer connections. If undefined, the OS chooses. */
   readonly localAddress: string | undefined;
   readonly redirect?: Redirect | undefined;
+  /** Cancels the requests of `finder`. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options for connecting to peers, which is also needed before this member has joined. */
@@ -48,9 +50,9 @@ export const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: 
 });
 
 /** Creates a client that queries the members of an existing cluster. */
-export function finderOf(options: DialOptions): ClusterFinder & AutoClient {
-  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("bootstrap") });
-  return clusterFinder({ ...dialSettingsOf(options), names });
+export function finderOf(options: DialOptions, signal: AbortSignal | undefined): ClusterFinder & AutoClient {
+  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("bootstrap"), signal });
+  return clusterFinder({ ...dialSettingsOf(options), names, signal });
 }
 
 /**
@@ -76,7 +78,7 @@ export class PeerPort {
 
   /** A client that queries existing members during bootstrap. */
   get finder(): ClusterFinder & AutoClient {
-    return finderOf(this.#options);
+    return finderOf(this.#options, this.#options.signal);
   }
 
   /** Creates the transport once the member and cluster IDs are known. */

@@ -13,13 +13,15 @@ import { fetchVersions } from "./versions.ts";
 export interface ClusterFinderOptions extends Omit<HttpClientOptions, "limits"> {
   readonly logger: Logger;
   readonly names: HostNames;
+  /** Cancels the requests of `ClusterFinder`. Those of `AutoClient` are short, and complete. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
  * Creates the client that a member uses before it has joined. Each call opens and closes its own connections.
  */
 export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
-  const { names } = options;
+  const { names, signal } = options;
   const logger = options.logger.at("peer");
   const call = async <T>(timeoutMs: number, send: (context: RequestOptions) => Promise<T>): Promise<T> => {
     const client = new HttpClient({ ...options, limits: defaultHttp1Limits });
@@ -30,8 +32,10 @@ export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & Au
     }
   };
   return {
-    cluster: (peerUrls, timeoutMs) => call(timeoutMs, (context) => fetchCluster(peerUrls, context)),
-    versions: (member, timeoutMs) => call(timeoutMs, (context) => fetchVersions(member, context)),
+    cluster: (peerUrls, timeoutMs) =>
+      call(timeoutMs, (context) => fetchCluster(peerUrls, { ...context, signal })),
+    versions: (member, timeoutMs) =>
+      call(timeoutMs, (context) => fetchVersions(member, { ...context, signal })),
     status: (urls, caller, timeoutMs) => call(timeoutMs, (context) => fetchStatus(urls, caller, context)),
     join: (urls, request, timeoutMs) => call(timeoutMs, (context) => requestJoin(urls, request, context)),
     difference: (a, b) => names.difference(a.map(parseEtcdUrl), b.map(parseEtcdUrl)),

@@ -12,6 +12,8 @@ export interface RequestOptions {
   readonly logger: Logger;
   /** Timeout per URL. */
   readonly timeoutMs: number;
+  /** Cancels a request for the cluster or the versions, which then rejects with its reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const pageBytesMax = 4 * 1024 * 1024;
@@ -36,6 +38,7 @@ export async function fetchCluster(
       if (members.length === 0) throw new NoMembers();
       return { id: id as ClusterId, members };
     } catch (error) {
+      options.signal?.throwIfAborted();
       if (error instanceof NoMembers) throw error;
       logger.warn("failed to get cluster response", { address, error: (error as Error).message });
     }
@@ -53,11 +56,12 @@ class NoMembers extends Error {
 export async function fetchPage(
   url: string,
   path: string,
-  { client, timeoutMs }: RequestOptions,
+  { client, timeoutMs, signal }: RequestOptions,
 ): Promise<ClientResponse> {
   const request = { method: "GET", path, headers: {} };
   const response = await client.request(parseEtcdUrl(url), request, {
     timeoutMs,
+    signal,
     maxBodyBytes: pageBytesMax,
   });
   if (response.status !== 200) throw new Error(`unexpected http status ${response.status}`);

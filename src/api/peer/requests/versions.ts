@@ -11,6 +11,7 @@ export async function fetchVersions(member: Member, options: RequestOptions): Pr
     try {
       return parseVersionPage(textOf(await fetchPage(url, "/version", options)));
     } catch (error) {
+      options.signal?.throwIfAborted();
       const fields = { address: `${url}/version`, ...remote, error: (error as Error).message };
       logger.warn("failed to reach the peer URL", fields);
     }

@@ -2,8 +2,9 @@
  * Distinguishes a transient read error from corruption. A disk may fail reads for a few seconds, or return
  * wrong bytes once, so the result of one read proves nothing.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+import { setTimeout as delay } from "node:timers/promises";
 import type { Clock } from "../../clock.ts";
+import { sleep } from "../../sleep.ts";
 import { systemClock } from "../system-clock.ts";
 
 /** A read that has failed for this long is not a transient error. */
@@ -68,8 +69,7 @@ export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOpt
 
 function wait(clock: Clock, delayMs: number): Promise<void> {
   // The timers of a `Clock` do not keep a starting process alive.
-  if (clock === systemClock) return sleep(delayMs);
-  return new Promise((wake) => clock.after(delayMs, wake));
+  return clock === systemClock ? delay(delayMs) : sleep(clock, delayMs);
 }
 
 /** Whether `error` is, or was caused by, EIO or corruption that may be an I/O error. */

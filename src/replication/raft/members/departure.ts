@@ -8,6 +8,7 @@
 import { errors } from "../../../codec/errors/table.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { RaftIndex } from "../../../lib/ids.ts";
+import { sleep } from "../../../lib/sleep.ts";
 import type { Cluster } from "../../../state/membership/cluster.ts";
 import type { Member } from "../../../state/membership/member.ts";
 import type { PeerProgress, RaftPeers } from "../options.ts";
@@ -75,7 +76,7 @@ export class Departure {
   /** Resolves when all voters have applied this member's removal, or after a timeout. Never rejects. */
   waitForPropagation(): Promise<void> {
     this.#propagated ??= this.#options.checksPeers
-      ? Promise.race([this.#waitForAll(), this.#sleep(propagationTimeoutMs)])
+      ? Promise.race([this.#waitForAll(), sleep(this.#options.clock, propagationTimeoutMs)])
       : Promise.resolve();
     return this.#propagated;
   }
@@ -91,13 +92,13 @@ export class Departure {
     // Going from 2n + 1 voters to 2n leaves the quorum unchanged: a peer that misses the removal needs no
     // additional vote.
     const isQuorumUnchanged = this.#otherVoters().length % 2 === 0;
-    if (isQuorumUnchanged) return this.waitForPropagation().then(() => this.#sleep(exitDelayMs));
+    if (isQuorumUnchanged) return this.waitForPropagation().then(() => sleep(clock, exitDelayMs));
 
     const index = BigInt(commitIndex());
     const endMs = clock.monotonicMs() + exitTimeoutMs;
     let before = await this.#membersThatApplied(this.#otherVoters(), index);
     while (clock.monotonicMs() < endMs) {
-      await this.#sleep(confirmDelayMs);
+      await sleep(clock, confirmDelayMs);
       const others = this.#otherVoters();
       const informed = await this.#membersThatApplied(others, index);
       const confirmed = informed.filter(({ id }) => before.some((other) => other.id === id));
@@ -122,7 +123,7 @@ export class Departure {
       waiting = waiting.filter((member) => !informed.includes(member));
       if (waiting.length === 0 || clock.monotonicMs() >= endMs) return;
 
-      await this.#sleep(pollIntervalMs);
+      await sleep(clock, pollIntervalMs);
     }
   }
 
@@ -137,11 +138,9 @@ export class Departure {
   }
 
   #reportOf(member: Member): Promise<PeerProgress | undefined> {
-    const report = this.#options.peers.report(member).catch(() => undefined);
-    return Promise.race([report, this.#sleep(reportTimeoutMs)]);
-  }
-
-  #sleep(ms: number): Promise<undefined> {
-    return new Promise((resolve) => this.#options.clock.after(ms, () => resolve(undefined)));
+    const { peers, clock } = this.#options;
+    const report = peers.report(member).catch(() => undefined);
+    const timeout = sleep(clock, reportTimeoutMs).then(() => undefined);
+    return Promise.race([report, timeout]);
   }
 }

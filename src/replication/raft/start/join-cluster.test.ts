@@ -37,6 +37,24 @@ function options(changes: Partial<JoinOptions> = {}, finder: Partial<ClusterFind
   };
 }
 
+describe("a canceled start", () => {
+  const reason = new Error("canceled");
+  const isReason = (error: unknown) => error === reason;
+  const signal = AbortSignal.abort(reason);
+  const canceled = () => Promise.reject(reason);
+
+  it("does not conclude that the member has never run", () =>
+    assert.rejects(
+      wasBootstrapped(options({ signal }, { cluster: canceled }), 1n as MemberId, 1000),
+      isReason,
+    ));
+
+  it("does not report that the peers are unreachable or incompatible", async () => {
+    await assert.rejects(joinCluster(options({ signal }, { cluster: canceled })), isReason);
+    await assert.rejects(joinCluster(options({ signal }, { versions: canceled })), isReason);
+  });
+});
+
 describe("a joining member", () => {
   it("finds itself by its URLs, and queries only its peers", async () => {
     const queried: string[][] = [];

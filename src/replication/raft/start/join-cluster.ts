@@ -16,7 +16,7 @@ import {
 } from "../../../lib/versions.ts";
 import { compareIds, formatId, type Member } from "../../../state/membership/member.ts";
 
-/** The requests that a starting member makes before it has joined. */
+/** The requests that a starting member makes before it has joined. They reject if its start is canceled. */
 export interface ClusterFinder {
   /**
    * Fetches the cluster from the first of `peerUrls` that responds. Rejects with etcd's message if none does.
@@ -42,6 +42,8 @@ export interface JoinOptions {
   readonly urlsByName: ReadonlyMap<string, readonly string[]>;
   readonly maxLearners: number;
   readonly timeoutMs: number;
+  /** Cancels the start. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface JoinedCluster {
@@ -54,7 +56,7 @@ export interface JoinedCluster {
 /** Timeout per member, as in etcd. */
 const fetchTimeoutMs = 10_000;
 
-/** @throws BootstrapError with etcd's message. */
+/** @throws BootstrapError with etcd's message, or the signal's reason. */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
   const { name, maxLearners } = options;
   const { id, members, names } = await findCluster(options);
@@ -75,15 +77,16 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
  * vote.
  */
 async function findCluster(options: JoinOptions) {
-  const { finder, name, urlsByName } = options;
+  const { finder, name, urlsByName, signal } = options;
   let mismatch: unknown;
   for (const url of otherUrls(urlsByName, name)) {
-    const found = await finder.cluster([url], fetchTimeoutMs).catch(() => undefined);
+    const found = await responseOf(finder.cluster([url], fetchTimeoutMs), signal);
     if (!found) continue;
     const members = [...found.members].sort((a, b) => compareIds(a.id, b.id));
     try {
       return { id: found.id, members, names: await matchByUrls(options, found.id, members) };
     } catch (error) {
+      signal?.throwIfAborted();
       mismatch ??= error;
     }
   }
@@ -94,20 +97,27 @@ async function findCluster(options: JoinOptions) {
 /**
  * Whether a member of a new cluster has already run in it. If so, it has lost its data and must not bootstrap
  * again.
+ * @throws the signal's reason.
  */
 export async function wasBootstrapped(
-  { finder, name, urlsByName }: JoinOptions,
+  { finder, name, urlsByName, signal }: JoinOptions,
   localId: MemberId,
   timeoutMs: number,
 ): Promise<boolean> {
   const others = otherUrls(urlsByName, name);
   if (others.length === 0) return false;
-  try {
-    const { members } = await finder.cluster(others, timeoutMs);
-    return members.some(({ id, clientUrls }) => id === localId && clientUrls.length > 0);
-  } catch {
-    return false;
-  }
+
+  const found = await responseOf(finder.cluster(others, timeoutMs), signal);
+  const members = found?.members ?? [];
+  return members.some(({ id, clientUrls }) => id === localId && clientUrls.length > 0);
+}
+
+/** Undefined if the peers do not respond. A canceled request shows nothing about them, and rejects. */
+function responseOf<T>(request: Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
+  return request.catch(() => {
+    signal?.throwIfAborted();
+    return undefined;
+  });
 }
 
 export function otherUrls(urlsByName: ReadonlyMap<string, readonly string[]>, name: string): string[] {
@@ -170,13 +180,13 @@ function describe({ id, peerUrls, isLearner, name, clientUrls }: Member): string
 
 /** At least one peer must report a compatible cluster version, and none may report an incompatible one. */
 async function checkVersions(
-  { finder, logger, timeoutMs }: JoinOptions,
+  { finder, logger, timeoutMs, signal }: JoinOptions,
   members: readonly Member[],
   localId: MemberId,
 ): Promise<void> {
   const others = members.filter(({ id }) => id !== localId);
   const responses = await Promise.all(
-    others.map((member) => finder.versions(member, timeoutMs).catch(() => undefined)),
+    others.map((member) => responseOf(finder.versions(member, timeoutMs), signal)),
   );
   let compatible = false;
   for (const [at, response] of responses.entries()) {
