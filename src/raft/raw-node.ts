@@ -70,6 +70,10 @@ export class RawNode {
   get isRecovering(): boolean {
     return this.raft.lostTail !== undefined;
   }
+  /** Whether `prepareToStop` has been called. */
+  get isStopping(): boolean {
+    return this.raft.isStopping;
+  }
   /** Whether this member leads a term that the witness has granted, and so is a quorum by itself. */
   get isSolo(): boolean {
     return this.raft.tracker.isSolo;

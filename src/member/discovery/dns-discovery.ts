@@ -20,12 +20,13 @@ type DnsConfig = Pick<Config, "name" | "discoverySrv" | "discoverySrvName" | "in
 
 /**
  * Returns the cluster in `--initial-cluster` syntax.
- * @throws ConfigError if no records are found or this member is not among them.
+ * @throws ConfigError if no records are found or this member is not among them, or the signal's reason.
  */
 export async function clusterFromDns(
   config: DnsConfig,
   lookups: DnsLookups,
   logger: Logger,
+  signal?: AbortSignal,
 ): Promise<string> {
   const suffix = config.discoverySrvName === "" ? "" : `-${config.discoverySrvName}`;
   const pairs: string[] = [];
@@ -43,6 +44,8 @@ export async function clusterFromDns(
       failure = `error querying DNS SRV records for _${service} ${(error as Error).message}`;
       failures.push(failure);
     }
+    signal?.throwIfAborted();
+
     pairs.push(...found);
     logger.info(`get cluster for ${service.replace(suffix, "")} SRV`, {
       "service-scheme": scheme,

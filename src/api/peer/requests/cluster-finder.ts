@@ -37,7 +37,8 @@ export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & Au
     versions: (member, timeoutMs) =>
       call(timeoutMs, (context) => fetchVersions(member, { ...context, signal })),
     status: (urls, caller, timeoutMs) => call(timeoutMs, (context) => fetchStatus(urls, caller, context)),
-    join: (urls, request, timeoutMs) => call(timeoutMs, (context) => requestJoin(urls, request, context)),
+    join: (urls, request, timeoutMs) => 
+      call(timeoutMs, (context) => requestJoin(urls, request, { ...context, signal })),
     difference: (a, b) => names.difference(a.map(parseEtcdUrl), b.map(parseEtcdUrl)),
   };
 }

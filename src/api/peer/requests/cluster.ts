@@ -12,7 +12,7 @@ export interface RequestOptions {
   readonly logger: Logger;
   /** Timeout per URL. */
   readonly timeoutMs: number;
-  /** Cancels a request for the cluster or the versions, which then rejects with its reason. */
+  /** Cancels a request of a member that is starting. */
   readonly signal?: AbortSignal | undefined;
 }
 

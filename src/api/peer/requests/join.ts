@@ -61,9 +61,9 @@ export async function requestJoin(
 async function send(
   urls: readonly string[],
   request: ClientRequest,
-  { client, timeoutMs }: RequestOptions,
+  { client, timeoutMs, signal }: RequestOptions,
 ): Promise<Uint8Array> {
-  const limits = { timeoutMs, maxBodyBytes: responseBytesMax };
+  const limits = { timeoutMs, signal, maxBodyBytes: responseBytesMax };
   const response = await atFirstUrl(urls, (url) => client.request(parseEtcdUrl(url), request, limits));
   if (response.status === 404) throw new AutoUnsupportedError();
   return bodyOf(response);

@@ -4,7 +4,11 @@
  */
 import type { Clock } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
+import { waitAtMost } from "../../../lib/wait-at-most.ts";
 import { PollPacer } from "./protocol.ts";
+
+/** Time for a canceled task to remove its files, which would get in the way of the next start. */
+const cleanUpMsMax = 1_000;
 
 export interface TaskControl {
   readonly signal: AbortSignal;
@@ -32,7 +36,7 @@ export type PeerData = "none" | "some" | LogFields;
 
 /**
  * Resolves with the task's result, or with undefined if it was cancelled: by data that has appeared, or by a
- * shutdown request. After that request it does not wait for the task, because the target may hang.
+ * shutdown request. After that request it waits only briefly for the task, because the target may hang.
  */
 export async function supervise<Result>(
   task: SupervisedTask<Result>,
@@ -78,6 +82,6 @@ export async function supervise<Result>(
 
   abort.abort();
   allEmpty?.reject(abort.signal.reason);
-  if (!isStopped()) await settled;
+  await (isStopped() ? waitAtMost(clock, cleanUpMsMax, settled) : settled);
   return undefined;
 }

@@ -16,7 +16,8 @@ export const startWaitMs = (settings: RaftSettings): number => 10 * electionTime
 const logIntervalMs = 60_000;
 
 export interface WitnessOptions extends ClaimsOptions {
-  readonly node: ClaimsOptions["node"] & Pick<RawNode, "role" | "leader" | "isRecovering" | "emptyTail">;
+  readonly node: ClaimsOptions["node"] &
+    Pick<RawNode, "role" | "leader" | "isRecovering" | "isStopping" | "emptyTail">;
   readonly peers: Pick<RaftPeers, "witnessStatus" | "activeSinceMs">;
   readonly changes: () => { changeWitness(change: "add" | "remove", id: MemberId): Promise<unknown> };
 }
@@ -171,7 +172,8 @@ export class RecordView {
     const self = formatId(cluster.localId);
     const name = cluster.member(parseMemberId(holder))?.name ?? "a former member";
 
-    if (node.isRecovering) return "this member has lost the end of its WAL, and needs its peer to catch up";
+    if (node.isRecovering)
+      return "this member may have lost the end of its WAL, and needs its peer to catch up";
     if (this.mustRecreate)
       return "the witness has lost its vote for this member: check that its store keeps writes";
     if (node.isSolo && holder !== self)
@@ -209,8 +211,9 @@ export class RecordView {
 
   /** Logs nothing without a reason, or if the same message was logged within `logIntervalMs`. */
   log(level: "warn" | "error", message: string, reason: string | undefined): void {
-    const { clock, logger, witnessStore } = this.#options;
-    if (reason === undefined) return;
+    const { clock, logger, witnessStore, node } = this.#options;
+    // A stop closes the store, which fails the request in flight.
+    if (reason === undefined || node.isStopping) return;
 
     const text = message + reason;
     const atMs = clock.monotonicMs();
