@@ -16,6 +16,17 @@ const corruptFileSystemErrnos: readonly unknown[] = [-74, -117];
 export const isFileSystemCorrupt = ({ errno }: NodeJS.ErrnoException): boolean =>
   process.platform === "linux" && corruptFileSystemErrnos.includes(errno);
 
+const fsckRemedy = "the file system is corrupt: unmount it, and run fsck";
+
+/** Adds the remedy to an error that a corrupt file system has caused. Returns the same error. */
+export function withFsckRemedy<Caught>(error: Caught): Caught {
+  const failedCall = systemErrorOf(error);
+  if (!(error instanceof Error) || failedCall === undefined || !isFileSystemCorrupt(failedCall)) return error;
+
+  if (!error.message.includes(fsckRemedy)) error.message += `; ${fsckRemedy}`;
+  return error;
+}
+
 /** Adds `path` to the error of a call on a descriptor, which names no file. Returns the same error. */
 export function withPath<Caught>(error: Caught, path: string): Caught {
   const failure = error as NodeJS.ErrnoException;

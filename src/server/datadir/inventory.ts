@@ -8,6 +8,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 import { readState } from "../../lib/runtime/files/read-state.ts";
 import { rejectUnknownState } from "../../lib/state-file.ts";
+import { isFileSystemCorrupt } from "../../lib/system-error.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import type { BootstrapRecord } from "../../replication/raft/auto/bootstrap-record.ts";
 import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/check/leftover-wal.ts";
@@ -113,8 +114,8 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     readBinding(paths),
     readState<BootstrapRecord>(nodeDisk, join(paths.stores, names.bootstrapRecord)),
     Promise.all(complete.map(describeDatabase)),
-    findEtcd(member, complete.length > 0),
-    findGuard(member),
+    findEtcd(member, complete.length > 0).catch(unlessOnlyGuard(complete, "none" as const)),
+    findGuard(member).catch(unlessOnlyGuard(complete, "present" as const)),
   ]);
 
   const hasServerFile = entries.some(
@@ -205,6 +206,18 @@ async function findMixedDatabases(complete: readonly string[]): Promise<Inventor
   const copy = complete[origins.indexOf("copy")];
   const original = complete[origins.indexOf("original")];
   return copy !== undefined && original !== undefined ? { copy, original } : undefined;
+}
+
+/**
+ * Beside a database of its own, a member needs nothing from the guard file, so a corrupt inode there gives
+ * `assumed`. The returned function throws any other error.
+ */
+function unlessOnlyGuard<T>(databases: readonly string[], assumed: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    const isAtGuard = error.path?.endsWith(databaseIn("")) === true;
+    if (databases.length > 0 && isAtGuard && isFileSystemCorrupt(error)) return assumed;
+    throw error;
+  };
 }
 
 async function findGuard(member: string): Promise<Inventory["guard"]> {
