@@ -79,14 +79,25 @@ export function readEntry(reader: Reader): Entry {
 }
 
 const recoveringTag = 100 << 3;
+const lostIndexTag = 101 << 3;
+const lostTermTag = 102 << 3;
+const extensionTags = [recoveringTag, lostIndexTag, lostTermTag];
+
+/** The tags and values of etclite's fields, in order. */
+function extensionsOf({ isRecovering, lostEnd }: HardState): number[] {
+  if (!isRecovering) return [];
+  if (lostEnd === undefined) return [recoveringTag, 1];
+  return [recoveringTag, 1, lostIndexTag, lostEnd.index, lostTermTag, lostEnd.term];
+}
 
 export function encodeHardState(state: HardState): Uint8Array {
   const size = 3 + varintSize(state.term) + bigVarintSize(state.vote) + varintSize(state.commit);
-  const buffer = new Uint8Array(size + (state.isRecovering ? 3 : 0));
+  const extensions = extensionsOf(state);
+  const buffer = new Uint8Array(extensions.reduce((sum, value) => sum + varintSize(value), size));
   let at = writeScalar(buffer, 0, 0x08, state.term);
   at = writeBigScalar(buffer, at, 0x10, state.vote);
   at = writeScalar(buffer, at, 0x18, state.commit);
-  if (state.isRecovering) at = writeVarint(buffer, writeVarint(buffer, at, recoveringTag), 1);
+  for (const value of extensions) at = writeVarint(buffer, at, value);
   return checkFilled(buffer, at);
 }
 
@@ -98,17 +109,25 @@ export function readHardState(reader: Reader): HardState {
   let term = 0;
   let vote = 0n;
   let commit = 0;
-  let isRecovering = false;
+  let extensions: Map<number, number> | undefined;
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x08) term = reader.safeUint();
     else if (tag === 0x10) vote = reader.bigUint();
     else if (tag === 0x18) commit = reader.safeUint();
-    else if (tag === recoveringTag) isRecovering = reader.safeUint() !== 0;
+    else if (extensionTags.includes(tag)) extensions = new Map(extensions).set(tag, reader.safeUint());
     else reader.skip(tag);
   }
   const state = { term: term as Term, vote: vote as MemberId, commit: commit as RaftIndex };
-  return isRecovering ? { ...state, isRecovering } : state;
+  return extensions ? withExtensions(state, extensions) : state;
+}
+
+function withExtensions(state: HardState, values: ReadonlyMap<number, number>): HardState {
+  if (!values.get(recoveringTag)) return state;
+
+  const index = values.get(lostIndexTag) as RaftIndex | undefined;
+  const lostEnd = index && { index, term: (values.get(lostTermTag) ?? 0) as Term };
+  return lostEnd ? { ...state, isRecovering: true, lostEnd } : { ...state, isRecovering: true };
 }
 
 export function encodeConfState(conf: ConfState): Uint8Array {

@@ -118,6 +118,15 @@ describe("raftpb", () => {
       assert.deepEqual(decodeSnapshot(encodeSnapshot(expected)), expected);
     }));
 
+  it("adds a known loss to a hard state in fields that other readers skip", () => {
+    const state = { term: 3 as Term, vote: 1n as MemberId, commit: 5 as RaftIndex };
+    const lostEnd = { index: (2 ** 40) as RaftIndex, term: 2 as Term };
+    const bytes = encodeHardState({ ...state, isRecovering: true, lostEnd });
+
+    assert.deepEqual(decodeHardState(bytes), { ...state, isRecovering: true, lostEnd });
+    assert.equal(fromBinary(raftpb.HardStateSchema, bytes).commit, 5n);
+  });
+
   it("writes zero scalars explicitly, as etcd does", () => {
     const entry = { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data: none };
     assert.deepEqual([...encodeEntry(entry)], [0x08, 0, 0x10, 0, 0x18, 0]);

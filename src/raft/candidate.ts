@@ -5,6 +5,7 @@
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { conditionalContext, countVote } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
+import { conditionIn } from "./known-loss.ts";
 import type { Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
@@ -30,6 +31,7 @@ export function stepCandidate(raft: Raft, message: Message): void {
   }
 }
 
-function countResponse(raft: Raft, { from, reject, context }: Message): void {
-  countVote(raft, from, !reject, context === conditionalContext);
+function countResponse(raft: Raft, message: Message): void {
+  const condition = message.context === conditionalContext ? conditionIn(message) : undefined;
+  countVote(raft, message.from, !message.reject, condition);
 }

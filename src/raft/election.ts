@@ -6,8 +6,10 @@ import { EntryType } from "../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { sameBytes } from "../lib/bytes.ts";
 import { noMember, type Term } from "../lib/ids.ts";
+import { conditionOf, endsInBump, hintOf, mustBump } from "./known-loss.ts";
 import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
+import type { Condition } from "./tracker/tracker.ts";
 
 /**
  * The context of a vote request during a leadership transfer. It makes members vote even though they have an
@@ -153,9 +155,10 @@ function campaign(raft: Raft, kind: CampaignKind): void {
 }
 
 /** Records a vote for this member's campaign and acts on the result. */
-export function countVote(raft: Raft, from: Message["from"], granted: boolean, isConditional = false): void {
-  const isOwnConditional = from === raft.id && raft.lostTail !== undefined;
-  const result = raft.tracker.recordVote(from, granted, isConditional || isOwnConditional);
+export function countVote(raft: Raft, from: Message["from"], granted: boolean, condition?: Condition): void {
+  const { log, tracker } = raft;
+  const own = from === raft.id ? conditionOf(raft, { index: log.last, term: log.lastTerm }) : undefined;
+  const result = tracker.recordVote(from, granted, condition ?? own);
   if (result === "pending") return;
 
   if (result === "lost") becomeFollower(raft, raft.term, noMember);
@@ -184,10 +187,15 @@ function handleVictory(raft: Raft): void {
     return;
   }
 
-  if (raft.tracker.isQuorumConditional) {
+  if (mustBump(raft)) {
+    raft.knownLoss.mustBump = true;
+    return;
+  }
+
+  if (raft.tracker.isQuorumConditional && !endsInBump(raft)) {
     logger.warn(
-      `a majority has lost the end of its log; any writes after entry ${log.last} are lost, and their revisions will be used again. ` +
-        "Restart the clients that watch or cache keys",
+      `a majority may have lost the end of its log; any writes after entry ${log.last} are lost, and their revisions will be used again. ` +
+        "If there were any, restart the clients that watch or cache keys",
     );
   }
   becomeLeader(raft);
@@ -235,8 +243,13 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   const type = pre ? MessageType.preVoteResp : MessageType.voteResp;
   // A granted pre-vote carries the requested term, not this member's, because the candidate would ignore a
   // response from an older term.
-  const condition = raft.lostTail && { reject: true, context: conditionalContext };
-  raft.send({ type, to: message.from, term: message.term, ...condition });
+  const condition = conditionOf(raft, { index: message.index, term: message.logTerm });
+  const conditional = condition && {
+    reject: true,
+    context: conditionalContext,
+    rejectHint: hintOf(condition),
+  };
+  raft.send({ type, to: message.from, term: message.term, ...conditional });
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember, type Term } from "../lib/ids.ts";
+import { unrecoveredEnd } from "./known-loss.ts";
 import { LostTail, type Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
@@ -36,7 +37,7 @@ export function recordTerm({ lostTail }: Raft, { from, reject, term }: Message):
  */
 export function handleLostTail(raft: Raft, { from, commit }: Message): void {
   raft.config.logger.warn(`${raft.name} has acknowledged entry ${commit}, but its disk has lost it`);
-  raft.lostTail = new LostTail();
+  raft.lostTail = new LostTail(raft.lostTail?.end);
   becomeFollower(raft, (raft.term + 1) as Term, noMember);
   raft.send({ type: MessageType.appResp, to: from });
 }
@@ -58,6 +59,7 @@ export function tickLostTail(raft: Raft, lostTail: LostTail): void {
     if (raft.role !== "leader") becomeFollower(raft, (raft.term + 1) as Term, noMember);
     lostTail.safeTerm = raft.term;
   } else if ((log.term(log.applied) ?? 0) >= lostTail.safeTerm) {
+    raft.knownLoss.end = unrecoveredEnd(raft, lostTail);
     raft.lostTail = undefined;
   }
 }

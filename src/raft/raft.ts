@@ -41,6 +41,17 @@ function supersedes(next: Message, last: Message): boolean {
   return next.to === last.to && next.term === last.term && next.index >= last.index;
 }
 
+/** See known-loss.ts. */
+interface KnownLoss {
+  /** As in `RaftStart`, when the member started. */
+  readonly soloTerm: number;
+  readonly unbumpedIndex: number | undefined;
+  /** Set when this member has won an election that needs a revision bump. It then does nothing more. */
+  mustBump: boolean;
+  /** Set once this member has recovered, if the cluster continues without its entries up to this one. */
+  end: LogPosition | undefined;
+}
+
 /** See lost-tail.ts. */
 export class LostTail {
   /** The voters that have reported their term. */
@@ -51,6 +62,14 @@ export class LostTail {
    */
   safeTerm: Term | undefined;
   ticks = 0;
+  /** @see HardState.lostEnd */
+  readonly end: LogPosition | undefined;
+  /** Whether this member has voted for a log that ends before `end`. */
+  hasVotedForLess = false;
+
+  constructor(end: LogPosition | undefined) {
+    this.end = end;
+  }
 }
 
 export class Raft {
@@ -72,6 +91,8 @@ export class Raft {
 
   /** Set while this member may lack entries or a vote that it has acknowledged. */
   lostTail: LostTail | undefined;
+  /** What this member knows of entries that no voter has any more. */
+  readonly knownLoss: KnownLoss;
   /** The latest committed entry that a vote rejection has named. No log that ends before it may lead. */
   peerCommit: LogPosition | undefined;
 
@@ -146,7 +167,13 @@ export class Raft {
     );
     this.term = Math.max(hardState?.term ?? 0, this.log.lastTerm) as Term;
     this.vote = this.term === hardState?.term ? hardState.vote : noMember;
-    this.lostTail = hardState?.isRecovering ? new LostTail() : undefined;
+    this.lostTail = hardState?.isRecovering ? new LostTail(hardState.lostEnd) : undefined;
+    this.knownLoss = {
+      soloTerm: start.soloTerm ?? 0,
+      unbumpedIndex: start.unbumpedIndex,
+      mustBump: false,
+      end: undefined,
+    };
     this.tracker = new Tracker({
       maxMessages: config.maxInflightMessages,
       maxBytes: config.maxInflightBytes,

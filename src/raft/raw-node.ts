@@ -5,7 +5,13 @@
 
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "../codec/conf-change-wire.ts";
-import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import {
+  type ConfState,
+  type Entry,
+  EntryType,
+  type LogPosition,
+  type SnapshotMetadata,
+} from "../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../codec/raftpb/message.ts";
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
@@ -73,6 +79,14 @@ export class RawNode {
   /** Whether `prepareToStop` has been called. */
   get isStopping(): boolean {
     return this.raft.isStopping;
+  }
+  /** Whether this member was elected after a known loss, and must be stopped for a bump (known-loss.ts). */
+  get mustBump(): boolean {
+    return this.raft.knownLoss.mustBump;
+  }
+  /** The last entry that this member has lost, if the cluster continues without it. */
+  get lostEnd(): LogPosition | undefined {
+    return this.raft.knownLoss.end;
   }
   /** Whether this member leads a term that the witness has granted, and so is a quorum by itself. */
   get isSolo(): boolean {

@@ -166,5 +166,8 @@ export class ReadyBuilder {
 
 function hardStateOf(raft: Raft): HardState {
   const state = { term: raft.term, vote: raft.vote, commit: raft.log.committed };
-  return raft.lostTail === undefined ? state : { ...state, isRecovering: true };
+  if (raft.lostTail === undefined) return state;
+
+  const { end } = raft.lostTail;
+  return { ...state, isRecovering: true, ...(end && { lostEnd: end }) };
 }

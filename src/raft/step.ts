@@ -27,7 +27,11 @@ import { stepWitness } from "./witness.ts";
 
 /** Handles a message from another member (or this member's own vote). */
 export function step(raft: Raft, received: Message): void {
-  const message = withConditionalGrant(received);
+  // No other member can be elected without this one, which is about to bump the revision.
+  if (!raft.knownLoss.mustBump) handle(raft, withConditionalGrant(received));
+}
+
+function handle(raft: Raft, message: Message): void {
   const { type, term } = message;
   const isRejectedVote = isVoteResponse(type) && message.reject;
 

@@ -10,6 +10,8 @@ import { becomeFollower } from "./roles.ts";
 import { tickWitness } from "./witness.ts";
 
 export function tick(raft: Raft): void {
+  if (raft.knownLoss.mustBump) return;
+
   raft.ticks++;
   raft.writeTicks = raft.log.inFlight.empty ? 0 : raft.writeTicks + 1;
   if (raft.lostTail !== undefined) tickLostTail(raft, raft.lostTail);

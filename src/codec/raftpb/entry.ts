@@ -44,6 +44,11 @@ export interface HardState {
    * (raft/lost-tail.ts).
    */
   readonly isRecovering?: true;
+  /**
+   * etclite extension, fields 101 and 102, which 0.2.0 skips. Only with `isRecovering`: the last entry that
+   * this member is known to have had, if its log now ends earlier.
+   */
+  readonly lostEnd?: LogPosition;
 }
 
 /** raftpb.ConfState: the members by role. Arrays are sorted. */
@@ -69,3 +74,7 @@ export const emptyConfState: ConfState = {
   learnersNext: [],
   autoLeave: false,
 };
+
+/** Whether a log that ends at `a` is more up to date than one that ends at `b` (Raft paper, 5.4.1). */
+export const isNewer = (a: LogPosition, b: LogPosition): boolean =>
+  a.term > b.term || (a.term === b.term && a.index > b.index);

@@ -25,6 +25,10 @@ export interface RaftStart extends Omit<LogStart, "commit"> {
   readonly hardState: HardState | undefined;
   /** The configuration at `applied`. */
   readonly confState: ConfState;
+  /** The latest term in which this member has led solo, if any. */
+  readonly soloTerm?: number | undefined;
+  /** If the log still ends at this index, the member leads it even after a known loss (known-loss.ts). */
+  readonly unbumpedIndex?: number | undefined;
 }
 
 /** The initial state of a member with an empty disk, which receives everything from the leader. */

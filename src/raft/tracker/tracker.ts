@@ -7,6 +7,12 @@ import type { VoteResult } from "../quorum/majority.ts";
 import type { InflightLimits } from "./inflights.ts";
 import { Progress } from "./progress.ts";
 
+/**
+ * What a recovering member adds to its vote: whether it has had entries that the candidate lacks, and whether
+ * it may have committed those alone.
+ */
+export type Condition = "recovering" | "had more entries" | "had solo entries";
+
 export class Tracker {
   readonly limits: InflightLimits;
   #config: ConfState = emptyConfState;
@@ -14,7 +20,7 @@ export class Tracker {
   #progress = new Map<MemberId, Progress>();
   readonly #votes = new Map<MemberId, boolean>();
   /** The voters whose votes count only in a unanimous election. */
-  readonly #conditional = new Set<MemberId>();
+  readonly #conditional = new Map<MemberId, Condition>();
   #witness: MemberId | undefined;
   /**
    * This member, while it leads a term that the witness has granted. The witness then acknowledges whatever
@@ -134,11 +140,15 @@ export class Tracker {
     return this.quorumOf((id) => Number(this.#conditional.has(id))) === 1;
   }
 
+  hasCondition(condition: Condition): boolean {
+    return [...this.#conditional.values()].includes(condition);
+  }
+
   /** Records a vote and returns the tally. Only a member's first vote in an election counts. */
-  recordVote(id: MemberId, granted: boolean, isConditional = false): VoteResult {
+  recordVote(id: MemberId, granted: boolean, condition?: Condition): VoteResult {
     if (!this.#votes.has(id)) {
       this.#votes.set(id, granted);
-      if (isConditional) this.#conditional.add(id);
+      if (condition !== undefined) this.#conditional.set(id, condition);
     }
     if (this.voterIds().every(this.#vote)) return jointVote(this.#config, this.#vote);
     return jointVote(this.#config, (voter) => (this.#conditional.has(voter) ? undefined : this.#vote(voter)));

@@ -20,9 +20,8 @@ export function emptyLogState(lastIndex: RaftIndex): LogState {
 }
 
 export function sameHardState(a: HardState | undefined, b: HardState): boolean {
-  return (
-    a?.term === b.term && a.vote === b.vote && a.commit === b.commit && a.isRecovering === b.isRecovering
-  );
+  const hasSamePromises = a?.term === b.term && a.vote === b.vote && a.commit === b.commit;
+  return hasSamePromises && a.isRecovering === b.isRecovering && a.lostEnd?.index === b.lostEnd?.index;
 }
 
 /**
