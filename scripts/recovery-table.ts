@@ -31,8 +31,9 @@ type Situation = readonly [description: string, facts: Facts];
 type Column = readonly [heading: string, settings: Partial<Config>];
 
 const empty = factsOf({ state: "empty" });
-const restore = { reason: "", bytes: 0 };
-const unrepaired = (repair: RepairFailure["kind"]) => ({ kind: repair, reason: "", revision: 90 });
+const unrepaired = (kind: RepairFailure["kind"]) => ({ kind, reason: "", reach: { index: 9, revision: 90 } });
+const noBase = (kind: "unfit" | "blocked") => ({ kind, reason: "", hasCopied: false });
+const rebase = noBase("blocked");
 
 function comparedLate(revision: number): Facts {
   const upload: PendingUpload = {
@@ -64,16 +65,20 @@ const healing: readonly Situation[] = [
     factsOf(failed({ repair: unrepaired("loses keys") })),
   ],
   [
+    "The WAL continues no recovery point, or the backup reaches further",
+    factsOf(failed({ repair: unrepaired("loses keys"), rebase: noBase("unfit") })),
+  ],
+  [
     "The backup is no better or is unreachable, and a repair keeps every key",
-    factsOf(failed({ repair: unrepaired("loses last writes"), restore })),
+    factsOf(failed({ repair: unrepaired("loses last writes"), rebase })),
   ],
   [
     "Neither works, but the member could serve",
-    factsOf(failed({ repair: unrepaired("loses keys"), restore, servedRevision: 100 })),
+    factsOf(failed({ repair: unrepaired("loses keys"), rebase, servedRevision: 100 })),
   ],
-  ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), restore }))],
+  ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), rebase }))],
   [
-    "A disk is missing, full or locked, a call fails on data that may be intact, or the member has peers",
+    "A disk is missing, full or locked, or a call fails on data that may be intact",
     factsOf(failed({ repair: unrepaired("blocked") })),
   ],
 ];
@@ -82,9 +87,17 @@ const cluster: readonly Situation[] = [
   ["No member has data, and the target has a backup or is unreachable", empty],
   ["The backup has later writes, and a peer leads", factsOf(starting({ isReady: true }), { backup: ahead })],
   ["The same, but no member leads within 5 s", factsOf(starting(), { backup: ahead, nowMs: 5_000 })],
+  [
+    "The same, and the member may have lost the end of its WAL",
+    factsOf(starting({ data: { ...clusterVoter, isRecovering: true } }), { backup: ahead, nowMs: 5_000 }),
+  ],
   ["No response within 3 s", factsOf(starting(), { backup: silent })],
   ["The data has become corrupt, and the peers have a quorum", factsOf(failed({ wasServing: true }))],
   ["A start finds the data corrupt, and the peers have a quorum", factsOf(failed())],
+  [
+    "The same, but no peer has a leader within 5 s",
+    factsOf(failed({ hasFoundNoLeader: true, repair: unrepaired("has peers") })),
+  ],
 ];
 
 /** A single member has no peer to join. */
@@ -97,10 +110,14 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
 
   // Whether a member of a cluster stays out of elections was decided when it loaded its data.
   let { member } = situation;
-  if (member.state === "serving" && member.data === clusterVoter) {
+  if (member.state === "serving" && member.data?.isSoleVoter === false) {
     const { step } = preview({ ...situation, policy, member: loaded(clusterVoter) });
     if (step.action === "serve") member = { ...member, requiredIndex: step.requiredIndex };
   }
+
+  // Only a member that may rejoin has asked its peers.
+  if (member.state === "failed" && member.hasFoundNoLeader && policy.onUnusable !== "rejoin")
+    member = failed();
 
   const { step, facts } = preview({ ...situation, policy, member });
   switch (step.action) {
@@ -121,6 +138,10 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
       return "Restores";
     case "replace":
       return "Restores its own history";
+    case "rebase":
+      return step.isSingle
+        ? "Applies its WAL after a recovery point"
+        : "Keeps its ID and WAL, and gets a base";
     case "repair":
       return step.mayLoseLastWrites ? "Repairs without the last writes" : "Repairs";
     case "rejoin":
@@ -176,6 +197,8 @@ If a repair fails:
 ${tableOf(healing, [heals])}
 
 ## A member of a cluster
+
+A *base* is an intact database that the member's WAL continues: a peer's, a recovery point, or an empty one.
 
 With a backup, a cluster accepts \`automatic\` and \`manual\` only together with \`initial-cluster-state: auto\`.
 

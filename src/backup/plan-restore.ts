@@ -12,6 +12,8 @@ export interface Goal {
   readonly revision?: Revision | undefined;
   /** Unix milliseconds. */
   readonly atMs?: number | undefined;
+  /** The last entry to apply. Only a base has such a goal, and no plan is made for it. */
+  readonly index?: number | undefined;
 }
 
 export interface RestorePlan {

@@ -250,14 +250,9 @@ function unmetByRecovery(settings: Settings): string | undefined {
   // A joining member often has a copy of the first member's settings.
   if (recovery === "off" || state === "existing") return undefined;
 
-  const hasBackup = settings.backupTo !== "";
-  if (hasBackup && !bootstrapsForCluster(settings)) {
-    return "requires a single member or --initial-cluster-state=auto";
-  }
-
-  const hasSource = hasBackup || state === "auto";
-  if (recovery === "automatic" && !hasSource) return "requires --backup-to or --initial-cluster-state=auto";
-  return undefined;
+  const actsForCluster = settings.backupTo !== "" || recovery === "automatic";
+  if (!actsForCluster || bootstrapsForCluster(settings)) return undefined;
+  return "requires a single member or --initial-cluster-state=auto";
 }
 
 function checkBackup(settings: Settings): void {

@@ -3,6 +3,9 @@ import { BootstrapError } from "./bootstrap-error.ts";
 /** This member's data must not be used: it is corrupt or incomplete, or belongs to a removed member. */
 export class LostDataError extends BootstrapError {}
 
+/** The member's own files show the loss. Its identity is still valid, so a repair may help. */
+export class DamagedFilesError extends LostDataError {}
+
 /** The WAL may be on a disk that is not mounted, and then holds later writes than `database`. */
 export const missingWalError = (database: string, walDir = "its directory"): LostDataError =>
   new LostDataError(

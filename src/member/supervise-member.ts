@@ -10,13 +10,16 @@ import { rm } from "../lib/runtime/disk/claimed-files.ts";
 import { exists } from "../lib/runtime/files/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
+import { withFsckRemedy } from "../lib/system-error.ts";
 import { forcedAgainWaitMs } from "../recovery/decide-force.ts";
 import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
-import type { WaitStep } from "../recovery/steps.ts";
+import type { RepairEnvironment, WithSite } from "../recovery/repair-data.ts";
+import type { RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
+import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import {
   type HistoryState,
@@ -25,7 +28,7 @@ import {
   writeHistoryState,
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
-import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
+import { dirsOf, type MemberDirs, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
@@ -55,7 +58,11 @@ export interface SuperviseOptions
  * hold the process meanwhile: between two steps, no port may be open.
  * @throws ConfigError, a system error, or the error that has stopped the member.
  */
-export async function superviseMember(options: SuperviseOptions): Promise<void> {
+export function superviseMember(options: SuperviseOptions): Promise<void> {
+  return supervise(options).catch((error: unknown) => Promise.reject(withFsckRemedy(error)));
+}
+
+async function supervise(options: SuperviseOptions): Promise<void> {
   const { config, logger, signal } = options;
   await checkBootstrapSettings(config);
 
@@ -100,12 +107,14 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly #options: SuperviseOptions;
   readonly #members: MemberList;
   readonly #storesDir: string;
-  /** Undefined without `--backup-to`. The loop then takes no step that needs it. */
+  /** Undefined without `--backup-to`. Only `replace` is then still among the steps that use it. */
   readonly #backup: BackupRecovery | undefined;
   /** The configuration with the ports that were bound. */
   #boundConfig: Config;
   /** What was last reported for the running member. */
   #staleReason: string | undefined;
+  /** Set once this process has given up writes. */
+  #loss: string | undefined;
   /** The membership when the member last stopped. Undefined if it has not run. */
   #lastMembers: readonly KnownMember[] | undefined;
 
@@ -131,8 +140,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
     return openMember(this.#memberOptions);
   }
 
-  rejoin(cause: Error) {
-    return rejoinMember(this.#memberOptions, cause);
+  rejoin(request: RejoinRequest) {
+    return rejoinMember(this.#memberOptions, request);
   }
 
   get #memberOptions(): MemberOptions {
@@ -145,6 +154,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   onServing(member: RunningMember, isReady: boolean): void {
     if (isReady) this.reportStale(member, undefined);
     else this.#boundConfig = withBoundPorts(this.#boundConfig, member.clientPorts);
+    if (this.#loss !== undefined) member.problems.set({ kind: "data-loss", text: this.#loss });
     this.#members.follow(member.server);
     this.#options.onServing(member, isReady);
   }
@@ -203,20 +213,49 @@ class MemberHost implements RecoveryHost<RunningMember> {
     );
   }
 
-  async repair(mayLoseLastWrites: boolean) {
-    const { repairData } = await import("../recovery/repair-data.ts");
-    const repair = () => repairData(dirsOf(this.#config), mayLoseLastWrites, this.logger.at("corruption"));
-    return whileStarting(this.#config, this.logger, () =>
-      whileWorking(this.logger, "repairing the database", repair),
-    );
+  async repair(step: RepairStep) {
+    const { repairData, withSiteIn } = await import("../recovery/repair-data.ts");
+    const repair = () => repairData(step, this.#repairEnvironment(withSiteIn));
+    return whileStarting(this.#config, this.logger, () => this.#whileRepairing(repair));
+  }
+
+  async rebase(step: RebaseStep) {
+    const { rebaseData, withSiteIn } = await import("../recovery/repair-data.ts");
+    const { baseSourcesOf } = await import("./base-sources.ts");
+    const environment = { config: this.#config, logger: this.logger, signal: this.signal };
+    const sources = baseSourcesOf(environment, !step.isSingle);
+    const rebase = () =>
+      this.#whileRepairing(() => rebaseData(step, this.#repairEnvironment(withSiteIn), sources));
+
+    // In a cluster, the bootstrap listener serves the probes.
+    return step.isSingle ? whileStarting(this.#config, this.logger, rebase) : rebase();
+  }
+
+  #whileRepairing<T>(work: () => Promise<T>): Promise<T> {
+    return whileWorking(this.logger, "repairing the database", work);
+  }
+
+  #repairEnvironment(withSiteIn: (dirs: MemberDirs) => WithSite): RepairEnvironment {
+    const onLoss = (text: string) => {
+      this.#loss = text;
+    };
+    const logger = this.logger.at("corruption");
+    return { withSite: withSiteIn(dirsOf(this.#config)), clock: systemClock, logger, onLoss };
   }
 
   restore() {
     return this.#backup!.restore(this.policy.mayWait);
   }
 
-  replace(revisionMin: number) {
-    return this.#backup!.replace(revisionMin);
+  async replace(revisionMin: number) {
+    if (this.#backup === undefined) return { reason: "there is no backup", bytes: 0 };
+
+    const before = this.#backup.restored;
+    const result = await this.#backup.replace(revisionMin);
+    if (this.#backup.restored !== before)
+      this.#loss =
+        "may have lost acknowledged writes: it has restored a backup that its WAL did not continue";
+    return result;
   }
 
   checkTarget() {
@@ -243,7 +282,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const peers = members.filter(({ name }) => name !== config.name);
     await serveHalted(
       { config, logger: this.logger, peers, redirect: this.#options.faults?.redirect },
-      error,
+      withFsckRemedy(error),
       untilStart,
     );
   }

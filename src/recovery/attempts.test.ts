@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
+import { decide } from "./decide.ts";
 import type { Attempts, MemberState } from "./facts.ts";
 import type { Step } from "./steps.ts";
-import { error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
+import { clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
 
 const closed = { state: "closed" } as const;
 const [hourMs, dayMs] = [3_600_000, 86_400_000];
@@ -32,12 +34,13 @@ describe("attemptsAfter", () => {
   });
 
   it("counts the rejoins that fail in a row, and not one that has ended or served", () => {
-    const rejoin: Step = { action: "rejoin", cause: error };
+    const rejoin: Step = { action: "rejoin", cause: error, isDamaged: true, needsLeader: true };
     const failedRejoinsAfter = (step: Step, to: MemberState) =>
       after(step, failed(), { failedRejoins: 1 }, 0, to).failedRejoins;
 
     assert.equal(failedRejoinsAfter(rejoin, failed()), 2);
     assert.equal(failedRejoinsAfter(rejoin, closed), 0);
+    assert.equal(failedRejoinsAfter(rejoin, failed({ hasFoundNoLeader: true })), 0);
     assert.equal(failedRejoinsAfter(rejoin, serving()), 0);
     assert.equal(failedRejoinsAfter({ action: "halt", error, forMs: 0, needsDatabase: true }, closed), 0);
   });
@@ -67,7 +70,7 @@ describe("attemptsAfter", () => {
   });
 
   it("delays the next attempt to heal from the end of the last step, and starts over after a quiet day", () => {
-    const repair = { action: "repair", mayLoseLastWrites: false } as const;
+    const repair = { action: "repair", mayLoseLastWrites: false, isListedAlone: true } as const;
     const timesOf = ({ heals, healDueMs }: Attempts) => [heals, healDueMs];
     const earlier = { heals: 1, healDueMs: 6_000 };
 
@@ -81,6 +84,22 @@ describe("attemptsAfter", () => {
       timesOf(after({ action: "replace", revisionMin: 0 }, unrepaired, earlier, 50_000)),
       [1, 56_000],
     );
+  });
+
+  it("delays a cluster member's next request for a base only if it has copied data", () => {
+    const step = { action: "rebase", isSingle: false, indexMin: 0, revisionMin: 0 } as const;
+    const dueAfter = (hasCopied: boolean) =>
+      after(step, failed(), {}, 0, failed({ rebase: { kind: "blocked", reason: "", hasCopied } })).healDueMs;
+    assert.deepEqual([dueAfter(false), dueAfter(true)], [0, 6_000]);
+  });
+
+  it("keeps a bump due for one start", () => {
+    const elected = failed({ kind: "needs bump", error: new BumpRequiredError(7) });
+    const due = after({ action: "open" }, elected);
+    assert.deepEqual(due.bump, { lastIndex: 7, isDue: true });
+
+    const serve = decide(factsOf(loaded(clusterVoter)));
+    assert.deepEqual(after(serve, loaded(), due).bump, { lastIndex: 7, isDue: false });
   });
 
   it("notes the one start after a removal", () => {

@@ -115,11 +115,19 @@ describe("decide, for a sole voter that has loaded its data", () => {
     assert.deepEqual(stepOf(newGeneration("new"), { ...current, ofCluster: [] }), serve);
   });
 
-  it("raises forked data above the backup once, without asking it", () => {
+  it("raises forked data above the backup once, also above what that has gained since", () => {
     const history = { kind: "forked", backupRevision: 200 } as const;
-    const forked = { ...serve, backupRevision: 200, historyAfterBump: "forked" };
-    assert.deepEqual(decide(factsOf(loaded(), { history })), { ...forked, mustBump: true });
-    assert.deepEqual(decide(factsOf(loaded({ revision: raised }), { history })), forked);
+    const forked = { ...serve, backupRevision: 200, historyAfterBump: "unchanged" };
+    const stepWith = (revision: number, backup: Facts["backup"]) =>
+      decide(factsOf(loaded({ revision }), { history, backup }));
+
+    assert.equal(stepWith(100, { state: "unasked" }).action, "ask backup");
+    assert.deepEqual(stepWith(100, silent), { ...forked, mustBump: true });
+    assert.deepEqual(stepWith(raised, ahead), forked);
+
+    // The data is an old image from after the bump.
+    const later = { ...ahead, ofCluster: [historyTo(raised + 50)] };
+    assert.deepEqual(stepWith(raised, later), { ...forked, backupRevision: raised + 50, mustBump: true });
   });
 
   it("never replaces or repairs the data, and repeats no revision of a backup that it has seen", () => {

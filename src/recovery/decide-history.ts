@@ -45,8 +45,8 @@
  * - "require": Changes `requiredIndex`, the shortest log that may win an election. 0 allows all.
  * - "watch": Keeps running. With `stale`, it reports that the cluster waits for an operator.
  * - "upload": Lets the backup writer start. The member is then in sync.
- * - "close": Records `history` and stops Raft. If `next` is "stale", it waits for an operator. Else it
- *   restarts.
+ * - "close": Records `history` and stops Raft. If `next` is "stale", it waits for an operator. If it is
+ *   "failed", it takes a base from the backup. Else it restarts.
  *
  * Record, keep, upload and close can carry a `warning`, which is logged. The three sections below are
  * independent decisions.
@@ -55,7 +55,7 @@ import type { Generation } from "../backup/timeline-file.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
-import type { Comparison, Facts, PendingUpload, Serving } from "./facts.ts";
+import type { Comparison, Facts, Failed, PendingUpload, Serving } from "./facts.ts";
 import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 
 /** An offline device serves its own data after this long. */
@@ -89,7 +89,14 @@ export function decideLoaded(facts: Facts, data: VoterData): Step {
 
   // Its peers may have the writes that it lacks, so it starts at once, and `decideElections` continues.
   const compares = facts.backup.state !== "disabled" && facts.policy.onStale === "wait";
-  return { ...serve, requiredIndex: compares ? noElections : 0 };
+  const requiredIndex = compares ? noElections : 0;
+
+  // The election holds only for the log that has won it. To the backup, the bump is like a leader's snapshot.
+  const { bump } = facts.attempts;
+  const isElected = bump?.isDue === true && bump.lastIndex === data.index;
+  return isElected
+    ? { ...serve, requiredIndex, mustBump: true, historyAfterBump: "unchanged" }
+    : { ...serve, requiredIndex };
 }
 
 function decideSoleVoter(facts: Facts, data: VoterData): Step {
@@ -98,9 +105,13 @@ function decideSoleVoter(facts: Facts, data: VoterData): Step {
   if (history.kind === "forked") {
     // `decideUpload` has restarted the member for this bump. The backup's writes may be the ones that the
     // operator wants, so the state stays "forked": a new generation would make restores ignore them.
-    const { backupRevision } = history;
+    // The data may also be an old image of this state, whose later revisions are only in the backup.
+    if (backup.state === "unasked") return askBackup(history, data);
+
+    const latest = backup.state === "compared" ? highestRevisionOf(backup) : 0;
+    const backupRevision = Math.max(history.backupRevision, latest);
     const mustBump = !isFarAbove(data.revision, backupRevision);
-    return { ...serve, mustBump, backupRevision, historyAfterBump: "forked" };
+    return { ...serve, mustBump, backupRevision, historyAfterBump: "unchanged" };
   }
 
   const hasRecordedEnd = history.since !== undefined;
@@ -208,10 +219,25 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
   const needsOperator = !member.hasLeader && facts.nowMs - member.sinceMs >= peerWaitMs;
   if (!needsOperator) return { action: "watch", forMs: leaderPollMs };
 
+  // A disk that has lost entries is no old image, and the member's own records may show that they were its.
+  const { onUnusable, asksPeers } = facts.policy;
+  const mayTakeBase = onUnusable !== "none" && asksPeers && facts.nowMs >= facts.attempts.healDueMs;
+  if (data.isRecovering && mayTakeBase) return { action: "close", next: lacking(staleness) };
+
   // The verdict is recorded before it is reported, so that it survives a restart without the backup.
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };
   return { action: "watch", forMs: leaderPollMs, stale: staleness.reason };
 }
+
+const lacking = ({ reason, requiredIndex }: Staleness): Failed => ({
+  state: "failed",
+  error: new Error(reason),
+  kind: "lost data",
+  isDamaged: true,
+  wasServing: true,
+  hasFoundNoLeader: true,
+  indexInBackup: requiredIndex,
+});
 
 /** Takes two steps if the data was recorded as stale: the first withdraws that record. */
 function allowElections(history: HistoryState, data: VoterData): Step {

@@ -1,7 +1,8 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
-import { LostDataError } from "../lib/lost-data-error.ts";
+import { DamagedFilesError, LostDataError } from "../lib/lost-data-error.ts";
+import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
 import type { Failed } from "./facts.ts";
@@ -22,10 +23,13 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
   // stopped server.
   for (let next: unknown = error; next instanceof Error; next = next.cause) void next.stack;
 
-  return { state: "failed", error, kind: kindOf(error), wasServing };
+  const isDamaged = error instanceof DamagedFilesError || isCorruption(error);
+  return { state: "failed", error, kind: kindOf(error), isDamaged, wasServing };
 }
 
 function kindOf(error: Error): Failed["kind"] {
+  if (error instanceof BumpRequiredError) return "needs bump";
+
   // An inconsistent copy of the backend is a deployment error, like a wrong flag. The disk will not recover
   // from it.
   if (isCorruption(error) && !(error instanceof BackendCopyError)) return "corruption";

@@ -8,13 +8,14 @@ import type { Step } from "./steps.ts";
 import { behind, clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
 
 const rejoins = { policy: { onUnusable: "rejoin" } } as const;
-const heals = { policy: { onUnusable: "heal" } } as const;
+const heals = { policy: { onUnusable: "heal", mayHeal: true } } as const;
 const repair = { kind: "loses keys", reason: "" } as const;
-const restore = { reason: "", bytes: 0 };
+const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
-const rejoin: Step = { action: "rejoin", cause: error };
+const rejoin: Step = { action: "rejoin", cause: error, isDamaged: true, needsLeader: false };
+const rebase = { action: "rebase", isSingle: false, indexMin: 0, revisionMin: 0 } as const;
 const replace: Step = { action: "replace", revisionMin: 5 };
-const lossyRepair: Step = { action: "repair", mayLoseLastWrites: true };
+const lossyRepair: Step = { action: "repair", mayLoseLastWrites: true, isListedAlone: true };
 const keep: Step = { action: "keep", backupRevision: 0, warning: { kind: "kept", reason: "" } };
 const serve: Step = {
   action: "serve",
@@ -35,17 +36,31 @@ const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<s
     },
   },
   {
-    step: replace,
-    allowed: factsOf(failed({ repair, servedRevision: 5 }), heals),
+    step: rebase,
+    allowed: factsOf(failed({ hasFoundNoLeader: true }), rejoins),
     forbidden: {
-      "before a repair": factsOf(failed(), heals),
-      "after a repair that was blocked": factsOf(failed({ repair: { kind: "blocked", reason: "" } }), heals),
-      "below a served revision": factsOf(failed({ repair, servedRevision: 6 }), heals),
+      "beside a leader": factsOf(failed(), rejoins),
+      "after a verdict of the peers": factsOf(failed({ hasFoundNoLeader: true, isDamaged: false }), rejoins),
+      "against the settings of a cluster": factsOf(failed({ hasFoundNoLeader: true })),
+    },
+  },
+  {
+    step: { ...rebase, isSingle: true },
+    allowed: factsOf(failed({ repair }), heals),
+    forbidden: { "against the settings of a single member": factsOf(failed({ repair }), rejoins) },
+  },
+  {
+    step: replace,
+    allowed: factsOf(failed({ repair, rebase: unfit, servedRevision: 5 }), heals),
+    forbidden: {
+      "before a base was tried": factsOf(failed({ repair }), heals),
+      "if a base may fit": factsOf(failed({ repair, rebase: { ...unfit, kind: "blocked" } }), heals),
+      "below a served revision": factsOf(failed({ repair, rebase: unfit, servedRevision: 6 }), heals),
     },
   },
   {
     step: lossyRepair,
-    allowed: factsOf(failed({ repair, restore }), heals),
+    allowed: factsOf(failed({ repair, rebase: unfit }), heals),
     forbidden: { "before the backup was tried": factsOf(failed({ repair }), heals) },
   },
   {

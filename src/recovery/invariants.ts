@@ -3,7 +3,7 @@
  * terms, so that a mistake in one rule stops the member instead of costing its data. Pure.
  */
 import { assert } from "../lib/assert.ts";
-import type { Facts, Failed } from "./facts.ts";
+import type { Facts, Failed, Policy } from "./facts.ts";
 import type { Step } from "./steps.ts";
 
 /** @throws AssertionError if `step` must not follow `facts`. */
@@ -12,18 +12,24 @@ export function assertMayPerform(step: Step, facts: Facts): void {
 
   switch (step.action) {
     case "rejoin":
-      unusableData(facts, "rejoin");
+      unusableData(facts, mayRejoin(policy), "rejoin");
       return;
     case "repair": {
-      const { restore } = unusableData(facts, "heal");
-      const hasTriedBackup = restore !== undefined;
+      const { rebase } = unusableData(facts, policy.mayHeal, "heal");
+      const hasTriedBackup = rebase !== undefined;
       assert(hasTriedBackup || !step.mayLoseLastWrites, "recovery: the backup may have what a repair loses");
       return;
     }
+    case "rebase": {
+      const isPermitted = step.isSingle ? policy.mayHeal : mayRejoin(policy);
+      const { isDamaged, hasFoundNoLeader } = unusableData(facts, isPermitted, "take a base");
+      assert(step.isSingle || isDamaged, "recovery: a member that its peers have rejected keeps no ID");
+      assert(step.isSingle || hasFoundNoLeader === true, "recovery: a leader's copy is better than a base");
+      return;
+    }
     case "replace": {
-      const { repair, servedRevision = 0 } = unusableData(facts, "heal");
-      const hasTriedRepair = repair !== undefined && repair.kind !== "blocked";
-      assert(hasTriedRepair, "recovery: the backup replaces only data that a repair cannot save");
+      const { rebase, servedRevision = 0 } = unusableData(facts, policy.mayHeal, "heal");
+      assert(rebase?.kind === "unfit", "recovery: the backup replaces only a WAL that does not continue it");
       assert(
         step.revisionMin >= servedRevision,
         "recovery: the backup must have every write that was served",
@@ -49,10 +55,15 @@ export function assertMayPerform(step: Step, facts: Facts): void {
   }
 }
 
-/** Returns the failure of a member whose data is closed and unusable, and whose settings have `remedy`. */
-function unusableData({ member, policy }: Facts, remedy: "rejoin" | "heal"): Failed {
+const mayRejoin = ({ onUnusable, asksPeers }: Policy): boolean =>
+  onUnusable === "rejoin" || (onUnusable === "heal" && asksPeers);
+
+/** Returns the failure of a member whose data is closed and unusable. */
+function unusableData({ member }: Facts, isPermitted: boolean, remedy: string): Failed {
   assert(member.state === "failed", "recovery: only the data of a member that has failed is replaced");
-  assert(member.kind !== "other", "recovery: the failure does not show that the data is unusable");
-  assert(policy.onUnusable === remedy, `recovery: the settings forbid the member to ${remedy}`);
+
+  const isUnusable = member.kind === "corruption" || member.kind === "lost data";
+  assert(isUnusable, "recovery: the failure does not show that the data is unusable");
+  assert(isPermitted, `recovery: the settings forbid the member to ${remedy}`);
   return member;
 }

@@ -15,6 +15,7 @@ describe("policyOf", () => {
       onEmpty: "ignore",
       onStale: "wait",
       onUnusable: "none",
+      mayHeal: false,
       asksPeers: false,
       mayWait: true,
     };
@@ -27,7 +28,7 @@ describe("policyOf", () => {
       [{ ...single, ...automatic }, "heal"],
       [{ ...single, ...automatic, ...auto }, "heal"],
       [{ ...single, recovery: "manual" }, "none"],
-      [{ ...single, ...automatic, ...auto, backupTo: "" }, "rejoin"],
+      [{ ...single, ...automatic, ...auto, backupTo: "" }, "heal"],
       [{ ...single, ...automatic, initialClusterState: "existing" }, "none"],
       [{ ...single, ...auto }, "rejoin"],
       [{ ...several, ...automatic, ...auto }, "rejoin"],

@@ -8,6 +8,7 @@ export function policyOf(config: Config): Policy {
     onEmpty: onEmptyOf(config),
     onStale: config.recovery === "off" ? "keep" : "wait",
     onUnusable: onUnusableOf(config),
+    mayHeal: mayHeal(config),
     asksPeers: config.initialClusterState === "auto" && config.sharedLog === "",
     mayWait: true,
   };
@@ -25,12 +26,13 @@ function onEmptyOf(config: Config): Policy["onEmpty"] {
   return mayFetchData(config) ? "restore" : "wait";
 }
 
+/** A single member that heals itself may lose its last writes, so that is never the default. */
+const mayHeal = (config: Config): boolean => config.recovery === "automatic" && bootstrapsForCluster(config);
+
 function onUnusableOf(config: Config): Policy["onUnusable"] {
   if (config.sharedLog !== "") return "rejoin";
 
-  // A single member that heals itself may lose its last writes, so that is never the default.
-  const isSingleWithBackup = listsOneMember(config) && onEmptyOf(config) === "restore";
-  if (config.recovery === "automatic" && isSingleWithBackup) return "heal";
+  if (mayHeal(config) && listsOneMember(config)) return "heal";
 
   return config.initialClusterState === "auto" && mayFetchData(config) ? "rejoin" : "none";
 }

@@ -1,5 +1,6 @@
 /** The results of `decide`. loop.ts performs them, and each can be repeated after a crash. */
 import type { Generation } from "../backup/timeline-file.ts";
+import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import type { MemberState } from "./facts.ts";
 
@@ -7,7 +8,7 @@ export type Step =
   /** Loads the data, or bootstraps or joins a cluster. */
   | { readonly action: "open" }
   /** Sets unusable data aside once the peers or the shared log can supply a copy. */
-  | { readonly action: "rejoin"; readonly cause: Error }
+  | ({ readonly action: "rejoin" } & RejoinRequest)
   | { readonly action: "ask backup"; readonly timeoutMs: number }
   | { readonly action: "record"; readonly history: HistoryState; readonly warning?: Warning | undefined }
   /** Starts a new generation with the member's data, although the backup has other writes. */
@@ -35,8 +36,8 @@ export type Step =
    * member fails.
    */
   | { readonly action: "force" | "reject force" }
-  /** Rebuilds the database, unless that would lose a key or, without `mayLoseLastWrites`, any write. */
-  | { readonly action: "repair"; readonly mayLoseLastWrites: boolean }
+  | RepairStep
+  | RebaseStep
   /** Restores the latest recovery point into an empty data directory. */
   | { readonly action: "restore" }
   /** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
@@ -59,6 +60,28 @@ export type Step =
   /** Ends the loop with the reason for a wait that the policy forbids. */
   | { readonly action: "refuse"; readonly wait: WaitStep };
 
+/**
+ * Rebuilds the database of a single member from its own rows and its WAL, unless that would lose a key or,
+ * without `mayLoseLastWrites`, any write.
+ */
+export interface RepairStep {
+  readonly action: "repair";
+  readonly mayLoseLastWrites: boolean;
+  /** Whether the member counts as single if its files do not show its membership. */
+  readonly isListedAlone: boolean;
+}
+
+/** Replaces the database with a base that the member's own WAL continues: a recovery point, or a peer's. */
+export interface RebaseStep {
+  readonly action: "rebase";
+  /** The step changes nothing if the stored membership contradicts this. */
+  readonly isSingle: boolean;
+  /** The base must reach this entry. */
+  readonly indexMin: number;
+  /** The base and the WAL together must reach this revision. */
+  readonly revisionMin: number;
+}
+
 export interface Warning {
   readonly kind: "uncompared" | "kept" | "forked";
   readonly reason: string;
@@ -68,12 +91,12 @@ export interface Warning {
 export interface ServeStep {
   readonly action: "serve";
   readonly requiredIndex: number;
-  /** Whether the member would otherwise issue revisions that the backup has. */
+  /** Whether the member would otherwise issue revisions that the backup or a client has. */
   readonly mustBump: boolean;
   /** The revision that a bump must rise above. */
   readonly backupRevision: number;
   /** The kind of history state that a bump records. */
-  readonly historyAfterBump: "new generation" | "uncompared" | "forked";
+  readonly historyAfterBump: "new generation" | "uncompared" | "unchanged";
 }
 
 /** Stops the member and closes its data directory. */

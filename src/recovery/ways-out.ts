@@ -43,7 +43,7 @@ export function waysOutOfStaleCluster(config: Config, members: readonly Member[]
       ? "the others then rejoin it"
       : "then add the others again, with empty data directories";
   return {
-    "if-a-member-is-down": "start it, because it may have those writes",
+    "if-a-member-is-down": "start it, or repair it as its log says, because it may have those writes",
     "if-a-test-server-wrote-that-timeline": moveTimeline,
     "to-keep-this-data": `stop the member with the highest Raft term and index, run \`${keepCommand(config)} --force-new-cluster\` for it, and start it; ${others}`,
     "to-take-the-backup": `stop all members, run on each the command in its own log, here \`${restoreCommand(config, cluster)} --replace\`, and start them`,

@@ -3,7 +3,13 @@
 import type { Member as MemberMessage } from "../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { BootstrapStatus, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
+import type {
+  BaseRequest,
+  BootstrapStatus,
+  DamagedLog,
+  JoinRequest,
+  JoinResponse,
+} from "../../replication/raft/auto/protocol.ts";
 import type { Member } from "../../state/membership/member.ts";
 
 /**
@@ -14,6 +20,10 @@ export const statusPath = "/etclite/standing/";
 export const joinPath = "/etclite/join";
 /** Like `joinPath`, but the request is never forwarded. */
 export const joinHerePath = "/etclite/join/here";
+/** POST requests a base, from any member. See replication/raft/base/DESIGN.md. */
+export const basePath = "/etclite/base";
+/** POST delivers a base, with the body of a snapshot. The nonce of the request is appended to the path. */
+export const baseUploadPath = "/etclite/base/";
 /**
  * The media type of all these messages. A web page cannot send it to another origin without a CORS preflight.
  */
@@ -25,7 +35,8 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
   if (status.kind === "unjoined") {
     const { nonce, hasData } = status;
     const claim = status.claim && { claim: { ...status.claim, lastIndex: BigInt(status.claim.lastIndex) } };
-    const unjoined = { name, initialCluster, nonce, hasData, ...claim };
+    const log = status.log && { log: toLogMessage(status.log) };
+    const unjoined = { name, initialCluster, nonce, hasData, ...claim, ...log };
     return toBinary("BootstrapStatus", { decision, tokenDigest, unjoined });
   }
 
@@ -86,8 +97,39 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
     priority: unjoined.claim.priority,
     lastIndex: Number(unjoined.claim.lastIndex) as RaftIndex,
   };
-  return { kind: "unjoined", ...header, name, initialCluster, nonce, hasData, claim };
+  const log = unjoined.log && {
+    clusterId: unjoined.log.clusterId as ClusterId,
+    end: { term: Number(unjoined.log.lastTerm) as Term, index: Number(unjoined.log.lastIndex) as RaftIndex },
+  };
+  return { kind: "unjoined", ...header, name, initialCluster, nonce, hasData, claim, ...(log && { log }) };
 }
+
+const toLogMessage = ({ clusterId, end }: DamagedLog) => ({
+  clusterId,
+  lastTerm: BigInt(end.term),
+  lastIndex: BigInt(end.index),
+});
+
+export const encodeBaseRequest = (request: BaseRequest): Uint8Array =>
+  toBinary("BaseRequest", { ...request, indexMin: BigInt(request.indexMin) });
+
+/** @throws Error if the bytes are not a request for a base. */
+export function decodeBaseRequest(bytes: Uint8Array): BaseRequest {
+  const { clusterId, memberId, indexMin, nonce } = fromBinary("BaseRequest", bytes);
+  if (!/^[\da-f]{1,64}$/.test(nonce)) throw new Error("expected a nonce of 1 to 64 hexadecimal digits");
+  return {
+    clusterId: clusterId as ClusterId,
+    memberId: memberId as MemberId,
+    indexMin: Number(indexMin),
+    nonce,
+  };
+}
+
+export const encodeBaseResponse = (refusal = ""): Uint8Array => toBinary("BaseResponse", { refusal });
+
+/** Returns the refusal, if there is one. @throws Error if the bytes are not such a response. */
+export const decodeBaseResponse = (bytes: Uint8Array): string | undefined =>
+  fromBinary("BaseResponse", bytes).refusal || undefined;
 
 export const encodeJoinRequest = (request: JoinRequest): Uint8Array =>
   toBinary("JoinRequest", { ...request, peerUrls: [...request.peerUrls] });

@@ -7,6 +7,7 @@ import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../../replication/raft/auto/protocol.ts";
+import type { BaseSender } from "../../replication/raft/base/send-base.ts";
 import type { IncomingSnapshot } from "../../replication/raft/snapshot/receive-snapshot.ts";
 import type { SnapshotSpace } from "../../replication/raft/snapshot/snapshot-space.ts";
 import type { WitnessStatus } from "../../replication/raft/witness/store.ts";
@@ -44,6 +45,8 @@ export interface LocalRaftLog {
   wasRemoved(): void;
 
   readonly witness?: { inspectHere(): Promise<WitnessStatus> };
+  /** Undefined on a shared log. */
+  readonly bases?: Pick<BaseSender, "request">;
   readonly reconfiguration: {
     /** Promotes a learner and returns the resulting members. Rejects with etcd's errors. */
     promoteHere(id: MemberId): Promise<Member[]>;

@@ -11,6 +11,7 @@ import {
   namesThisCluster,
 } from "./cluster-headers.ts";
 import type { Exchange } from "./exchange.ts";
+import { handleBaseRequest } from "./handlers/base.ts";
 import {
   downgradeEnabledPath,
   handleDowngradeEnabled,
@@ -26,7 +27,7 @@ import { handlePipeline } from "./handlers/pipeline.ts";
 import { handlePromote, promotePath } from "./handlers/promote.ts";
 import { SnapshotHandler } from "./handlers/snapshot.ts";
 import { handleStream, streamPrefix } from "./handlers/stream.ts";
-import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
+import { basePath, joinHerePath, joinPath, statusPath } from "./join-messages.ts";
 import type { LocalMember } from "./local-member.ts";
 import { handleMaintenance, maintenancePath } from "./maintenance.ts";
 import type { PeerTransport } from "./peer-transport.ts";
@@ -106,6 +107,7 @@ function routeWithinCluster(exchange: Exchange, options: PeerRoutesOptions): voi
   if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
   if (path.startsWith(maintenancePath)) return handleMaintenance(exchange, local, member);
   if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);
+  if (path === basePath && member.log.bases) return handleBaseRequest(exchange, member.log.bases);
   if (path === witnessPath && member.log.witness) return handleWitness(exchange, local, member.log.witness);
 
   switch (path) {

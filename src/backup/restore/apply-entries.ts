@@ -29,6 +29,9 @@ import { type BackupTarget, BackupTargetError } from "../target.ts";
 /** Keeps a restore within the smallest memory limit. No client waits for these collections. */
 const garbageBytesMax = 8 * 1024 * 1024;
 
+/** A file before the goal is bad. The replay has all entries before that file. */
+export class IncompleteBackupError extends Error {}
+
 export interface Reached {
   /**
    * The recovery point reached. `atMs` is when the member applied its last entry, accurate to about one
@@ -56,7 +59,7 @@ interface NextRequest {
 /**
  * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are
  * needed.
- * @throws an Error that names the first bad file before the goal, and the last revision that can be restored.
+ * @throws IncompleteBackupError, which names the file and the last revision that can be restored.
  */
 export async function applyEntries(
   target: BackupTarget,
@@ -94,7 +97,8 @@ export async function applyEntries(
     if (applier.isGoalReached || hasGoalRevision)
       return { point: applier.reached, next: undefined, problem: error.message };
 
-    throw new Error(`${error.message}; --to-revision ${revision} restores the state before that point`);
+    const message = `${error.message}; --to-revision ${revision} restores the state before that point`;
+    throw new IncompleteBackupError(message, { cause: error });
   }
   return { point: applier.reached, next: undefined };
 }
@@ -189,11 +193,12 @@ function positionOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revisi
  * next revision. Earlier entries that create no revision, such as a password change, are applied.
  */
 async function applyUpTo(
-  { revision }: Goal,
+  { revision, index = Number.POSITIVE_INFINITY }: Goal,
   entries: readonly Entry[],
   replay: Replay,
 ): Promise<readonly Entry[]> {
   for (const [at, entry] of entries.entries()) {
+    if (entry.index > index) return entries.slice(at);
     noteGarbage(entry.data.length);
 
     const isAtGoal = revision !== undefined && replay.position.revision >= revision;

@@ -4,8 +4,6 @@
  */
 
 import { isatty } from "node:tty";
-import type { Config } from "../../config/config.ts";
-import { configFromObject } from "../../config/from-object.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { takeInventory } from "../../server/datadir/inventory.ts";
@@ -14,7 +12,7 @@ import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { describeStart, type StartDescription } from "./describe-start.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { readConfigFlag } from "./restore-member.ts";
+import { readSettings } from "./restore-member.ts";
 
 export async function check({ flags, output }: CommandCall): Promise<number> {
   const format = flags.string("write-out");
@@ -22,7 +20,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const config = await settingsOf(flags);
+    const { config } = await readSettings("check", flags);
     const dirs = { dataDir: config.dataDir, walDir: config.walDir || undefined };
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, flags.durationMs("timeout")).catch(
       async (error) => {
@@ -46,20 +44,6 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
-}
-
-/** The server's settings: those of `--config-file`, or else the defaults. A flag overrides them. */
-async function settingsOf(flags: CommandCall["flags"]): Promise<Config> {
-  const fromFile = await readConfigFlag(flags);
-  if (fromFile === undefined && !flags.isGiven("data-dir"))
-    throw new Error("check requires --data-dir or --config-file");
-
-  const config = fromFile ?? configFromObject({});
-  return {
-    ...config,
-    dataDir: flags.string("data-dir") || config.dataDir,
-    walDir: flags.string("wal-dir") || config.walDir,
-  };
 }
 
 const startLine = ({ action, reason }: StartDescription): string => `start: ${action}: ${reason}`;

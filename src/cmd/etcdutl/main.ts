@@ -209,12 +209,13 @@ export const utlCommands: Command = {
     },
     {
       use: "repair --data-dir {data dir}",
-      short: "Rebuilds the corrupt database or WAL of a single member, and reports what was lost",
+      short: "Rebuilds the corrupt database or WAL of a member, and reports what was lost",
       flags: [
-        {
-          ...text("data-dir", "Required. The data directory of a stopped or halted member."),
-          isRequired: true,
-        },
+        text(
+          "config-file",
+          "The member's configuration file. Supplies the directories, and lets the repair start from the backup or a peer's database",
+        ),
+        text("data-dir", "The data directory of a stopped or halted member."),
         text("wal-dir", "Path to the WAL, if it is not in the data directory"),
         {
           name: "dry-run",

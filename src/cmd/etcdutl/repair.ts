@@ -1,12 +1,19 @@
+import type { Config } from "../../config/config.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
-import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import type { WithSources } from "../../recovery/repair-data.ts";
+import { repairWithBases } from "../../recovery/repair-with-bases.ts";
+import { lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
+import { type RepairReport, repairMember } from "../../server/datadir/offline/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../server/datadir/offline/rebuild-store.ts";
-import { type RepairReport, repairDataDir } from "../../server/datadir/offline/repair.ts";
+import { withRepairSite } from "../../server/datadir/offline/repair.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
+import { readSettings } from "./restore-member.ts";
 
 export async function repair({ flags, output }: CommandCall): Promise<number> {
   const format = flags.string("write-out");
@@ -14,21 +21,46 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const walDir = flags.string("wal-dir") || undefined;
-    const dataDir = await lockStopped(flags.string("data-dir"), walDir, flags.durationMs("timeout"));
-    const report = await repairDataDir(dataDir, { accepts: () => !flags.bool("dry-run") }).finally(
-      dataDir.release,
-    );
+    const { config, isFromFile } = await readSettings("repair", flags);
+    const locked = await lockStopped(config.dataDir, config.walDir || undefined, flags.durationMs("timeout"));
+    const isDryRun = flags.bool("dry-run");
+    const bases = {
+      isDryRun,
+      hasBackup: config.backupTo !== "",
+      sourcesOf: (hasPeers: boolean) => sourcesOf(config, hasPeers),
+      onWarning: (text: string) => output.err(`${text}\n`),
+    };
+    const run = async () => {
+      if (!locked.found.isCache) requireOwnWal(locked);
+      return withRepairSite(locked, (site) =>
+        isFromFile ? repairWithBases(site, bases) : repairMember(site, () => !isDryRun),
+      );
+    };
+
+    const report = await run().finally(locked.release);
     output.out(format === "json" ? jsonOf(report) : textOf(report));
     return ExitCode.success;
   } catch (error) {
     if (!(error instanceof BackendCorruptError)) return failWith(output, ExitCode.error, error);
-    return failWith(
-      output,
-      ExitCode.error,
-      `cannot repair: ${error.message}. Restore a snapshot or a backup`,
-    );
+
+    const remedy = flags.isGiven("config-file")
+      ? "Restore a snapshot or a backup"
+      : "Pass --config-file to continue the backup or a peer's database with the WAL. Otherwise restore a snapshot";
+    return failWith(output, ExitCode.error, `cannot repair: ${error.message}. ${remedy}`);
   }
+}
+
+async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {
+  const { baseSourcesOf } = await import("../../member/base-sources.ts");
+  // A discovery service admits each member only once.
+  const settings = { ...config, discoveryEndpoints: [] };
+  const environment = { config: settings, logger: silentLogger, signal: new AbortController().signal };
+  const withSources = baseSourcesOf(environment, hasPeers);
+
+  return (wal, use) => {
+    const releaseProcess = holdProcess();
+    return withSources(wal, use).finally(releaseProcess);
+  };
 }
 
 /** Compares the revisions before and after the repair. */
@@ -43,6 +75,23 @@ function revisionLosses({ revisionBefore, recoveredRevision: recovered, walLoss 
 const unverified = "no loss was detected, but the old database cannot confirm where the WAL should end";
 
 function textOf(report: RepairReport): string {
+  const outcome =
+    report.quarantine === undefined
+      ? "dry run: nothing was changed"
+      : `the old database is in ${report.quarantine}`;
+  const lines = report.hasPeers ? linesInCluster(report) : linesOfSingle(report);
+  return `${[...lines, outcome].join("\n")}\n`;
+}
+
+function linesInCluster({ base, revision, recoveredIndex, walLoss }: RepairReport): string[] {
+  return [
+    `rebuilt the database from ${base}, at revision ${revision}; the member keeps its ID, and its WAL up to entry ${recoveredIndex}`,
+    ...(walLoss === undefined ? [] : [`lost writes, unless a peer has them: ${walLoss}`]),
+    "start it: it counts in no quorum until every other voter has responded",
+  ];
+}
+
+function linesOfSingle(report: RepairReport): string[] {
   const { keys, unidentifiedRows, writes, recreatedLeases, incompleteBuckets, historyBefore } = report;
   const losses = [
     ...revisionLosses(report),
@@ -59,15 +108,15 @@ function textOf(report: RepairReport): string {
   ];
 
   const withoutLoss = report.revisionBefore === undefined ? unverified : "no data was lost";
-  const source = report.source === "wal" ? "the WAL" : "its intact rows and the WAL";
-  const lines = [
-    `rebuilt the database from ${source}; revision ${report.revision}; before: ${report.revisionBefore ?? "unknown"}, recovered: ${report.recoveredRevision}`,
+  const sources = {
+    wal: "the WAL",
+    database: "its intact rows and the WAL",
+    base: `${report.base} and the WAL`,
+  };
+  return [
+    `rebuilt the database from ${sources[report.source]}; revision ${report.revision}; before: ${report.revisionBefore ?? "unknown"}, recovered: ${report.recoveredRevision}`,
     ...(losses.length > 0 ? losses : [withoutLoss]),
-    report.quarantine === undefined
-      ? "dry run: nothing was changed"
-      : `the old database is in ${report.quarantine}`,
   ];
-  return `${lines.join("\n")}\n`;
 }
 
 /** Keys are in base64, as in etcdctl's JSON. */

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
+import { configFromObject } from "../../config/from-object.ts";
 import { parseSharedLogUrl } from "../../config/shared-log-url.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { HostNames } from "../../lib/host-names.ts";
@@ -138,4 +139,19 @@ async function peerUrlsByName(settings: ClusterSettings, logger: Logger): Promis
     // etcdutl reports these errors without the server's prefix.
     throw new Error((error as Error).message.replace(/^error setting up initial cluster: /, ""));
   }
+}
+
+/** A member's settings: those of `--config-file`, or else the defaults. A flag overrides them. */
+export async function readSettings(
+  command: string,
+  flags: CommandCall["flags"],
+): Promise<{ readonly config: Config; readonly isFromFile: boolean }> {
+  const fromFile = await readConfigFlag(flags);
+  if (fromFile === undefined && !flags.isGiven("data-dir"))
+    throw new Error(`${command} requires --data-dir or --config-file`);
+
+  const config = fromFile ?? configFromObject({});
+  const dataDir = flags.string("data-dir") || config.dataDir;
+  const walDir = flags.string("wal-dir") || config.walDir;
+  return { config: { ...config, dataDir, walDir }, isFromFile: fromFile !== undefined };
 }

@@ -20,7 +20,7 @@ describe("--backup-to", () => {
   it("rejects a --recovery that the member could not carry out", async () => {
     const several = "--initial-cluster=default=http://localhost:2380,b=http://localhost:2381";
     const cases = [
-      [["--recovery=automatic"], /requires --backup-to or/],
+      [["--recovery=automatic", several], /requires a single member or/],
       [["--recovery=automatic", "--backup-to=b", several], /requires a single member or/],
       [["--recovery=manual", "--backup-to=b", several], /requires a single member or/],
       [["--recovery=manual", "--shared-log=postgres://db/etcd"], /cannot be combined with --shared-log/],

@@ -53,7 +53,8 @@ export async function serveHalted(
   untilStart: () => Promise<void>,
 ): Promise<void> {
   const { config, logger } = member;
-  const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
+  const remedy =
+    "run `etclite utl repair` (with --config-file if there is a backup or a peer), or replace the member if its cluster has a quorum";
   logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
   logger.status?.halted(`halted by corruption: ${remedy}`);
   // The cause is omitted because it may contain a key, and clients are not authenticated here.

@@ -12,6 +12,7 @@ export const policy: Policy = {
   onEmpty: "restore",
   onStale: "wait",
   onUnusable: "none",
+  mayHeal: false,
   asksPeers: false,
   mayWait: true,
 };
@@ -85,6 +86,7 @@ export const failed = (changes: Partial<Failed> = {}): Failed => ({
   state: "failed",
   error,
   kind: "corruption",
+  isDamaged: true,
   wasServing: false,
   ...changes,
 });

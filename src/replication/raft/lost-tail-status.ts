@@ -11,7 +11,7 @@ import type { RaftEnvironment } from "./options.ts";
 const logIntervalMs = 60_000;
 
 export interface LostTailStatusOptions extends Pick<RaftEnvironment, "logger" | "metrics" | "settings"> {
-  readonly node: Pick<RawNode, "isRecovering" | "awaitedVoters">;
+  readonly node: Pick<RawNode, "isRecovering" | "awaitedVoters" | "lostEnd">;
   readonly revision: () => number;
 }
 
@@ -32,7 +32,17 @@ export class LostTailStatus {
     const { isRecovering, awaitedVoters } = this.#options.node;
     if (!isRecovering) return undefined;
     const awaited = awaitedVoters.map((id) => `member ${formatId(id)}`).join(" and ") || "a leader";
-    return `this member has lost the end of its WAL, and counts in no quorum while it waits for ${awaited}`;
+    return `this member may have lost the end of its WAL, and counts in no quorum while it waits for ${awaited}`;
+  }
+
+  #reportRecovered(): void {
+    const { node, logger, revision } = this.#options;
+    logger.info("this member has caught up after losing the end of its WAL", { revision: revision() });
+    if (node.lostEnd === undefined) return;
+
+    const text = `may have lost acknowledged writes: its log reached entry ${node.lostEnd.index}, and no member could read that far`;
+    logger.error(`this member ${text}`);
+    logger.problems?.set({ kind: "data-loss", text });
   }
 
   /** Must be called on every Raft tick. */
@@ -44,8 +54,7 @@ export class LostTailStatus {
       if (node.isRecovering) {
         metrics.walLosses.inc();
         logger.warn(this.problem!, { revision: revision() });
-      } else
-        logger.info("this member has caught up after losing the end of its WAL", { revision: revision() });
+      } else this.#reportRecovered();
     }
     this.isBlocked =
       nowMs - (this.#sinceMs ?? nowMs) > requestTimeoutMs(settings) && node.awaitedVoters.length > 0;

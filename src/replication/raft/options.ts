@@ -62,6 +62,8 @@ export interface OutgoingSnapshot {
   readonly totalBytes: number;
   /** Disk space that the store built from the file will take, if that is known. */
   readonly storeBytes?: number;
+  /** Set for a base (base/DESIGN.md), which Raft must not receive: the nonce of its request. */
+  readonly baseNonce?: string;
   /** Yields the file in chunks, interleaved with pauses. */
   readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
 }

@@ -30,6 +30,7 @@ import {
 import { PeerSet } from "../peer-set.ts";
 import { LearnerAdmission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
+import { BaseSender } from "./base/send-base.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { RaftLeadership } from "./leadership.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
@@ -39,6 +40,7 @@ import { Departure } from "./members/departure.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import type { RaftEnvironment, RaftPeers } from "./options.ts";
 import { RaftLoop } from "./raft-loop.ts";
+import { BumpRequiredError } from "./revision-bump.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./snapshot/receive-snapshot.ts";
 import { SnapshotSender } from "./snapshot/send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot/snapshot-space.ts";
@@ -65,6 +67,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly admission: LearnerAdmission | undefined;
   readonly snapshotSpace: SnapshotSpace;
   readonly witness: Witness;
+  readonly bases: BaseSender;
   readonly #options: RaftReplicatedLogOptions;
   readonly #machine: StateMachine;
   readonly #listener: LogListener;
@@ -110,6 +113,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       storeBytes: () => machine.storage.backend.sizes().inUseBytes,
       report: (to, ok) => loop.withNode(() => node.reportSnapshot(to, ok)),
     });
+    this.bases = new BaseSender({ ...shared, log: this });
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
     this.snapshotSpace = new SnapshotSpace(options);
     const revision = () => machine.storage.store.revision;
@@ -542,6 +546,11 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
 
   #tick(lateMs: number): void {
     const { node, clock, settings } = this.#options;
+    if (node.mustBump) {
+      this.#listener.failed(new BumpRequiredError(node.lastIndex));
+      return;
+    }
+
     const nowMs = clock.monotonicMs();
     const isWaiting = node.commitIndex < node.lastIndex && node.commitIndex === this.#commitProgress.index;
     if (!isWaiting) this.#commitProgress = { index: node.commitIndex, atMs: nowMs };

@@ -26,6 +26,11 @@ export interface RevisionBump {
 export interface BumpOptions {
   /** The highest revision that is known to have been issued elsewhere. */
   readonly issuedRevision?: number | undefined;
+  /**
+   * The term that this member has won, which it keeps. With a raised term, it could overwrite what a peer has
+   * committed meanwhile with the vote of a witness.
+   */
+  readonly electedTerm?: Term | undefined;
   /** Records the bump durably for the backup, before it happens. */
   readonly onBump?: ((made: RevisionBump) => Promise<void>) | undefined;
 }
@@ -45,15 +50,15 @@ export const isFarAbove = (revision: number, issuedRevision: number): boolean =>
   revision > issuedRevision + jumpRevisions / 2;
 
 /**
- * Durably moves the revision, the term and the index of a sole voter's database far ahead, so that none is
- * used twice, and records where the old history ended. Learners and the backup then start again from a
- * snapshot.
+ * Durably moves the revision, the term and the index of a database far ahead, so that none is used twice, and
+ * records where the old history ended. Peers and the backup then start again from a snapshot. The member must
+ * be a sole voter, or the winner of an election after a known loss.
  * @param endIndex The last entry of the old history that the database contains.
  */
 export async function bumpRevision(
   backend: Backend,
   term: Term,
-  { issuedRevision = 0, onBump }: BumpOptions,
+  { issuedRevision = 0, onBump, electedTerm }: BumpOptions,
   endIndex: number = backend.position.appliedIndex,
 ): Promise<void> {
   const { position } = backend;
@@ -63,7 +68,7 @@ export async function bumpRevision(
   await onBump?.({ ...end, raisedTo: revision });
   await backend.write({
     appliedIndex: (position.appliedIndex + jumpRevisions) as RaftIndex,
-    appliedTerm: termAfterJump(term, jumpRevisions, revision),
+    appliedTerm: electedTerm ?? termAfterJump(term, jumpRevisions, revision),
     revision,
     // A watcher that has seen a lost revision is recognized only within one jump.
     compactRevision: isOneJump ? position.compactRevision : revision,
@@ -73,4 +78,15 @@ export async function bumpRevision(
     isImport: true,
   });
   await backend.sync();
+}
+
+/** A member has won an election after a known loss (raft/known-loss.ts), with a log that ends at `lastIndex`. */
+export class BumpRequiredError extends Error {
+  readonly lastIndex: number;
+
+  constructor(lastIndex: number) {
+    super(`a member has had entries after ${lastIndex}, and no member has them now`);
+    this.name = "BumpRequiredError";
+    this.lastIndex = lastIndex;
+  }
 }

@@ -275,7 +275,8 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   get #remedy(): string {
-    if (this.isSingleMember) return "stop the member and run `etclite utl repair`";
+    if (this.isSingleMember)
+      return "stop the member and run `etclite utl repair` (with --config-file if it has a backup)";
     return this.#options.isCache ? "none: the member rebuilds its data from the log" : "replace the member";
   }
 

@@ -45,10 +45,14 @@ export interface SalvagedLog {
    * Where the readable records end. It is before `last` if the tail is lost, and after it if there is a gap.
    */
   readonly endIndex: number;
+  /** A lower bound of the term there. */
+  readonly endTerm: Term;
   /** The index of the last readable snapshot record, or 0. */
   readonly snapshotIndex: number;
   /** The unreadable data that may have held entries after `last`, or a later hard state. */
   readonly corruption: WalCorruptError | undefined;
+  /** Whether the WAL has another entry at the requested position, so that its later ones were not committed. */
+  readonly isSuperseded: boolean;
   /** Whether `entries` and `hardState` are what an intact WAL would have returned. */
   readonly isComplete: boolean;
 }
@@ -94,9 +98,8 @@ export async function scanEntries(
   files: WalFiles,
   onEntry: (type: EntryType, data: Uint8Array) => void,
 ): Promise<void> {
-  const ignore = () => {};
   const sink: SalvageSink = {
-    ...{ metadata: ignore, hardState: ignore, snapshot: ignore, position: ignore, unreadable: ignore },
+    ...ignoringSink,
     entry: (type, _term, _index, payload, from, to) => onEntry(type, payload.subarray(from, to)),
   };
 
@@ -105,9 +108,24 @@ export async function scanEntries(
   for (const name of [...broken, ...current]) await readSegment(files, `${files.dir}/${name}`, sink, true);
 }
 
-interface SalvageSink extends RecordSink {
+/** Passes every readable record of the current WAL to `sink`, in order. It reads once, and confirms nothing. */
+export async function scanWal(files: WalFiles, sink: SalvageSink): Promise<void> {
+  for (const { name } of await allSegments(files.disk, files.dir))
+    await readSegment(files, `${files.dir}/${name}`, sink, true);
+}
+
+export interface SalvageSink extends RecordSink {
   unreadable(error: WalCorruptError): void;
 }
+
+export const ignoringSink: SalvageSink = {
+  metadata() {},
+  hardState() {},
+  snapshot() {},
+  position() {},
+  entry() {},
+  unreadable() {},
+};
 
 async function readSegment(
   { disk, clock }: Omit<WalFiles, "dir">,
@@ -252,8 +270,10 @@ class Salvager implements SalvageSink {
       entries: this.#entries,
       last: { index, term },
       endIndex,
+      endTerm: this.#end.term as Term,
       snapshotIndex: this.#snapshotIndex,
       corruption,
+      isSuperseded: this.#isStale,
       isComplete: this.#metadata !== undefined && !corruption && this.#isAtEnd && endIndex === index,
     };
   }

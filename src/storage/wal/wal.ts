@@ -217,3 +217,8 @@ export async function withIoContext<T>(operation: string, file: string, work: Pr
     throw new WalIoError(operation, file, cause);
   }
 }
+
+/** `Wal.save` as a promise. */
+export function saveToWal(wal: Wal, batch: WalBatch): Promise<void> {
+  return new Promise((resolve, reject) => wal.save(batch, (error) => (error ? reject(error) : resolve())));
+}

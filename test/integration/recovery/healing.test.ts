@@ -5,9 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
+import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { repairData } from "../../../src/recovery/repair-data.ts";
+import { repairData, withSiteIn } from "../../../src/recovery/repair-data.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));
@@ -15,7 +16,10 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
 const repair = ({ dataDir }: MemberWithBackup, mayLoseLastWrites = true, walDir?: string) =>
-  repairData({ dataDir, walDir }, mayLoseLastWrites, silentLogger);
+  repairData(
+    { action: "repair", mayLoseLastWrites, isListedAlone: true },
+    { withSite: withSiteIn({ dataDir, walDir }), clock: systemClock, logger: silentLogger, onLoss() {} },
+  );
 
 describe("a repair that a failed call has ended", {
   skip: process.platform === "win32" && "needs symlinks",
@@ -114,7 +118,7 @@ describe("the automatic repair", () => {
 
     const failure = await repair(site, false);
     assert.ok(failure?.kind === "loses last writes");
-    assert.equal(failure.revision, revision);
+    assert.equal(failure.reach.revision, revision);
     assert.equal(await repair(site, true), undefined);
   });
 
@@ -143,8 +147,6 @@ describe("the automatic repair", () => {
     assert.equal(locked?.kind, "blocked");
     assert.match(locked.reason, /in use/);
 
-    const withPeer = await repair(site);
-    assert.equal(withPeer?.kind, "blocked");
-    assert.match(withPeer.reason, /belongs to a cluster/);
+    assert.equal((await repair(site))?.kind, "has peers");
   });
 });

@@ -7,13 +7,13 @@ import type { ClusterFinder } from "../../../replication/raft/start/join-cluster
 import { HttpClient, type HttpClientOptions } from "../../../transport/http1/client/client.ts";
 import { defaultHttp1Limits } from "../../../transport/http1/limits.ts";
 import { fetchCluster, type RequestOptions } from "./cluster.ts";
-import { fetchStatus, requestJoin } from "./join.ts";
+import { fetchStatus, requestBase, requestJoin } from "./join.ts";
 import { fetchVersions } from "./versions.ts";
 
 export interface ClusterFinderOptions extends Omit<HttpClientOptions, "limits"> {
   readonly logger: Logger;
   readonly names: HostNames;
-  /** Cancels the requests of `ClusterFinder`. Those of `AutoClient` are short, and complete. */
+  /** Cancels every request but that for a status, which is short, and whose failure counts as silence. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -37,8 +37,10 @@ export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & Au
     versions: (member, timeoutMs) =>
       call(timeoutMs, (context) => fetchVersions(member, { ...context, signal })),
     status: (urls, caller, timeoutMs) => call(timeoutMs, (context) => fetchStatus(urls, caller, context)),
-    join: (urls, request, timeoutMs) => 
+    join: (urls, request, timeoutMs) =>
       call(timeoutMs, (context) => requestJoin(urls, request, { ...context, signal })),
+    requestBase: (urls, request, timeoutMs) =>
+      call(timeoutMs, (context) => requestBase(urls, request, { ...context, signal })),
     difference: (a, b) => names.difference(a.map(parseEtcdUrl), b.map(parseEtcdUrl)),
   };
 }

@@ -3,6 +3,7 @@ import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import {
   AutoUnsupportedError,
+  type BaseRequest,
   type BootstrapStatus,
   type JoinOrigin,
   type JoinRequest,
@@ -11,8 +12,11 @@ import {
 import { formatId } from "../../../state/membership/member.ts";
 import type { ClientRequest } from "../../../transport/http1/client/messages.ts";
 import {
+  basePath,
+  decodeBaseResponse,
   decodeJoinResponse,
   decodeStatus,
+  encodeBaseRequest,
   encodeJoinRequest,
   joinHerePath,
   joinPath,
@@ -55,6 +59,22 @@ export async function requestJoin(
   const path = forwarded ? joinHerePath : joinPath;
   const post = { method: "POST", path, headers, body: encodeJoinRequest(request), isOnce: true };
   return decodeJoinResponse(await send(urls, post, options));
+}
+
+/** @see AutoClient.requestBase */
+export async function requestBase(
+  urls: readonly string[],
+  request: BaseRequest,
+  options: RequestOptions,
+): Promise<string | undefined> {
+  const headers = { "Content-Type": protobufType };
+  const post = { method: "POST", path: basePath, headers, body: encodeBaseRequest(request) };
+  try {
+    return decodeBaseResponse(await send(urls, post, options));
+  } catch (error) {
+    if (error instanceof AutoUnsupportedError) return "it runs etcd, or etclite 0.2.0 or earlier";
+    throw error;
+  }
 }
 
 /** Returns the response body from the first URL that responds. */

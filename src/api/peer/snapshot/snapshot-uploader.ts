@@ -11,6 +11,7 @@ import type { OutgoingSnapshot } from "../../../replication/raft/options.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import { identityHeaders } from "../cluster-headers.ts";
 import { MessageEncoder } from "../frames/message-frames.ts";
+import { baseUploadPath } from "../join-messages.ts";
 import type { PeerContext } from "../peer-context.ts";
 import { checkPostResponse, LocalRemovedError } from "../post-response.ts";
 
@@ -56,7 +57,8 @@ export class SnapshotUploader {
     try {
       this.#logger.info("sending database snapshot", fields);
       await this.#post(snapshot, url);
-      status.activate();
+      // The recipient of a base does not run Raft.
+      if (snapshot.baseNonce === undefined) status.activate();
       this.#logger.info("sent database snapshot", fields);
       success.inc();
       seconds.observe((clock.monotonicMs() - startedMs) / 1000);
@@ -77,7 +79,9 @@ export class SnapshotUploader {
     }
   }
 
-  async #post({ message, chunks, storeBytes = 0 }: OutgoingSnapshot, url: EtcdUrl): Promise<void> {
+  async #post(snapshot: OutgoingSnapshot, url: EtcdUrl): Promise<void> {
+    const { message, chunks, storeBytes = 0, baseNonce } = snapshot;
+    const path = baseNonce === undefined ? snapshotPath : baseUploadPath + baseNonce;
     const { local, peerId, client, limits, series, clock } = this.#options;
     const hash = createHash("sha256");
     const headers = {
@@ -99,7 +103,7 @@ export class SnapshotUploader {
     }
     const response = await client.upload(
       url,
-      { method: "POST", path: snapshotPath, headers },
+      { method: "POST", path, headers },
       {
         chunks: body(),
         trailers: () => ({ [snapshotDigestTrailer]: hash.digest("hex") }),
@@ -110,7 +114,7 @@ export class SnapshotUploader {
         signal: this.#stopping.signal,
       },
     );
-    const where = `${url.href}${snapshotPath}`;
+    const where = `${url.href}${path}`;
     checkPostResponse(response, { local, to: peerId, where, logger: this.#logger });
   }
 }

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file etclitepb/join.proto.
  */
 export const file_etclitepb_join: GenFile = /*@__PURE__*/
-  fileDesc("ChRldGNsaXRlcGIvam9pbi5wcm90bxIJZXRjbGl0ZXBiIp0BCg9Cb290c3RyYXBTdGF0dXMSJQoIdW5qb2luZWQYASABKAsyEy5ldGNsaXRlcGIuVW5qb2luZWQSIQoGam9pbmVkGAIgASgLMhEuZXRjbGl0ZXBiLkpvaW5lZBIqCghkZWNpc2lvbhgDIAMoCzIYLmV0Y2xpdGVwYi5Jbml0aWFsTWVtYmVyEhQKDHRva2VuX2RpZ2VzdBgEIAEoCSJzCghVbmpvaW5lZBIMCgRuYW1lGAEgASgJEhcKD2luaXRpYWxfY2x1c3RlchgCIAEoCRINCgVub25jZRgDIAEoCRIQCghoYXNfZGF0YRgEIAEoCBIfCgVjbGFpbRgFIAEoCzIQLmV0Y2xpdGVwYi5DbGFpbSJUCgVDbGFpbRISCgpjbHVzdGVyX2lkGAEgASgEEhEKCW1lbWJlcl9pZBgCIAEoBBIQCghwcmlvcml0eRgDIAEoDRISCgpsYXN0X2luZGV4GAQgASgEIj8KDUluaXRpYWxNZW1iZXISDAoEbmFtZRgBIAEoCRINCgVub25jZRgCIAEoCRIRCglwZWVyX3VybHMYAyADKAkitQIKBkpvaW5lZBISCgpjbHVzdGVyX2lkGAEgASgEEiUKB21lbWJlcnMYAiADKAsyFC5ldGNkc2VydmVycGIuTWVtYmVyEhIKCmhhc19sZWFkZXIYAyABKAgSEgoKaXNfcmVtb3ZlZBgEIAEoCBIUCgxpc19jb25uZWN0ZWQYBSABKAgSEwoLbWF0Y2hfaW5kZXgYBiABKAQSEQoJbGFzdF90ZXJtGAcgASgEEhIKCmxhc3RfaW5kZXgYCCABKAQSDAoEbmFtZRgJIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYCiABKAkSEQoJbWVtYmVyX2lkGAsgASgEEhEKCWxlYWRlcl9pZBgMIAEoBBISCgpidW1wX2luZGV4GA0gASgEEhUKDWJ1bXBfcmV2aXNpb24YDiABKAQiWAoLSm9pblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwZWVyX3VybHMYAiADKAkSEgoKY2x1c3Rlcl9pZBgDIAEoBBIUCgx0b2tlbl9kaWdlc3QYBCABKAkibwoMSm9pblJlc3BvbnNlEhEKCXJlamVjdGlvbhgBIAEoCRIRCgltZW1iZXJfaWQYAiABKAQSEgoKY2x1c3Rlcl9pZBgDIAEoBBIlCgdtZW1iZXJzGAQgAygLMhQuZXRjZHNlcnZlcnBiLk1lbWJlcmIGcHJvdG8z", [file_etcdserverpb_rpc]);
+  fileDesc("ChRldGNsaXRlcGIvam9pbi5wcm90bxIJZXRjbGl0ZXBiIp0BCg9Cb290c3RyYXBTdGF0dXMSJQoIdW5qb2luZWQYASABKAsyEy5ldGNsaXRlcGIuVW5qb2luZWQSIQoGam9pbmVkGAIgASgLMhEuZXRjbGl0ZXBiLkpvaW5lZBIqCghkZWNpc2lvbhgDIAMoCzIYLmV0Y2xpdGVwYi5Jbml0aWFsTWVtYmVyEhQKDHRva2VuX2RpZ2VzdBgEIAEoCSKXAQoIVW5qb2luZWQSDAoEbmFtZRgBIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYAiABKAkSDQoFbm9uY2UYAyABKAkSEAoIaGFzX2RhdGEYBCABKAgSHwoFY2xhaW0YBSABKAsyEC5ldGNsaXRlcGIuQ2xhaW0SIgoDbG9nGAYgASgLMhUuZXRjbGl0ZXBiLkRhbWFnZWRMb2ciRwoKRGFtYWdlZExvZxISCgpjbHVzdGVyX2lkGAEgASgEEhEKCWxhc3RfdGVybRgCIAEoBBISCgpsYXN0X2luZGV4GAMgASgEIlYKC0Jhc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAQSEQoJbWVtYmVyX2lkGAIgASgEEhEKCWluZGV4X21pbhgDIAEoBBINCgVub25jZRgEIAEoCSIfCgxCYXNlUmVzcG9uc2USDwoHcmVmdXNhbBgBIAEoCSJUCgVDbGFpbRISCgpjbHVzdGVyX2lkGAEgASgEEhEKCW1lbWJlcl9pZBgCIAEoBBIQCghwcmlvcml0eRgDIAEoDRISCgpsYXN0X2luZGV4GAQgASgEIj8KDUluaXRpYWxNZW1iZXISDAoEbmFtZRgBIAEoCRINCgVub25jZRgCIAEoCRIRCglwZWVyX3VybHMYAyADKAkitQIKBkpvaW5lZBISCgpjbHVzdGVyX2lkGAEgASgEEiUKB21lbWJlcnMYAiADKAsyFC5ldGNkc2VydmVycGIuTWVtYmVyEhIKCmhhc19sZWFkZXIYAyABKAgSEgoKaXNfcmVtb3ZlZBgEIAEoCBIUCgxpc19jb25uZWN0ZWQYBSABKAgSEwoLbWF0Y2hfaW5kZXgYBiABKAQSEQoJbGFzdF90ZXJtGAcgASgEEhIKCmxhc3RfaW5kZXgYCCABKAQSDAoEbmFtZRgJIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYCiABKAkSEQoJbWVtYmVyX2lkGAsgASgEEhEKCWxlYWRlcl9pZBgMIAEoBBISCgpidW1wX2luZGV4GA0gASgEEhUKDWJ1bXBfcmV2aXNpb24YDiABKAQiWAoLSm9pblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwZWVyX3VybHMYAiADKAkSEgoKY2x1c3Rlcl9pZBgDIAEoBBIUCgx0b2tlbl9kaWdlc3QYBCABKAkibwoMSm9pblJlc3BvbnNlEhEKCXJlamVjdGlvbhgBIAEoCRIRCgltZW1iZXJfaWQYAiABKAQSEgoKY2x1c3Rlcl9pZBgDIAEoBBIlCgdtZW1iZXJzGAQgAygLMhQuZXRjZHNlcnZlcnBiLk1lbWJlcmIGcHJvdG8z", [file_etcdserverpb_rpc]);
 
 /**
  * What a member reports about itself. Exactly one of `unjoined` and `joined` is set.
@@ -92,6 +92,13 @@ export type Unjoined = Message<"etclitepb.Unjoined"> & {
    * @generated from field: etclitepb.Claim claim = 5;
    */
   claim?: Claim | undefined;
+
+  /**
+   * Set if its database is unusable, and it has read its WAL. Not sent by 0.2.0.
+   *
+   * @generated from field: etclitepb.DamagedLog log = 6;
+   */
+  log?: DamagedLog | undefined;
 };
 
 /**
@@ -100,6 +107,90 @@ export type Unjoined = Message<"etclitepb.Unjoined"> & {
  */
 export const UnjoinedSchema: GenMessage<Unjoined> = /*@__PURE__*/
   messageDesc(file_etclitepb_join, 1);
+
+/**
+ * @generated from message etclitepb.DamagedLog
+ */
+export type DamagedLog = Message<"etclitepb.DamagedLog"> & {
+  /**
+   * @generated from field: uint64 cluster_id = 1;
+   */
+  clusterId: bigint;
+
+  /**
+   * @generated from field: uint64 last_term = 2;
+   */
+  lastTerm: bigint;
+
+  /**
+   * @generated from field: uint64 last_index = 3;
+   */
+  lastIndex: bigint;
+};
+
+/**
+ * Describes the message etclitepb.DamagedLog.
+ * Use `create(DamagedLogSchema)` to create a new message.
+ */
+export const DamagedLogSchema: GenMessage<DamagedLog> = /*@__PURE__*/
+  messageDesc(file_etclitepb_join, 2);
+
+/**
+ * Requests that a peer's database be sent to the peer URL of a member that has lost its own.
+ *
+ * @generated from message etclitepb.BaseRequest
+ */
+export type BaseRequest = Message<"etclitepb.BaseRequest"> & {
+  /**
+   * @generated from field: uint64 cluster_id = 1;
+   */
+  clusterId: bigint;
+
+  /**
+   * @generated from field: uint64 member_id = 2;
+   */
+  memberId: bigint;
+
+  /**
+   * A database that ends before this entry is of no use.
+   *
+   * @generated from field: uint64 index_min = 3;
+   */
+  indexMin: bigint;
+
+  /**
+   * Lowercase hexadecimal digits. They identify the transfer, and end the path of the upload.
+   *
+   * @generated from field: string nonce = 4;
+   */
+  nonce: string;
+};
+
+/**
+ * Describes the message etclitepb.BaseRequest.
+ * Use `create(BaseRequestSchema)` to create a new message.
+ */
+export const BaseRequestSchema: GenMessage<BaseRequest> = /*@__PURE__*/
+  messageDesc(file_etclitepb_join, 3);
+
+/**
+ * @generated from message etclitepb.BaseResponse
+ */
+export type BaseResponse = Message<"etclitepb.BaseResponse"> & {
+  /**
+   * Why no database will arrive. Empty while the transfer is in progress.
+   *
+   * @generated from field: string refusal = 1;
+   */
+  refusal: string;
+};
+
+/**
+ * Describes the message etclitepb.BaseResponse.
+ * Use `create(BaseResponseSchema)` to create a new message.
+ */
+export const BaseResponseSchema: GenMessage<BaseResponse> = /*@__PURE__*/
+  messageDesc(file_etclitepb_join, 4);
 
 /**
  * @generated from message etclitepb.Claim
@@ -131,7 +222,7 @@ export type Claim = Message<"etclitepb.Claim"> & {
  * Use `create(ClaimSchema)` to create a new message.
  */
 export const ClaimSchema: GenMessage<Claim> = /*@__PURE__*/
-  messageDesc(file_etclitepb_join, 2);
+  messageDesc(file_etclitepb_join, 5);
 
 /**
  * @generated from message etclitepb.InitialMember
@@ -158,7 +249,7 @@ export type InitialMember = Message<"etclitepb.InitialMember"> & {
  * Use `create(InitialMemberSchema)` to create a new message.
  */
 export const InitialMemberSchema: GenMessage<InitialMember> = /*@__PURE__*/
-  messageDesc(file_etclitepb_join, 3);
+  messageDesc(file_etclitepb_join, 6);
 
 /**
  * A running member of a cluster.
@@ -252,7 +343,7 @@ export type Joined = Message<"etclitepb.Joined"> & {
  * Use `create(JoinedSchema)` to create a new message.
  */
 export const JoinedSchema: GenMessage<Joined> = /*@__PURE__*/
-  messageDesc(file_etclitepb_join, 4);
+  messageDesc(file_etclitepb_join, 7);
 
 /**
  * @generated from message etclitepb.JoinRequest
@@ -288,7 +379,7 @@ export type JoinRequest = Message<"etclitepb.JoinRequest"> & {
  * Use `create(JoinRequestSchema)` to create a new message.
  */
 export const JoinRequestSchema: GenMessage<JoinRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_join, 5);
+  messageDesc(file_etclitepb_join, 8);
 
 /**
  * @generated from message etclitepb.JoinResponse
@@ -322,5 +413,5 @@ export type JoinResponse = Message<"etclitepb.JoinResponse"> & {
  * Use `create(JoinResponseSchema)` to create a new message.
  */
 export const JoinResponseSchema: GenMessage<JoinResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_join, 6);
+  messageDesc(file_etclitepb_join, 9);
 

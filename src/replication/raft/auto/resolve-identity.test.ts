@@ -50,6 +50,7 @@ function resolve(
     hasData: false,
     client: {
       status,
+      requestBase: async () => "no base is requested here",
       join: async (_, { clusterId }) => ({
         kind: "added",
         id: 5n as MemberId,
@@ -184,4 +185,34 @@ it("a member without a cluster secret ignores a caller, even if that lists it", 
   const listener = { publish() {}, callers: () => ["http://a:2380"] };
 
   assert.equal(await resolve(flags, async () => leader(flags, { members }), { listener }), undefined);
+});
+
+const ownLogTo = (index: number) => async () => ({
+  clusterId: 1n as ClusterId,
+  memberId: 2n as MemberId,
+  end: { term: 1 as Term, index: index as RaftIndex },
+  lastWriteIndex: index,
+});
+
+it("the advice names no shorter log than the WAL of a member without a database", async () => {
+  const flags = flagsOf("a", "b");
+  const adviceWith = async (index: number) => {
+    const logger = recordingLogger();
+    const status = async () => leader(flags, { hasLeader: false });
+    await resolve(flags, status, { logger, hasData: true, ownLog: ownLogTo(index) });
+    return String(logger.lines[0]?.fields.why);
+  };
+
+  assert.match(await adviceWith(1), /start a, which has the latest data/);
+  assert.match(await adviceWith(9), /The WAL of b reaches entry 9, further than the running members/);
+});
+
+it("a member without a database does not join a cluster that was forced without its last writes", async () => {
+  const flags = flagsOf("a", "b");
+  const lastBump = { index: 5, revision: 5 } as Joined["lastBump"];
+  const joinWith = (index: number) =>
+    resolve(flags, async () => leader(flags, { lastBump }), { hasData: true, ownLog: ownLogTo(index) });
+
+  assert.ok(await joinWith(5));
+  assert.equal(await joinWith(6), undefined);
 });

@@ -1,20 +1,24 @@
 /** A member without usable data polls its peers until it can bootstrap a cluster with them or join theirs. */
+
+import { isNewer } from "../../../codec/raftpb/entry.ts";
 import type { Clock } from "../../../lib/clock.ts";
-import { noMember } from "../../../lib/ids.ts";
+import { jumpRevisions, type MemberId, noMember } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { computeMemberId, formatId } from "../../../state/membership/member.ts";
 import { sha1 } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
+import type { IncomingSnapshot } from "../snapshot/receive-snapshot.ts";
 import type { BootstrapRecord, RecordStore } from "./bootstrap-record.ts";
 import {
   type AutoClient,
   type AutoFlags,
   type BootstrapDecision,
   clusterOf,
+  type DamagedLog,
+  damagedLogs,
   formatCluster,
   hasOtherToken,
   type InitialMember,
-  isNewer,
   type JoinedPeer,
   joinedPeers,
   missingFields,
@@ -42,8 +46,19 @@ export interface BootstrapListener {
   publish(status: Unjoined): void;
   /** The peer URLs of running members that have dialed this one. */
   callers(): readonly string[];
+  /**
+   * Passes the upload with `nonce` to `receive`. The returned function ends that, and aborts an upload in
+   * progress.
+   */
+  expectBase(nonce: string, receive: (base: IncomingSnapshot) => Promise<void>): () => void;
   /** Resolves when the port is free. */
   close(): Promise<void>;
+}
+
+export interface OwnLog extends DamagedLog {
+  readonly memberId: MemberId;
+  /** The last entry that may have changed a key or a lease; 0 if there is none. */
+  readonly lastWriteIndex: number;
 }
 
 export interface ResolveOptions {
@@ -51,6 +66,10 @@ export interface ResolveOptions {
   readonly record: RecordStore;
   /** Whether the data directory holds unusable data. */
   readonly hasData: boolean;
+  /** With unusable data: reads its WAL, once. Resolves with undefined if that is unreadable. */
+  readonly ownLog?: (() => Promise<OwnLog | undefined>) | undefined;
+  /** Called whenever a poll finds a peer that has a leader, or that does not report whether it has. */
+  readonly onLeader?: (() => void) | undefined;
   readonly client: AutoClient;
   readonly listener: Pick<BootstrapListener, "publish" | "callers">;
   readonly clock: Clock;
@@ -81,11 +100,21 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   const stored = await options.record.read();
   const record = stored ?? (await options.record.update({}));
   const { nonce, decision } = record;
-  listener.publish({ kind: "unjoined", ...statusHeader(flags), nonce, hasData, decision, claim: undefined });
+  const status = {
+    kind: "unjoined",
+    ...statusHeader(flags),
+    nonce,
+    hasData,
+    decision,
+    claim: undefined,
+  } as const;
+  listener.publish(status);
 
   while (!options.isStopped()) {
     const peers = await pollPeers(flags, client);
     const callers = await unlistedCallers(options);
+
+    await reportLog(options, status, peers);
 
     const own = mayDecide(options, record, openedMs, callers) ? decide(flags, nonce, peers) : undefined;
     if (own !== undefined) {
@@ -102,6 +131,17 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     await pacer.wait("waiting to join a cluster", outcome.wait);
   }
   return undefined;
+}
+
+/** Tells the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
+async function reportLog(
+  { listener, ownLog, onLeader }: ResolveOptions,
+  own: Unjoined,
+  peers: readonly PolledPeer[],
+): Promise<void> {
+  const hasLeader = joinedPeers(peers).some(({ status }) => status.hasLeader);
+  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) onLeader?.();
+  else if (ownLog) listener.publish({ ...own, log: await ownLog() });
 }
 
 /**
@@ -292,7 +332,7 @@ function isExpectedCluster(flags: AutoFlags, { localId, remotes }: Identity): bo
 
 /** Undefined if no peer is a running member. */
 async function tryJoin(
-  { flags, client }: ResolveOptions,
+  { flags, client, ownLog }: ResolveOptions,
   peers: readonly PolledPeer[],
 ): Promise<Outcome | undefined> {
   const running = joinedPeers(peers);
@@ -306,7 +346,10 @@ async function tryJoin(
   }
 
   const led = expected.filter(({ status }) => status.hasLeader);
-  if (led.length === 0) return { wait: withoutLeader(expected) };
+  if (led.length === 0) {
+    const own = { name: flags.name, log: await ownLog?.() };
+    return { wait: withoutLeader(expected, peers, own) };
+  }
 
   const { urls, status } = led[0]!;
   const { clusterId } = status;
@@ -314,6 +357,9 @@ async function tryJoin(
     const clusters = led.map((peer) => `${peer.name}=${formatId(peer.status.clusterId)}`);
     return { wait: { why: "split brain: the peers serve different clusters", clusters } };
   }
+
+  const laterWrites = status.lastBump && describeLaterWrites(led[0]!, await ownLog?.());
+  if (laterWrites) return { wait: { why: laterWrites } };
 
   const peerUrls = flags.urlsByName.get(flags.name)!;
   const request = { name: flags.name, peerUrls, clusterId, tokenDigest: tokenDigest("join", flags.token) };
@@ -341,16 +387,49 @@ function hasExpectedMembers(flags: AutoFlags, { status }: JoinedPeer): boolean {
   return listed.length > names.length / 2;
 }
 
-function withoutLeader(peers: readonly JoinedPeer[]): LogFields {
-  const latest = peers.reduce((a, b) => (isNewer(b.status.last, a.status.last) ? b : a));
-  return {
-    why:
-      "the cluster has no leader: too many of its members are down or have lost their disks. Start the members that have data. " +
-      `If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file). ` +
-      "With --backup-to, it then takes the writes that it lacks from the backup, or logs how to",
-    "cluster-id": formatId(latest.status.clusterId),
-    "members-with-data": peers.map(({ name }) => name),
-  };
+/** Rule 12, for a member whose WAL is all that it has left. */
+function describeLaterWrites({ name, status }: JoinedPeer, log: OwnLog | undefined): string | undefined {
+  const forced = status.lastBump!;
+  if (log?.clusterId !== status.clusterId || log.lastWriteIndex <= forced.index) return undefined;
+
+  const isFromAfterBump = log.end.index >= forced.index + jumpRevisions;
+  const isStillMember = status.members.some(({ id }) => id === log.memberId);
+  if (isFromAfterBump || isStillMember) return undefined;
+
+  return (
+    `${name} continues a cluster that was forced at revision ${forced.revision}, and this member's WAL has later writes. To join ` +
+    "that cluster without them, move this member's data directory aside. To keep them, stop all members, run " +
+    "`etclite utl repair --config-file FILE` here, move the other data directories aside, and start this member once with --force-new-cluster"
+  );
+}
+
+/** The advice never names a log while a longer one is known, even if that has no database. */
+function withoutLeader(
+  running: readonly JoinedPeer[],
+  peers: readonly PolledPeer[],
+  own: { readonly name: string; readonly log: DamagedLog | undefined },
+): LogFields {
+  const latest = running.reduce((a, b) => (isNewer(b.status.last, a.status.last) ? b : a));
+  const { clusterId, last } = latest.status;
+  const fields = { "cluster-id": formatId(clusterId), "members-with-data": running.map(({ name }) => name) };
+  const problem =
+    "the cluster has no leader: too many of its members are down or have lost their disks. Start the members that have data, and repair any that has halted.";
+
+  const damaged = damagedLogs(peers, clusterId);
+  if (own.log?.clusterId === clusterId) damaged.push({ name: own.name, end: own.log.end });
+  const longest = damaged.reduce((a, b) => (isNewer(b.end, a.end) ? b : a), { name: latest.name, end: last });
+  if (longest.name === latest.name) {
+    const why =
+      `${problem} If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file). ` +
+      "With --backup-to, it then takes the writes that it lacks from the backup, or logs how to";
+    return { why, ...fields };
+  }
+
+  const why =
+    `${problem} The WAL of ${longest.name} reaches entry ${longest.end.index}, further than the running members, but it needs a database ` +
+    `that this WAL continues. If it gets none from a peer or the backup, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
+    `Only if that fails too, keep it stopped and force ${latest.name} with --force-new-cluster, which gives up the entries after ${last.index}`;
+  return { why, ...fields };
 }
 
 function bootstrapWaitFields(
@@ -394,7 +473,7 @@ function bootstrapWaitFields(
   const starting = unjoined.find(({ claim }) => claim !== undefined);
   if (starting) return { why: `${starting.name} has data and has not started yet` };
 
-  const restoring = unjoined.find(({ nonce }) => nonce === "");
+  const restoring = unjoined.find(({ nonce, hasData }) => nonce === "" && !hasData);
   if (restoring) return { why: `${restoring.name} is restoring the backup; its log shows the progress` };
 
   const here = formatCluster(flags.urlsByName);
@@ -406,7 +485,8 @@ function bootstrapWaitFields(
   if (hasData) corrupt.push(flags.name);
   if (corrupt.length === 0) return { why: "the members are agreeing on a new cluster" };
   const why =
-    "no member has usable data, and some have corrupt data: restore a backup, or run `etclite utl repair` on a single member. " +
+    "no member has usable data, and some have corrupt data: stop those, and run `etclite utl repair --config-file FILE` on each. " +
+    "If that fails, restore a backup. " +
     "To bootstrap an empty cluster instead, remove these members' data directories";
   return { why, corrupt };
 }

@@ -1,6 +1,7 @@
 /** Compares a member's data with what its peers report, before it starts Raft. */
 
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
+import { isNewer } from "../../../codec/raftpb/entry.ts";
 import { BootstrapError } from "../../../lib/bootstrap-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import {
@@ -21,7 +22,7 @@ import {
   type AutoClient,
   type AutoFlags,
   type Claim,
-  isNewer,
+  damagedLogs,
   type Joined,
   type JoinedPeer,
   joinedPeers,
@@ -487,6 +488,15 @@ function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly P
   if (rival !== undefined && !local.isSingleMember) {
     throw new BootstrapError(
       `${describeRival(rival)}, which has a leader: stop that cluster first, or ${remedy}`,
+    );
+  }
+
+  const damaged = damagedLogs(peers, clusterId).find(({ end }) => isNewer(end, last));
+  if (damaged !== undefined) {
+    const { name, end } = damaged;
+    throw new BootstrapError(
+      `${name} has no usable database, but a newer WAL: its last entry is ${end.index} of term ${end.term}, and this member's is ${last.index} of term ${last.term}. ` +
+        `To keep those entries, ${remedy}, and follow the log of ${name}. To continue without them, stop ${name} first`,
     );
   }
 

@@ -10,7 +10,7 @@ import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../../state/snapshot/database-snapshot.ts";
-import type { RaftPeers } from "../options.ts";
+import type { OutgoingSnapshot, RaftPeers } from "../options.ts";
 
 export interface SnapshotSenderOptions {
   readonly open: (reader: SnapshotReader) => Promise<DatabaseSnapshot>;
@@ -30,6 +30,15 @@ const reportDelayMs = 1_000;
 const reportDelayMaxMs = 30_000;
 /** Preparing a snapshot scans the store. The delay is at least this many times as long as that took. */
 const idleFactor = 10;
+
+export const peerReader: SnapshotReader = { isCancelled: () => false, onAborted() {}, keepsLeaseTimes: true };
+
+/** Adds the position and the membership of `snapshot` to a MsgSnap. */
+export function outgoingSnapshot(snapshot: DatabaseSnapshot, message: Message): OutgoingSnapshot {
+  const { position, confState, raftData, totalBytes, chunks } = snapshot;
+  const metadata = { index: position.appliedIndex, term: position.appliedTerm, confState };
+  return { message: { ...message, snapshot: { metadata, data: raftData } }, totalBytes, chunks };
+}
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -51,10 +60,9 @@ export class SnapshotSender {
   async #send(message: Message): Promise<void> {
     const { open, storeBytes, peers, logger, clock } = this.#options;
     const startMs = clock.monotonicMs();
-    const reader = { isCancelled: () => false, onAborted: () => {}, keepsLeaseTimes: true };
     let snapshot: DatabaseSnapshot;
     try {
-      snapshot = await open(reader);
+      snapshot = await open(peerReader);
     } catch (error) {
       logger.warn("failed to take a snapshot for a member", {
         to: formatId(message.to),
@@ -63,14 +71,12 @@ export class SnapshotSender {
       this.#report(message.to, false);
       return;
     }
-    const { position, confState, raftData, totalBytes, chunks, close } = snapshot;
-    const metadata = { index: position.appliedIndex, term: position.appliedTerm, confState };
-    const fields = { to: formatId(message.to), bytes: totalBytes, "snapshot-index": metadata.index };
+    const { position, totalBytes, close } = snapshot;
+    const fields = { to: formatId(message.to), bytes: totalBytes, "snapshot-index": position.appliedIndex };
     logger.info("sending merged snapshot", fields);
     const prepareMs = clock.monotonicMs() - startMs;
-    const merged = { ...message, snapshot: { metadata, data: raftData } };
     // An aborted snapshot throws on its next chunk, which ends the transfer.
-    peers.sendSnapshot({ message: merged, totalBytes, storeBytes: storeBytes(), chunks }, (ok) => {
+    peers.sendSnapshot({ ...outgoingSnapshot(snapshot, message), storeBytes: storeBytes() }, (ok) => {
       close();
       const took = formatGoDuration(clock.monotonicMs() - startMs);
       if (ok) logger.info("sent merged snapshot", { ...fields, took });

@@ -4,10 +4,10 @@
  */
 
 import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadata.ts";
-import { emptyConfState, type HardState, type LogPosition } from "../../../codec/raftpb/entry.ts";
+import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { LostDataError } from "../../../lib/lost-data-error.ts";
+import { DamagedFilesError } from "../../../lib/lost-data-error.ts";
 import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { computeClusterId, memberFromRow } from "../../../state/membership/member.ts";
@@ -42,6 +42,7 @@ export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
 }
 
 const otherWaysOut =
+  "run `etclite utl repair --config-file FILE`, which continues the backup or a peer's database with this WAL. If that fails, " +
   "move the data directory aside, and then restore a backup, or replace this member if its cluster has a quorum";
 const afterCopy =
   "If a copy was unpacked over later data, empty member/snap and the WAL's directory, and unpack it again";
@@ -50,7 +51,7 @@ const lastResort = "--force-new-cluster starts a single-member cluster with what
 /**
  * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
  * WAL that does not is replaced by what can be salvaged.
- * @throws LostDataError if an operator or the peers must supply the data. The WAL is then unchanged.
+ * @throws DamagedFilesError if an operator or the peers must supply the data. The WAL is then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
   const { stores, walFiles } = options;
@@ -140,7 +141,7 @@ export interface Remains {
 /**
  * "keep" loses nothing, "break" continues from the database, and "recover" gets the lost entries from the
  * peers. Pure.
- * @throws LostDataError if an operator or the peers must supply the data.
+ * @throws DamagedFilesError if an operator or the peers must supply the data.
  */
 export function planSalvage({ database, databaseName, walDir, log, isForced, memberName }: Remains) {
   const { appliedIndex, revision } = database.position;
@@ -148,7 +149,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   const metadata = log.metadata ?? deriveMetadata(database, isForced ? memberName : undefined);
   const problem = `${describeLoss(log, walDir)}; ${databaseName} has revision ${revision} (entry ${appliedIndex})`;
 
-  const reject = (remedy: string) => new LostDataError(`${problem}. ${remedy}`);
+  const reject = (remedy: string) => new DamagedFilesError(`${problem}. ${remedy}`);
   if (voters.size === 0) throw reject(`Neither has the cluster's membership: ${otherWaysOut}`);
   if (metadata === undefined) throw reject(`The member's ID is unknown: ${otherWaysOut}. ${lastResort}`);
 
@@ -161,7 +162,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   const lacksKnownWrites = log.endIndex > appliedIndex || isCorruptAtEnd;
   if (isSoleVoter && lacksKnownWrites && !isForced)
     throw reject(
-      `Restore a backup, or run \`etclite utl repair\` to continue without the lost writes. ${afterCopy}. ${lastResort}`,
+      `Run \`etclite utl repair\` to continue without the lost writes; with --config-file, it takes them from the backup if that has them. ${afterCopy}. ${lastResort}`,
     );
 
   const lacksSnapshot = log.snapshotIndex > log.last.index;
@@ -201,7 +202,7 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     });
     options.onLoss?.();
   } else {
-    await replaceWal(files, replacementOf(backend, log, metadata, { isRecovering: true }));
+    await replaceWal(files, replacementOf(backend, log, metadata, recoveringAfter(log)));
     const fields = { problem, revision, "last-index": log.last.index };
     logger.warn("this member has lost the end of its log, and continues with what is left", fields);
   }
@@ -211,6 +212,19 @@ export const appliedPosition = ({ appliedIndex, appliedTerm }: StoredState["posi
   index: appliedIndex,
   term: appliedTerm,
 });
+
+type Recovering = Pick<HardState, "isRecovering" | "lostEnd">;
+
+/**
+ * The hard state of a member that continues with `log`, and may have had more.
+ * @param shown The position of a database that is not used any more.
+ */
+export function recoveringAfter(log: SalvagedLog, shown?: LogPosition): Recovering {
+  const inWal = { index: log.endIndex as RaftIndex, term: log.endTerm };
+  const ends = [inWal, log.hardState?.lostEnd, shown].filter((end) => end !== undefined);
+  const lostEnd = ends.reduce((latest, end) => (isNewer(end, latest) ? end : latest), log.last);
+  return lostEnd === log.last ? { isRecovering: true } : { isRecovering: true, lostEnd };
+}
 
 /** Describes why `log`, the WAL in `dir`, is not complete. */
 export function describeLoss({ metadata, corruption, endIndex, last }: SalvagedLog, dir: string): string {
@@ -231,12 +245,12 @@ export function replacementOf(
   backend: Backend,
   log: Pick<SalvagedLog, "hardState" | "last" | "entries">,
   metadata: Uint8Array,
-  extra?: Pick<HardState, "isRecovering">,
+  extra?: Recovering,
 ): ReplacementLog {
   const applied = appliedPosition(backend.position);
   const confState = storedConfState(backend);
   // A bump has raised the term of the database.
-  const term = Math.max(termOf(log), applied.term) as Term;
+  const term = Math.max(termOf(log), applied.term, extra?.lostEnd?.term ?? 0) as Term;
   const vote = log.hardState?.term === term ? log.hardState.vote : noMember;
   const commit = Math.max(log.hardState?.commit ?? 0, applied.index) as RaftIndex;
   return {

@@ -144,8 +144,8 @@ export class Upkeep {
     if (!hasLedAlone) return;
 
     const reason =
-      "its peer may lack those writes too, and their revisions are then used again. Restart the clients that watch or cache keys";
-    this.#view.log("error", "this member has lost the end of its WAL after it led alone", reason);
+      "its peer may lack those writes too, and their revisions may then be used again. If so, restart the clients that watch or cache keys";
+    this.#view.log("error", "this member may have lost the end of its WAL after it led alone", reason);
   }
 
   /** Whether the witness has elected this member for `term` or a later one. */

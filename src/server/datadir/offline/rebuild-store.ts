@@ -7,7 +7,6 @@ import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
 import { silentLogger } from "../../../lib/logger.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { finish } from "../../../lib/steps.ts";
 import { Replay } from "../../../replication/raft/start/replay.ts";
 import { Lessor, leaseBucket } from "../../../state/lease/lessor.ts";
@@ -32,9 +31,12 @@ export const recreatedLeaseTtlSeconds = 60;
 const keysPerScan = 1000;
 const placeholderFile = "the repaired database";
 
+/** What a repair reads of a corrupt database. */
+export type OldDatabase = Pick<Salvage, "position" | "copyTo" | "close">;
+
 export interface RebuildSource {
-  /** Undefined if `entries` start at index 1, so that the WAL is sufficient. */
-  readonly salvage: Salvage | undefined;
+  /** Undefined if `entries` continue the target as it is: a base, or an empty backend. */
+  readonly salvage: OldDatabase | undefined;
   /** The entries after the salvaged database's applied index. */
   readonly entries: readonly Entry[];
   /** The WAL, whose older entries may hold values that are corrupt in the database. */
@@ -62,6 +64,24 @@ export interface Losses {
   readonly recoveredRevision: Revision;
 }
 
+export const noLosses: Omit<Losses, "recoveredRevision"> = {
+  keys: [],
+  unidentifiedRows: [],
+  writes: [],
+  recreatedLeases: [],
+  incompleteBuckets: [],
+  historyBefore: undefined,
+};
+
+/**
+ * Whether the result is a state that the member really had. It may lack old versions, the times of revisions
+ * and the last writes.
+ */
+export function keepsEveryKey({ keys, unidentifiedRows, writes, incompleteBuckets }: Losses): boolean {
+  const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket);
+  return [keys, unidentifiedRows, writes, lostBuckets].every(({ length }) => length === 0);
+}
+
 const nothingLost: Salvaged = {
   placeholders: [],
   hasLostVersions: false,
@@ -69,7 +89,7 @@ const nothingLost: Salvaged = {
   incompleteBuckets: [],
 };
 
-/** Fills the empty backend `target`. @throws BackendCorruptError if membership or auth data is lost. */
+/** Fills `target`. @throws BackendCorruptError if membership or auth data is lost. */
 export async function rebuildStore(target: Backend, source: RebuildSource): Promise<Losses> {
   const { salvage, entries, index, term } = source;
   const salvaged =
@@ -162,12 +182,12 @@ function withoutPlaceholders(backend: Backend, placeholders: readonly Version[])
 }
 
 /** Applies the entries, and describes those that needed a lost value. */
-async function replay(backend: Backend, { entries, rejected }: RebuildSource): Promise<string[]> {
+async function replay(backend: Backend, { entries, rejected, walFiles }: RebuildSource): Promise<string[]> {
   const known = new Set(rejected);
   const failed = new Set<number>();
   const replay = new Replay({
     backend,
-    clock: systemClock,
+    clock: walFiles.clock,
     logger: silentLogger,
     rejections: {
       isSingleMember: true,

@@ -1,0 +1,33 @@
+/** A base is an intact database that a member's own WAL continues. See DESIGN.md. */
+
+import type { Backend } from "../../../storage/backend/backend.ts";
+import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import type { WalSurvey } from "./survey-wal.ts";
+
+export interface WantedBase {
+  readonly files: WalFiles;
+  readonly wal: WalSurvey;
+  /** A base that ends before this index is of no use. */
+  readonly indexMin: number;
+}
+
+/** Where a new database is built. Each call discards what an earlier one has left, which must be closed. */
+export interface Staging {
+  /** Returns an empty backend for a bulk load. */
+  createBackend(): Promise<Backend>;
+  /** Returns the path for a backend that the caller creates itself, and the `quotaBytes` to open it with. */
+  createPath(): Promise<{ readonly dir: string; readonly quotaBytes: number }>;
+}
+
+export interface BaseSource {
+  /** Completes "rebuilt the database from". */
+  readonly name: string;
+  /**
+   * Builds a base in `staging`, from a history that the WAL does not contradict. The caller closes it.
+   * @throws UnfitBaseError if the source certainly has none; any other error if it may have one.
+   */
+  fetch(wanted: WantedBase, staging: Staging): Promise<Backend>;
+}
+
+/** The WAL does not continue a base, or anything that its source has. */
+export class UnfitBaseError extends Error {}

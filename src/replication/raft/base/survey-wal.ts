@@ -1,0 +1,151 @@
+/** Finds out what the WAL of a member without a usable database holds, without loading its entries. */
+
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
+import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
+import {
+  type ConfState,
+  type Entry,
+  EntryType,
+  emptyConfState,
+  type HardState,
+  type LogPosition,
+  type SnapshotMetadata,
+} from "../../../codec/raftpb/entry.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
+import { kindOf } from "../../../state/requests/all-kinds.ts";
+import { type SalvageSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
+import { membersAfter } from "../start/force-new-cluster.ts";
+
+export interface WalSurvey {
+  /** Both are 0 if the frames that have them are unreadable. */
+  readonly memberId: MemberId;
+  readonly clusterId: ClusterId;
+  /** The last readable entry, which may follow a gap. */
+  readonly end: LogPosition;
+  /** The highest index that is recorded as committed. */
+  readonly commit: number;
+  /** The last entry that may have changed a key or a lease; 0 if there is none. */
+  readonly lastWriteIndex: number;
+  /**
+   * For each run of entries without a gap, the index before it; the latest run first, and never empty. A base
+   * that reaches the first is continued to `end`, and one that ends before the last is not continued at all.
+   */
+  readonly baseIndexes: readonly number[];
+  /** Undefined if the WAL does not show the complete membership, and no other member. */
+  readonly hasPeers: boolean | undefined;
+}
+
+/**
+ * Resolves with undefined if the WAL is missing, or nothing in it is readable.
+ * @throws WalIoError if a file cannot be opened.
+ */
+export async function surveyWal(files: WalFiles): Promise<WalSurvey | undefined> {
+  const surveyor = new Surveyor();
+  await scanWal(files, surveyor);
+  return surveyor.result();
+}
+
+/**
+ * Whether there is another member after `entries`, or after those up to `commit`. A removal that is not
+ * committed may never take effect. If `localId` is 0, a single member is taken to be the local one.
+ */
+export function hasOtherMembers(
+  localId: MemberId,
+  confState: ConfState,
+  entries: readonly Entry[],
+  commit: number,
+): boolean {
+  const committed = entries.filter(({ index }) => index <= commit);
+  return [committed, entries].some((applied) => {
+    const { voters, learners } = membersAfter(confState, applied);
+    const ids = [...voters, ...learners];
+    return localId === noMember ? ids.length > 1 : ids.some((id) => id !== localId);
+  });
+}
+
+class Surveyor implements SalvageSink {
+  #metadata: Uint8Array | undefined;
+  #snapshot: SnapshotMetadata | undefined;
+  #confChanges: Entry[] = [];
+  #end = { index: 0 as RaftIndex, term: 0 as Term };
+  #commit = 0;
+  #lastWriteIndex = 0;
+  /** The index before the current run, and before each earlier run that has an entry. */
+  #runAfter = 0;
+  #earlierRuns: number[] = [];
+  #followsUnreadable = false;
+
+  result(): WalSurvey | undefined {
+    if (this.#metadata === undefined && this.#end.index === 0) return undefined;
+
+    const { nodeId: memberId, clusterId } = decodeLogMetadata(this.#metadata ?? noBytes);
+    const { index: snapshotIndex = 0, confState = emptyConfState } = this.#snapshot ?? {};
+    const changes = this.#confChanges.filter(({ index }) => index > snapshotIndex);
+    const hasPeers = hasOtherMembers(memberId, confState, changes, this.#commit);
+    const isMembershipKnown = this.#end.index > 0 && this.#runAfter <= snapshotIndex;
+    return {
+      memberId,
+      clusterId,
+      end: this.#end,
+      commit: this.#commit,
+      lastWriteIndex: this.#lastWriteIndex,
+      baseIndexes: [this.#runAfter, ...this.#earlierRuns.toReversed()],
+      hasPeers: hasPeers || isMembershipKnown ? hasPeers : undefined,
+    };
+  }
+
+  unreadable(): void {
+    this.#followsUnreadable = true;
+  }
+
+  metadata(metadata: Uint8Array): void {
+    this.#metadata = metadata.slice();
+  }
+
+  hardState({ commit }: HardState): void {
+    this.#commit = Math.max(this.#commit, commit);
+  }
+
+  position(index: RaftIndex, term: Term): void {
+    this.#continueAfter(index, term);
+    this.#end = { index, term };
+  }
+
+  /** As in `salvageWal`, a new term after unreadable data is a gap: that data may have overwritten entries. */
+  #continueAfter(index: number, term: Term): void {
+    const followsGap = index > this.#end.index || (this.#followsUnreadable && term !== this.#end.term);
+    this.#followsUnreadable = false;
+
+    const hasEntries = this.#end.index > this.#runAfter;
+    if (followsGap && hasEntries) this.#earlierRuns.push(this.#runAfter);
+    if (followsGap || index < this.#runAfter) this.#runAfter = index;
+
+    // An overwrite can reach back into an earlier run.
+    if (index < this.#end.index)
+      this.#earlierRuns = this.#earlierRuns.filter((after) => after < this.#runAfter);
+  }
+
+  snapshot(snapshot: SnapshotMetadata): void {
+    this.#snapshot = snapshot;
+    if (snapshot.index > this.#end.index) this.position(snapshot.index, snapshot.term);
+  }
+
+  entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {
+    this.#continueAfter(index - 1, term);
+
+    const overwrites = index <= this.#end.index;
+    if (overwrites) this.#confChanges = this.#confChanges.filter((entry) => entry.index < index);
+    this.#end = { index, term };
+
+    if (type !== EntryType.normal)
+      this.#confChanges.push({ type, term, index, data: payload.slice(from, to) });
+    else if (touchesData(payload.subarray(from, to))) this.#lastWriteIndex = index;
+  }
+}
+
+function touchesData(data: Uint8Array): boolean {
+  if (data.length === 0) return false;
+  const { body } = decodeRaftRequest(data);
+  return body.kind === "request" && kindOf(body.field).touchesData;
+}

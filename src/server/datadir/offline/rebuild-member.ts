@@ -1,0 +1,373 @@
+/**
+ * Gives a stopped member a new database: from what is left of its own, or from a base that its WAL continues.
+ * It reaches the disk only through a `RepairSite`, so the simulation runs it too.
+ */
+
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
+import { emptyConfState } from "../../../codec/raftpb/entry.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import { messageOf } from "../../../lib/caught.ts";
+import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import {
+  type BaseSource,
+  type Staging,
+  UnfitBaseError,
+  type WantedBase,
+} from "../../../replication/raft/base/base-source.ts";
+import { hasOtherMembers, type WalSurvey } from "../../../replication/raft/base/survey-wal.ts";
+import { bumpRevision, type RevisionBump } from "../../../replication/raft/revision-bump.ts";
+import { membersAfter } from "../../../replication/raft/start/force-new-cluster.ts";
+import {
+  appliedPosition,
+  deriveMetadata,
+  describeLoss,
+  recoveringAfter,
+  replacementOf,
+  termOf,
+} from "../../../replication/raft/start/reconcile.ts";
+import { storedConfState } from "../../../state/membership/conf-state-row.ts";
+import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import type { OpenedWal } from "../../../storage/wal/open.ts";
+import {
+  isUnreadable,
+  type ReplacementLog,
+  replaceWal,
+  type SalvagedLog,
+  salvageWal,
+  type WalFiles,
+} from "../../../storage/wal/salvage.ts";
+import { saveToWal, WalCorruptError } from "../../../storage/wal/wal.ts";
+import { type Losses, noLosses, type OldDatabase, rebuildStore } from "./rebuild-store.ts";
+
+/** The files of a stopped member. */
+export interface RepairSite {
+  readonly files: WalFiles;
+  /** The indexes of the entries that the server has rejected, in ascending order. */
+  readonly rejected: readonly number[];
+  openWal(from: RaftIndex): Promise<OpenedWal>;
+  /** @throws BackendCorruptError if not even its position is readable. */
+  openOld(): Promise<OldDatabase>;
+  /** Runs `build`, which closes its backend, and makes the new database durable. */
+  stage<T>(build: (staging: Staging) => Promise<T>): Promise<T>;
+  /**
+   * Puts the new database in the place of the old one, and returns where that is. After a crash, the member
+   * has one or the other.
+   */
+  install(change: Pick<Rebuilt, "bump" | "replacement">): Promise<string>;
+}
+
+export interface RepairReport extends Losses {
+  readonly source: "wal" | "database" | "base";
+  /** With a base: its source. */
+  readonly base?: string;
+  /** Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base. */
+  readonly hasPeers?: true;
+  /** The revision of the old database. Undefined if it is unreadable. */
+  readonly revisionBefore: Revision | undefined;
+  readonly revision: Revision;
+  /** The last entry that the member keeps. */
+  readonly recoveredIndex: RaftIndex;
+  /** What is wrong with the WAL, if writes after `recoveredIndex` may have been lost with it. */
+  readonly walLoss: string | undefined;
+  /** Where the corrupt database now is. Undefined if the result was not accepted. */
+  readonly quarantine: string | undefined;
+}
+
+interface Rebuilt {
+  readonly report: RepairReport;
+  readonly bump?: RevisionBump | undefined;
+  /** Replaces the WAL after the commit. */
+  readonly replacement?: ReplacementLog | undefined;
+  /** Changes the WAL before the commit, in a way that suits the old database too. */
+  readonly prepareWal?: () => Promise<void>;
+}
+
+/** Decides whether the rebuilt database replaces the old one. */
+export type Accepts = (report: RepairReport) => boolean;
+
+/** The data belongs to a cluster of several members. */
+export class ClusterMemberError extends Error {
+  constructor() {
+    super(
+      "this member belongs to a cluster, and a repair from its own rows could make it diverge: pass --config-file, so that it " +
+        "gets a database from a peer or the backup. If no member has better data, start this one with --force-new-cluster first",
+    );
+  }
+}
+
+const logStart = { index: 0 as RaftIndex, term: 0 as Term };
+
+/**
+ * Rebuilds the database of a single member from its intact rows and its WAL.
+ * @throws ClusterMemberError, or BackendCorruptError if too much is lost. Nothing has changed then.
+ */
+export async function repairMember(site: RepairSite, accepts: Accepts): Promise<RepairReport> {
+  const rebuilt = await site.stage(async (staging) => {
+    const { old, salvage, log } = await selectSource(site);
+    try {
+      const target = await staging.createBackend();
+      const origin = {
+        source: salvage ? "database" : "wal",
+        revisionBefore: old?.position.revision,
+      } as const;
+      return await replayInto(target, site, { log, salvage, origin }).finally(() => target.close());
+    } finally {
+      old?.close();
+    }
+  });
+  return installIfAccepted(site, rebuilt, accepts);
+}
+
+async function installIfAccepted(
+  site: RepairSite,
+  rebuilt: Rebuilt,
+  accepts: Accepts,
+): Promise<RepairReport> {
+  const { report } = rebuilt;
+  if (!accepts(report)) return report;
+
+  await rebuilt.prepareWal?.();
+  return { ...report, quarantine: await site.install(rebuilt) };
+}
+
+/**
+ * Selects the WAL alone if it has every entry of the old database, and otherwise that database and the
+ * entries after it.
+ */
+async function selectSource({ files, openOld }: RepairSite) {
+  const whole = await salvageWal(files, logStart);
+  const old = await openOld().catch((error: Error) => {
+    if (whole.entries.length === 0 || !(error instanceof BackendCorruptError)) throw error;
+    return undefined;
+  });
+
+  const applied = old && appliedPosition(old.position);
+  const isSufficient = !applied?.index || whole.entries[applied.index - 1]?.term === applied.term;
+  if (isSufficient) return { old, log: whole };
+
+  return { old, salvage: old, log: await salvageWal(files, applied) };
+}
+
+interface Replayed {
+  readonly log: SalvagedLog;
+  readonly salvage?: OldDatabase | undefined;
+  readonly origin: Pick<RepairReport, "source" | "base" | "revisionBefore">;
+}
+
+/** Applies a single member's log, all of which counts as committed. */
+async function replayInto(
+  target: Backend,
+  { files, rejected }: RepairSite,
+  { log, salvage, origin }: Replayed,
+): Promise<Rebuilt> {
+  const index = (log.last.index + 1) as RaftIndex;
+  const term = termOf(log);
+  const { entries } = log;
+  const losses = await rebuildStore(target, { salvage, entries, walFiles: files, rejected, index, term });
+
+  const confState = storedConfState(target);
+  if (confState === undefined)
+    throw new Error(
+      "neither the database nor the WAL has the cluster's membership: restore a snapshot or a backup",
+    );
+
+  const metadata = log.metadata ?? deriveMetadata(target);
+  if (metadata === undefined || hasOtherMembers(decodeLogMetadata(metadata).nodeId, confState, [], 0))
+    throw new ClusterMemberError();
+
+  // Only the member's own database could have shown that the WAL has lost its end.
+  const mayLackWrites = !log.isComplete || origin.source === "base";
+  let bump: RevisionBump | undefined;
+  const onBump = async (made: RevisionBump) => {
+    bump = made;
+  };
+  if (mayLackWrites) await bumpRevision(target, term, { onBump }, log.last.index);
+
+  const report = {
+    ...losses,
+    ...origin,
+    revision: target.position.revision,
+    recoveredIndex: log.last.index,
+    walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
+    quarantine: undefined,
+  };
+  return { report, bump, replacement: replacementOf(target, log, metadata) };
+}
+
+export interface RebaseOptions {
+  readonly wal: WalSurvey;
+  /** In order of preference. */
+  readonly sources: readonly BaseSource[];
+  /** A base that ends before this index is of no use. */
+  readonly indexMin: number;
+  /** Returns why the result must not replace the old database, or undefined if it may. */
+  readonly objectionTo: (report: RepairReport, old: BackendPosition | undefined) => string | undefined;
+  readonly isDryRun?: boolean;
+}
+
+/** Why no base has replaced the database. */
+export interface RebaseFailure {
+  /** "unfit" if there are sources, and it is certain that the WAL continues none. */
+  readonly kind: "unfit" | "blocked";
+  readonly reason: string;
+  /** Whether the attempt has copied data. */
+  readonly hasCopied: boolean;
+}
+
+/** Any WAL that starts at the first entry continues an empty database. */
+export const emptyBase: BaseSource = {
+  name: "an empty one",
+  async fetch({ indexMin }, staging) {
+    if (indexMin > 0) throw new UnfitBaseError("the WAL does not start at the first entry");
+
+    const backend = await staging.createBackend();
+    await backend.sync();
+    return backend;
+  },
+};
+
+/**
+ * Replaces the database with the first base that the WAL continues to its end. If there is none, it takes one
+ * that the WAL continues up to the latest gap, and so on.
+ * @throws if the installation fails.
+ */
+export async function rebaseMember(
+  site: RepairSite,
+  options: RebaseOptions,
+): Promise<RepairReport | RebaseFailure> {
+  const { wal, sources, objectionTo } = options;
+  const old = await positionOfOld(site);
+  const floors = wal.baseIndexes.map((index) => Math.max(index, options.indexMin));
+  const errors = new Map<string, unknown>();
+  let hasCopied = false;
+
+  const attempt = async (source: BaseSource, indexMin: number) => {
+    const rebuilt = await site.stage((staging) => {
+      const observed = whenUsed(staging, () => (hasCopied = true));
+      return continueBase(site, source, { files: site.files, wal, indexMin }, observed, old);
+    });
+
+    const objection = objectionTo(rebuilt.report, old);
+    if (objection !== undefined) throw new UnfitBaseError(objection);
+    return rebuilt;
+  };
+
+  for (const indexMin of new Set(floors)) {
+    for (const source of sources) {
+      const rebuilt = await attempt(source, indexMin).catch((error) => void errors.set(source.name, error));
+      if (rebuilt !== undefined) return installIfAccepted(site, rebuilt, () => !options.isDryRun);
+    }
+  }
+
+  const isUnfit = errors.size > 0 && [...errors.values()].every((error) => error instanceof UnfitBaseError);
+  const reasons = [...errors].map(([name, error]) => `${name}: ${messageOf(error)}`);
+  return {
+    kind: isUnfit ? "unfit" : "blocked",
+    reason: reasons.join("; ") || "there is no backup",
+    hasCopied,
+  };
+}
+
+function whenUsed(staging: Staging, onUse: () => void): Staging {
+  return {
+    createBackend: () => staging.createBackend().finally(onUse),
+    createPath: () => staging.createPath().finally(onUse),
+  };
+}
+
+async function positionOfOld({ openOld }: RepairSite): Promise<BackendPosition | undefined> {
+  const old = await openOld().catch((error: unknown) => {
+    if (error instanceof BackendCorruptError) return undefined;
+    throw error;
+  });
+  old?.close();
+  return old?.position;
+}
+
+/** @throws UnfitBaseError, or the error of the source. */
+async function continueBase(
+  site: RepairSite,
+  source: BaseSource,
+  wanted: WantedBase,
+  staging: Staging,
+  old: BackendPosition | undefined,
+): Promise<Rebuilt> {
+  const base = await source.fetch(wanted, staging);
+  try {
+    const { appliedIndex } = base.position;
+    const log = await salvageWal(site.files, appliedPosition(base.position));
+    const followsGap = log.entries.length === 0 && log.endIndex > appliedIndex && !log.isSuperseded;
+    if (followsGap) throw new UnfitBaseError(`it ends at entry ${appliedIndex}, and the WAL lacks the next`);
+
+    const { memberId } = wanted.wal;
+    const confState = storedConfState(base) ?? emptyConfState;
+    const { voters, learners } = membersAfter(confState, log.entries);
+    const hasPeers = hasOtherMembers(memberId, confState, log.entries, log.hardState?.commit ?? 0);
+    if (hasPeers && !voters.has(memberId) && !learners.has(memberId))
+      throw new UnfitBaseError("its cluster does not have the member ID of the WAL, or that is unreadable");
+
+    const origin = { source: "base", base: source.name, revisionBefore: old?.revision } as const;
+    return hasPeers
+      ? keepLog(base, site, { log, origin }, old)
+      : await replayInto(base, site, { log, origin });
+  } finally {
+    await base.close();
+  }
+}
+
+/**
+ * A member of a cluster keeps its term, its vote and its log, and Raft decides what it applies. Only its
+ * database could have shown that the WAL has lost its end, so it starts as a member that has.
+ */
+function keepLog(
+  base: Backend,
+  site: RepairSite,
+  { log, origin }: Replayed,
+  old: BackendPosition | undefined,
+): Rebuilt {
+  const { revision, appliedIndex } = base.position;
+  const recovering = recoveringAfter(log, old && appliedPosition(old));
+
+  // The record of the rejections stays with the old database.
+  const rejected = new Set(site.rejected);
+  const entries = log.entries.map((entry) =>
+    rejected.has(entry.index) ? { ...entry, data: noBytes } : entry,
+  );
+  const replacement = replacementOf(base, { ...log, entries }, log.metadata!, recovering);
+
+  const prepareWal = async () => {
+    const canStay = log.isComplete && rejected.size === 0;
+    const isMarked = canStay && (await saveHardState(site, appliedIndex, replacement));
+    if (!isMarked) await replaceWal(site.files, replacement);
+  };
+
+  const report = {
+    ...noLosses,
+    ...origin,
+    hasPeers: true,
+    revision,
+    recoveredRevision: revision,
+    recoveredIndex: log.last.index,
+    walLoss: recovering.lostEnd && describeLoss(log, site.files.dir),
+    quarantine: undefined,
+  } as const;
+  return { report, prepareWal };
+}
+
+/** Resolves with false if the WAL is corrupt, although not where it continues the base. */
+async function saveHardState(
+  site: RepairSite,
+  from: RaftIndex,
+  { hardState }: ReplacementLog,
+): Promise<boolean> {
+  const opened = await site.openWal(from).catch((error: unknown) => {
+    if (error instanceof WalCorruptError || isUnreadable(error)) return undefined;
+    throw error;
+  });
+  if (opened === undefined) return false;
+
+  const { wal } = opened;
+  await saveToWal(wal, { entries: [], hardState, mustSync: true }).finally(() => wal.close());
+  return true;
+}

@@ -1,0 +1,149 @@
+/** A single member whose WAL does not start at the first entry applies it after a recovery point. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import type { EtcdOptions } from "../../../src/embed/index.ts";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-base-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const slow = { timeout: 120_000 };
+
+/** The WAL of a restored member starts after the key "a". The backup also has "b". */
+async function restored(): Promise<MemberWithBackup> {
+  const site = new MemberWithBackup(root);
+  await site.write(["a"]);
+  rmSync(site.dataDir, { recursive: true });
+  await site.write(["b"]);
+  return site;
+}
+
+/** Resolves with the revision. */
+async function writeOffline(site: MemberWithBackup, key: string): Promise<number> {
+  const remount = site.unmountBackup();
+  const etcd = await site.start();
+  try {
+    return await etcd.client.kv.put(key, `value of ${key}`);
+  } finally {
+    await etcd.close();
+    remount();
+  }
+}
+
+async function keysAfterStart(site: MemberWithBackup, options?: EtcdOptions): Promise<string[]> {
+  await using etcd = await site.start(options);
+  return await keysOf(etcd);
+}
+
+const filesIn = (dir: string): string[] =>
+  readdirSync(dir, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => join(parentPath, name));
+
+function flipByte(path: string, position: number): void {
+  const bytes = readFileSync(path);
+  bytes[position]! ^= 1;
+  writeFileSync(path, bytes);
+}
+
+describe("a member with `recovery: automatic`", () => {
+  it("keeps the writes that only its WAL has, and repeats no revision", slow, async () => {
+    const site = await restored();
+    const revision = await writeOffline(site, "c");
+    site.zeroDatabaseHeader();
+
+    await using etcd = await site.start();
+    assert.deepEqual(await keysOf(etcd), ["a", "b", "c"]);
+    assert.ok((await etcd.client.kv.put("d", "")) > revision + jumpRevisions / 2);
+    assert.deepEqual(site.quarantined, []);
+  });
+
+  it("starts from an earlier point if the last file of the backup is corrupt", slow, async () => {
+    const site = await restored();
+    const known = new Set(filesIn(site.backupTo));
+    await site.write(["c"]);
+    await writeOffline(site, "d");
+
+    const logFiles = filesIn(site.backupTo).filter((path) => !known.has(path) && path.includes("log"));
+    assert.ok(logFiles.length > 0);
+    for (const path of logFiles) flipByte(path, readFileSync(path).length >> 1);
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c", "d"]);
+  });
+
+  it("does not mix its WAL with what the backup has from before a rollback", slow, async () => {
+    const site = await restored();
+    const rollBack = site.saveImage();
+    await site.write(["other"]);
+    rollBack();
+    await writeOffline(site, "own");
+
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "own"]);
+  });
+
+  it("keeps the entries of a WAL whose first frame is corrupt", slow, async () => {
+    const site = await restored();
+    await writeOffline(site, "c");
+    const [segment] = filesIn(join(site.dataDir, "member", "wal")).filter((path) => path.endsWith(".wal"));
+    flipByte(segment!, 100);
+
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
+  });
+
+  it("changes nothing while the backup is unreachable", slow, async () => {
+    const site = await restored();
+    await writeOffline(site, "c");
+    site.zeroDatabaseHeader();
+
+    const remount = site.unmountBackup();
+    await assert.rejects(site.start(), /store\.db/);
+    remount();
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
+  });
+
+  it("takes the writes that only its backup has", slow, async () => {
+    const site = await restored();
+    const rollBack = site.saveImage();
+    await site.write(["c"]);
+    rollBack();
+
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
+  });
+
+  it("repairs itself without a backup", slow, async () => {
+    const site = new MemberWithBackup(root);
+    const withoutBackup = { backupTo: "" };
+    {
+      await using etcd = await site.start(withoutBackup);
+      await etcd.client.kv.put("a", "");
+    }
+
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site, withoutBackup), ["a"]);
+  });
+});
+
+describe("`utl repair --config-file`", () => {
+  it("does the same for a member that may not heal itself", slow, async () => {
+    const site = await restored();
+    await writeOffline(site, "c");
+    site.zeroDatabaseHeader();
+    const manual = { recovery: "manual" } as const;
+    await assert.rejects(site.start(manual), /store\.db/);
+
+    const file = join(site.dir, "etclite.yml");
+    writeFileSync(file, JSON.stringify({ "data-dir": site.dataDir, "backup-to": site.backupTo, ...manual }));
+    const before = readFileSync(site.database);
+    await utl("repair", "--config-file", file, "--dry-run");
+    assert.deepEqual(readFileSync(site.database), before);
+
+    assert.match(await utl("repair", "--config-file", file), /the backup/);
+    assert.deepEqual(await keysAfterStart(site, manual), ["a", "b", "c"]);
+  });
+});
