@@ -6,7 +6,7 @@ import type { BackupCheck } from "../../src/replication/raft/start/bootstrap.ts"
 import type { HealingOptions } from "./healing.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
-export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "patchHost">> {
+export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "size" | "patchHost">> {
   readonly name: string;
   /** Matches the expected failure message. */
   readonly found: RegExp;
@@ -14,39 +14,64 @@ export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "
   readonly firstSeed: number;
 }
 
+const lostWrite = /durable: /;
+const noBase = { kind: "unfit", reason: "no base was tried", hasCopied: false } as const;
+
+/** The first three are rules of 0.2.0. */
 export const healingBugs: readonly HealingBug[] = [
   {
-    name: "a backup that lacks served writes replaces corrupt data",
+    name: "a restore ignores the WAL",
     recovery: "automatic",
-    found: /durable: .* has lost write/,
-    firstSeed: 53,
+    size: 1,
+    found: lostWrite,
+    firstSeed: 3,
     patchHost(host) {
-      const replace = host.replace.bind(host);
-      host.replace = () => replace(0);
+      host.rebase = async () => noBase;
     },
+  },
+  {
+    name: "members without a database wait for a quorum that needs them",
+    recovery: "automatic",
+    size: 3,
+    found: /liveness/,
+    firstSeed: 2,
+    patchHost(host) {
+      host.rebase = async () => noBase;
+    },
+  },
+  {
+    name: "a known loss does not raise the revision",
+    recovery: "automatic",
+    size: 2,
+    found: /unique revisions/,
+    firstSeed: 41,
+    patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
     name: "a repair that loses the last writes is tried before the backup",
     recovery: "automatic",
-    found: /durable: .* has lost write/,
-    firstSeed: 14,
+    size: 1,
+    found: lostWrite,
+    firstSeed: 21,
     patchHost(host) {
       const repair = host.repair.bind(host);
-      host.repair = () => repair(true);
+      host.repair = (step) => repair({ ...step, mayLoseLastWrites: true });
     },
   },
   {
     name: "stale data is kept without a revision bump",
     recovery: "off",
+    size: 1,
     found: /unique revisions/,
-    firstSeed: 2,
+    firstSeed: 6,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
     name: "a member forgets that it has started without a comparison",
     recovery: "default",
+    size: 1,
     found: /unique revisions/,
-    firstSeed: 35,
+    firstSeed: 332,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {

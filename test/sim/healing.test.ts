@@ -1,4 +1,4 @@
-/** The simulation of a single member with a backup must detect each bug in healing-bugs.ts. */
+/** The simulation of healing must detect each bug in healing-bugs.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HealingSimulation } from "./healing.ts";
@@ -9,10 +9,10 @@ const limitMs = 300_000;
 const seedsMax = 100;
 
 describe("the simulation of healing detects that", () => {
-  for (const { name, recovery, patchHost, found, firstSeed } of healingBugs) {
+  for (const { name, recovery, size, patchHost, found, firstSeed } of healingBugs) {
     it(name, { timeout: limitMs }, async () => {
       for (let seed = firstSeed; seed < firstSeed + seedsMax; seed++) {
-        const buggy = new HealingSimulation({ seed, recovery, patchHost });
+        const buggy = new HealingSimulation({ seed, recovery, size, patchHost });
         const failure = await buggy.run().then(
           () => undefined,
           (error: Error) => error.message,
@@ -21,7 +21,7 @@ describe("the simulation of healing detects that", () => {
 
         assert.match(failure, found);
         // Only the bug may cause the failure.
-        return new HealingSimulation({ seed, recovery }).run();
+        return new HealingSimulation({ seed, recovery, size }).run();
       }
       assert.fail(`not detected in ${seedsMax} seeds from ${firstSeed}`);
     });

@@ -1,202 +1,338 @@
 /**
- * A single member with a backup, whose data becomes corrupt, is rolled back or is lost, while the backup
- * target comes and goes. Such a member may lose writes, so the checkers of `Simulation` do not apply. This
- * one tracks what each fault may cost, and checks that no more is lost and that no revision in the backup
- * repeats.
+ * One, two or three members, mostly with a backup, whose databases, rows, WAL frames and backup files become
+ * unreadable. Such a cluster may lose writes, so the checkers of `Simulation` do not apply. check/loss-check.ts
+ * derives from the faults what it must keep, and when it may need an operator.
  */
+import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
-import { LostDataError } from "../../src/lib/lost-data-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
-import { isLostData } from "../../src/recovery/failure.ts";
+import { failedWith } from "../../src/recovery/failure.ts";
 import type { MemberHooks } from "../../src/recovery/host.ts";
+import type { WithSources } from "../../src/recovery/repair-data.ts";
+import { type BaseSource, UnfitBaseError } from "../../src/replication/raft/base/base-source.ts";
 import { isFarAbove } from "../../src/replication/raft/revision-bump.ts";
-import { inSync, newGeneration } from "../../src/server/datadir/history-state.ts";
+import { inSync } from "../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
+import type { Wal } from "../../src/storage/wal/wal.ts";
 import { bytesOf, textOf } from "../framework/test-client.ts";
+import { LossCheck } from "./check/loss-check.ts";
+import { type Base, Marks } from "./check/readable.ts";
 import { Violation } from "./check/violation.ts";
+import { HealingOperator } from "./healing-operator.ts";
 import { Runner } from "./runner.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";
-import type { DurableStore } from "./world/durable-store.ts";
-import { backedUpKey, SimBackup } from "./world/sim-backup.ts";
+import { SimBackup } from "./world/sim-backup.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
 export interface HealingOptions {
   readonly seed: number;
-  /** By default it depends on the seed. */
+  /** By default, this and `recovery` depend on the seed. Two members have a witness. */
+  readonly size?: 1 | 2 | 3;
   readonly recovery?: Config["recovery"];
   /** Injects a bug into the steps of the recovery loop. */
   readonly patchHost?: ((host: SimRecoveryHost) => void) | undefined;
   readonly log?: (line: string) => void;
 }
 
-const faultKinds = [
+const commonFaults = [
   "power loss",
+  "long outage",
   "terminate",
   "target outage",
   "slow uploads",
-  "disk image",
-  "rollback",
-  "lost disk",
+  "corrupt backup",
+  "damage",
+  "damage",
+  "damage",
   "corrupt row",
-  "corrupt database",
-  "corrupt WAL",
 ] as const;
-type FaultKind = (typeof faultKinds)[number];
+const singleFaults = [...commonFaults, "disk image", "rollback"] as const;
+type FaultKind = (typeof singleFaults)[number];
 
-const faultyMs = 150_000;
-const faultEveryMs = 5_000;
+/** What a power failure does to a member. */
+const damages = [
+  "none",
+  "none",
+  "database",
+  "database",
+  "database",
+  "frame",
+  "frame",
+  "row",
+  "both",
+  "lost disk",
+] as const;
+
+const faultyMs = { single: 50_000, cluster: 30_000 };
+const faultEveryMs = 4_000;
 /** The delay between attempts to heal grows with each. */
-const calmMsMax = 1_500_000;
-/** How long a member waits before an operator acts. */
-const operatorMs = 15_000;
+const calmMsMax = 600_000;
+/** An operator waits this long after a member has started. */
+const startMs = 10_000;
+/** How long the cluster is out of service before an operator acts. */
+const operatorMs = { single: 15_000, cluster: 45_000 };
+/** The log messages that start a step which a crash may interrupt. */
+const steps = /tries to repair|checking the database for a member|^repaired the database/;
 
 export class HealingSimulation {
   readonly cluster: SimCluster;
-  readonly #seed: number;
-  readonly #log: HealingOptions["log"];
+  readonly check: LossCheck;
+  readonly #options: HealingOptions;
   readonly #random: Prng;
-  readonly #member: SimMember;
-  readonly #backup: SimBackup;
+  readonly #kind: "single" | "cluster";
+  readonly #backup: SimBackup | undefined;
   readonly #client: ClusterClient;
   readonly #runner: Runner;
-  /** The values are increasing numbers. The member must serve this one, or a later one. */
-  #floor = 0;
-  #lastValue = 0;
-  /** `#floor` when the disk image was taken. */
-  #imageFloor = 0;
-  /** Changes whenever a fault lowers `#floor`, so that responses from before it are ignored. */
-  #epoch = 0;
-  /** When a call last succeeded, or an operator last acted. */
+  readonly #marks = new Marks();
+  readonly #operator: HealingOperator;
+  /** The entries that each member has saved, by index. */
+  readonly #logs = new Map<SimMember, Map<number, Entry>>();
+  /** The writes that had to be served when the disk image was taken. */
+  #inImage: ReadonlySet<string> | undefined;
+  #lastKey = 0;
+  /** When a read last succeeded, or an operator last acted. */
   #progressMs = 0;
+  #servedMs = 0;
   /** Until then, the target responds but falls behind. */
   #nextUploadMs = 0;
+  /** Until then, a fault keeps a member down. */
+  #downUntilMs = 0;
   #isCalm = false;
   #isComparing = false;
 
-  constructor({ seed, recovery, patchHost, log }: HealingOptions) {
-    this.#seed = seed;
-    this.#log = log;
-    this.#random = new Prng(seed, 30);
+  constructor(options: HealingOptions) {
+    const { seed, log } = options;
+    const random = new Prng(seed, 30);
+    const size = options.size ?? random.pick([1, 1, 2, 3] as const);
+    this.#options = options;
+    this.#random = random;
+    this.#kind = size === 1 ? "single" : "cluster";
+
     this.cluster = new SimCluster({
       seed,
-      size: 1,
+      size,
       isAuto: true,
+      hasWitness: size === 2,
+      settings: { snapshotCount: random.pick([10, 100]), retainedBytesMax: random.pick([0, 1_000_000]) },
       ...(log && { log }),
       hooks: {
-        ...(patchHost && { patchHost }),
-        onFatal: (member, error) => {
-          const isInjected = member.hasUnusableData && isLostData(error);
-          if (!isInjected) this.#runner.fail(new Violation("alive", `${error.stack}`));
+        patchHost: (host, member) => this.#patchHost(host, member),
+        wrapWal: (wal, member) => this.#observe(wal, member),
+        onFatal: (_, error) => {
+          if (failedWith(error, false).kind === "other")
+            this.#runner.fail(new Violation("alive", `${error.stack}`));
         },
         onExit: (member) => this.cluster.events.after(500, () => member.start()),
       },
     });
     this.#runner = new Runner(this.cluster.events, calmMsMax);
     this.#client = new ClusterClient(this.cluster);
-    this.#backup = new SimBackup(this.#random);
-    this.#member = this.cluster.members[0]!;
-    this.#member.backup = this.#backup;
-    this.cluster.onMessage = (member, message) => {
-      // An offline device must boot, so it then takes the repair, although the backup may have more.
-      const isOffline = message === "failed to repair or restore the data" && !this.#backup.isReachable;
-      if (isOffline && member.repairOutcome === "loses last writes") this.#mayLoseAfter(0);
+
+    const { cluster } = this;
+    const backup = random.chance(0.8) ? new SimBackup(random) : undefined;
+    const settings = ["automatic", "automatic", "automatic", "default", "manual", "off"] as const;
+    const recovery = options.recovery ?? random.pick(size === 1 ? settings : settings.slice(2, -1));
+    for (const member of cluster.members) Object.assign(member, { backup, recovery });
+    this.#backup = backup;
+
+    this.check = new LossCheck(cluster.members, backup, this.#marks);
+    this.#operator = new HealingOperator({
+      cluster,
+      backup,
+      check: this.check,
+      random,
+      log: (text) => this.#log(text),
+    });
+    cluster.onMessage = (member, message, fields) => {
+      this.#operator.read(fields);
+      if (message === "forcing restart member") member.forcesNewCluster = false;
+      if (steps.test(message) && random.chance(0.2)) this.#interrupt();
     };
-    this.#member.recovery =
-      recovery ?? this.#random.pick(["automatic", "automatic", "default", "manual", "off"] as const);
   }
 
   /** Rejects with the first violation. */
   async run(): Promise<void> {
     const { events } = this.cluster;
+    const endMs = faultyMs[this.#kind];
+    const faults = this.#kind === "single" ? singleFaults : commonFaults;
     try {
-      this.#member.start();
+      this.cluster.startAll();
       void this.#runClient();
       this.#every(500, () => this.#upload());
-      this.#every(1_000, () => this.#operate());
-      this.#every(faultEveryMs, () => this.#isCalm || this.#inject(this.#random.pick(faultKinds)));
-      await this.#runner.runUntil(faultyMs);
+      this.#every(2_000, () => this.#operate());
+      await this.#runner.runUntil(3_000);
+
+      this.#every(faultEveryMs, () => this.#isCalm || this.#inject(this.#random.pick(faults)));
+      await this.#runner.runUntil(endMs);
 
       this.#isCalm = true;
-      this.#backup.isReachable = true;
-      if (this.#member.repairOutcome === "blocked") this.#member.repairOutcome = "complete";
-      while (!this.#isHealed)
-        await this.#runner.wait(faultyMs, "the member to serve, in sync with its backup");
+      this.#nextUploadMs = 0;
+      if (this.#backup) this.#backup.isReachable = true;
+      this.cluster.startAll();
+      while (!this.#isHealed || this.#servedMs <= endMs)
+        await this.#runner.wait(endMs, "the cluster to serve, intact and in sync with its backup");
     } catch (error) {
-      const at = `seed ${this.#seed}, at ${events.nowMs.toFixed(0)} ms`;
-      const replay = `npm run suite -- sim --healing --seed ${this.#seed} --seeds 1`;
+      const { seed } = this.#options;
+      const replay = `npm run suite -- sim --healing --seed ${seed} --seeds 1`;
+      const at = `seed ${seed}, at ${events.nowMs.toFixed(0)} ms`;
       throw new Error(`${at}: ${(error as Error).message}\n  replay: ${replay}`, { cause: error });
     }
   }
 
   get #isHealed(): boolean {
-    const { server, hasUnusableData, history } = this.#member;
-    const hasServed = this.#progressMs > faultyMs && server?.isLeader === true;
-    return hasServed && !hasUnusableData && history.kind === "in sync" && this.#backedUpValue >= this.#floor;
+    const { leader, members } = this.cluster;
+    const isIntact = (member: SimMember) =>
+      member.isUp && !member.hasUnusableData && !member.node!.isRecovering;
+    if (leader === undefined || !members.every(isIntact)) return false;
+
+    const backup = this.#backup;
+    const hasNothingToUpload = backup === undefined || this.check.required.size === 0;
+    return hasNothingToUpload || (leader.history.kind === "in sync" && backup.isPartOf(leader));
   }
 
-  get #backedUpValue(): number {
-    const { value } = this.#backup;
-    return value === undefined ? 0 : Number(textOf(value));
+  #log(text: string): void {
+    this.#options.log?.(`${this.cluster.events.nowMs.toFixed(1)} ${text}`);
   }
 
+  /** An asynchronous `action` may await only promises that need no simulated time. */
   #every(meanMs: number, action: () => unknown): void {
     this.cluster.events.after(this.#random.float() * 2 * meanMs, () => {
-      this.#runner.check(action);
+      this.#guard(action);
       this.#every(meanMs, action);
     });
   }
 
-  /** Reads and writes one key. It pauses at times, because an idle member recovers differently. */
+  #guard(action: () => unknown): void {
+    void (async () => action())().catch((error: unknown) => this.#runner.fail(error));
+  }
+
+  #observe(wal: Wal, member: SimMember): Wal {
+    const log = this.#logs.get(member) ?? new Map<number, Entry>();
+    this.#logs.set(member, log);
+
+    const save = wal.save.bind(wal);
+    wal.save = (batch, done) => {
+      for (const entry of batch.entries) log.set(entry.index, entry);
+      save(batch, done);
+    };
+    return wal;
+  }
+
+  /** Tells the check which copies a member could not reach, before it acts on that. */
+  #patchHost(host: SimRecoveryHost, member: SimMember): void {
+    const unreachable = new Set<Base["owner"]>();
+    const ownerOf = ({ name }: BaseSource) =>
+      this.cluster.members.find((peer) => name.endsWith(peer.name)) ?? this.#backup;
+    const isReachable = (owner: Base["owner"]) =>
+      owner instanceof SimBackup ? owner.isReachable : owner?.isUp;
+
+    const observed = (source: BaseSource): BaseSource => ({
+      name: source.name,
+      async fetch(wanted, staging) {
+        const owner = ownerOf(source);
+        const wasReachable = isReachable(owner);
+        return source.fetch(wanted, staging).catch((error: unknown) => {
+          const isDown = !wasReachable || !isReachable(owner);
+          if (isDown && !(error instanceof UnfitBaseError)) unreachable.add(owner);
+          throw error;
+        });
+      },
+    });
+
+    const [sourcesOf, withSite] = [host.sourcesOf.bind(host), host.withSite.bind(host)];
+    host.sourcesOf = (...args): WithSources => {
+      unreachable.clear();
+      return (wal, use) => sourcesOf(...args)(wal, (sources) => use(sources.map(observed)));
+    };
+    host.withSite = (work) =>
+      withSite((site) =>
+        work({
+          ...site,
+          stage: async (build) => {
+            const result = await site.stage(build);
+            if (unreachable.size > 0) await this.check.excuseCopies(unreachable, "unreachable copy");
+            return result;
+          },
+        }),
+      );
+
+    const askBackup = host.askBackup.bind(host);
+    host.askBackup = async (...args) => {
+      if (!this.#backup!.isReachable)
+        await this.check.excuseCopies(new Set([this.#backup]), "unreachable copy");
+      return askBackup(...args);
+    };
+
+    this.#operator.attach(host, member);
+    this.#options.patchHost?.(host);
+  }
+
+  /** Writes and reads. It pauses at times, because an idle member recovers differently. */
   async #runClient(): Promise<void> {
-    const [random, { events }] = [this.#random, this.cluster];
+    const [random, { events, members }] = [this.#random, this.cluster];
     for (;;) {
-      const pauseMs = random.chance(0.03) ? random.below(30_000) : random.below(500);
+      const pauseMs = random.chance(0.01) ? random.below(20_000) : random.below(300);
       await new Promise<void>((resolve) => events.after(this.#isCalm ? 500 : pauseMs, resolve));
 
-      const writes = !this.#isCalm && random.chance(0.5);
-      await (writes ? this.#put() : this.#get()).catch(() => {});
+      const member = random.pick(members);
+      const call = random.chance(this.#isCalm ? 0.3 : 0.7) ? this.#put(member) : this.#get(member);
+      await call.catch((error: unknown) => error instanceof Violation && this.#runner.fail(error));
     }
   }
 
-  async #put(): Promise<void> {
-    const [epoch, value] = [this.#epoch, ++this.#lastValue];
-    await this.#client.send(this.#member, "put", { key: bytesOf(backedUpKey), value: bytesOf(`${value}`) });
-    if (epoch === this.#epoch) this.#floor = value;
+  /** Some writes need an old value, so that a corrupt row blocks their replay. */
+  async #put(member: SimMember): Promise<void> {
+    const [random, { check }] = [this.#random, this];
+    const { epoch } = check;
+    const ignoreValue = this.#lastKey > 0 && random.chance(0.1);
+    const key = `k${ignoreValue ? 1 + random.below(Math.min(3, this.#lastKey)) : ++this.#lastKey}`;
+    const value = bytesOf(ignoreValue ? "" : key.padEnd(1_000, "."));
+
+    const { header } = await this.#client.send(member, "put", { key: bytesOf(key), value, ignoreValue });
+    if (epoch === check.epoch) check.acknowledged(ignoreValue ? undefined : key, Number(header!.revision));
   }
 
-  async #get(): Promise<void> {
+  async #get(member: SimMember): Promise<void> {
     // A cache could hide a corrupt row forever.
-    if (this.#member.hasUnusableData) this.#member.server?.store.dropCaches();
+    if (member.hasUnusableData) member.server?.store.dropCaches();
 
-    const [epoch, floor] = [this.#epoch, this.#floor];
-    const { kvs } = await this.#client.send(this.#member, "range", { key: bytesOf(backedUpKey) });
-    this.#progressMs = this.cluster.events.nowMs;
+    const { check } = this;
+    const { epoch, required } = check;
+    const range = { key: bytesOf("k"), rangeEnd: bytesOf("l"), keysOnly: !member.hasUnusableData };
+    const { kvs } = await this.#client.send(member, "range", range);
+    if (epoch !== check.epoch) return;
 
-    const value = kvs[0] === undefined ? 0 : Number(textOf(kvs[0].value));
-    if (epoch === this.#epoch && value < floor)
-      this.#runner.fail(
-        new Violation("durable", `the member serves write ${value}, and has lost write ${floor}`),
-      );
+    check.served(new Set(kvs.map(({ key }) => textOf(key))), required);
+    this.#servedMs = this.cluster.events.nowMs;
+    if (!this.#isHealed) return;
+
+    this.#progressMs = this.#servedMs;
+    this.#operator.forget();
+    this.#operator.hasSeenRollback = false;
+    check.hasLostWrites = false;
   }
 
   /** The steps of the backup writer, and of recovery/backup-history.ts. */
   #upload(): void {
-    const [member, backup] = [this.#member, this.#backup];
-    const { server } = member;
-    if (server === undefined || !backup.isReachable || this.#isComparing) return;
+    const [member, backup] = [this.cluster.leader, this.#backup];
+    if (backup === undefined) return;
+
+    for (const { server } of this.cluster.members)
+      server?.log.retain(backup.position.index as Entry["index"]);
+    if (member === undefined || !backup.isReachable || this.#isComparing) return;
 
     // The model uploads from the backend, so that must have all entries.
+    const server = member.server!;
     const { appliedTerm, revision } = server.store.position;
-    const isLeaderReady = server.isLeader && appliedTerm === server.log.term;
-    if (!isLeaderReady || member.stores!.current.position.revision !== revision) return;
+    if (appliedTerm !== server.log.term || member.stores!.current.position.revision !== revision) return;
 
     const { history } = member;
     if (history.kind === "forked" && isFarAbove(revision, history.backupRevision)) member.history = inSync;
     if (member.history.kind !== "in sync") {
       this.#isComparing = true;
-      void this.#compareBeforeUpload(member.loopHooks!).catch(() => {});
+      void this.#compareBeforeUpload(member, member.loopHooks!).catch(() => {});
       return;
     }
 
@@ -206,18 +342,20 @@ export class HealingSimulation {
         "unique revisions",
         `revision ${revision} is not above the backup's ${backup.revision}`,
       );
-    if (this.cluster.events.nowMs >= this.#nextUploadMs) backup.upload(member);
+    if (this.cluster.events.nowMs < this.#nextUploadMs) return;
+
+    backup.upload(member, (index) => this.#logs.get(member)!.get(index));
+    for (const follower of this.cluster.members.filter(({ isUp }) => isUp))
+      follower.backupPosition = member.backupPosition;
   }
 
-  async #compareBeforeUpload(hooks: MemberHooks): Promise<void> {
-    const member = this.#member;
+  async #compareBeforeUpload(member: SimMember, hooks: MemberHooks): Promise<void> {
+    const backup = this.#backup!;
     const { history, server, incarnation } = member;
     const { appliedIndex: index, revision } = server!.store.position;
+    const isSoleVoter = server!.cluster.voters().length === 1;
 
-    const comparison = await this.#backup.compare(
-      { clusterId: server!.cluster.id, index, revision },
-      history,
-    );
+    const comparison = await backup.compare({ clusterId: server!.cluster.id, index, revision }, history);
     // Only the loop's verdict is awaited from here on, which a crash can prevent.
     this.#isComparing = false;
     const generation = await hooks.beforeUpload({
@@ -225,159 +363,151 @@ export class HealingSimulation {
       comparison,
       revision,
       leaseRevisions: 0,
-      isSoleVoter: true,
+      isSoleVoter,
     });
     if (member.incarnation !== incarnation) return;
 
-    if (generation !== undefined) this.#backup.startGeneration(generation.id);
+    if (generation !== undefined) backup.startGeneration(generation.id);
     member.history = inSync;
-    this.#runner.check(() => this.#upload());
+    this.#guard(() => this.#upload());
   }
 
-  /**
-   * Takes a way out that the member's log offers. A member that may heal itself gets no help with corruption.
-   */
-  #operate(): void {
-    const [member, backup, { nowMs }] = [this.#member, this.#backup, this.cluster.events];
-    if (nowMs - this.#progressMs < operatorMs) return;
+  /** A cluster that may heal itself gets no help, unless the faults excuse that. */
+  async #operate(): Promise<void> {
+    const { events, members } = this.cluster;
+    const isDue = events.nowMs - this.#progressMs >= operatorMs[this.#kind];
+    const isTroubled = members.some(
+      (member) => !member.isUp || member.hasUnusableData || !member.server!.hasLeader,
+    );
+    const canAct = events.nowMs > this.#downUntilMs && this.#backup?.isReachable !== false;
+    if (!isDue || !isTroubled || !canAct) return;
 
-    const { history, repairOutcome } = member;
-    const isWaiting = member.staleReason !== undefined;
-    const isStale = isWaiting && history.kind === "behind";
-
-    // Only its own history in the backup can replace keys that a repair loses, and only if that has every
-    // write that the member has served. A member whose apply loop waits for a corrupt row uploads no more.
-    const isBackupUnfit = history.kind !== "in sync" || member.isAheadOfBackup;
-    const hasNoCopy = member.isHalted && repairOutcome === "loses keys" && isBackupUnfit;
-    const needsRepair = member.hasUnusableData && (member.recovery !== "automatic" || hasNoCopy);
-    const needsRestore = isWaiting && member.recovery === "manual" && backup.isReachable;
-    if (!isStale && !needsRepair && !needsRestore) return;
-
-    this.#progressMs = Math.min(nowMs, faultyMs);
-    member.crash("kill");
-    if (needsRepair) member.repairData();
-    else if (isStale && this.#random.chance(0.5))
-      member.history = newGeneration(`kept at ${nowMs}`, history.staleness.backupRevision);
-    else if (!backup.isEmpty) {
-      this.#mayLoseAfter(this.#backedUpValue);
-      void backup.restoreInto(member);
+    const { recovery, staleReason } = members[0]!;
+    const isAutomatic = recovery === "automatic" || (recovery === "default" && this.#kind === "cluster");
+    const isStale = this.#operator.hasSeenRollback && staleReason !== undefined;
+    if (isAutomatic && !isStale) {
+      const excuse = await this.check.excuseOperator();
+      if (excuse === undefined) return;
+      this.#log(`an operator is needed: ${excuse}`);
     }
-    this.cluster.events.after(100, () => member.start());
+
+    this.#progressMs = events.nowMs;
+    await this.check.around(() => {});
+    await this.#operator.act();
   }
 
-  #inject(kind: FaultKind): void {
-    const [member, backup, random] = [this.#member, this.#backup, this.#random];
-    this.#log?.(`${this.cluster.events.nowMs.toFixed(1)} fault: ${kind}`);
+  #inject(kind: FaultKind): Promise<void> | undefined {
+    const [backup, random, { events, members }] = [this.#backup, this.#random, this.cluster];
+    const member = random.pick(members);
+    this.#log(`fault: ${kind}`);
 
     switch (kind) {
       case "power loss":
-        this.#losePower();
-        break;
+        return this.#whileDown(random.chance(0.5) ? members : [member], () => {});
+      case "long outage":
+        return this.#whileDown([member], () => {}, 20_000);
       case "terminate":
-        void member.stop();
-        break;
+        return void member.stop();
       case "target outage":
+        if (backup === undefined) return;
         backup.isReachable = false;
-        this.cluster.events.after(random.below(20_000), () => (backup.isReachable = true));
-        break;
+        return void events.after(random.below(20_000), () => (backup.isReachable = true));
       case "slow uploads":
-        this.#nextUploadMs = this.cluster.events.nowMs + random.below(60_000);
-        break;
-      case "disk image":
-        this.#keepImage();
-        break;
-      case "rollback":
-        this.#whileIntact(() => {
-          if (member.rollBack()) this.#mayLoseAfter(this.#imageFloor);
-        });
-        break;
-      case "lost disk":
-        this.#loseDisk();
-        break;
+        this.#nextUploadMs = events.nowMs + random.below(60_000);
+        return;
+      case "corrupt backup":
+        return this.check.around(() => this.#corruptBackup());
+      case "damage":
+        return this.#damage(random.chance(0.7) ? members : [member]);
       case "corrupt row":
-        this.#corruptRow();
-        break;
-      case "corrupt database":
-      case "corrupt WAL":
-        this.#corruptAtStart(kind === "corrupt WAL");
+        return this.check.around(() => this.#corruptRow(member));
+      case "disk image":
+        return this.#keepImage(member);
+      case "rollback":
+        return this.#rollBack(member);
     }
   }
 
-  #losePower(): void {
-    const member = this.#member;
+  /** The first point stays, so that there is always one to restore. */
+  #corruptBackup(): void {
+    const later = this.#backup?.points.slice(1) ?? [];
+    for (const point of later.slice(-1 - this.#random.below(3))) point.isCorrupt = true;
+  }
 
-    this.#whileDown(() => {
-      // A corrupt row can block the replay of the WAL. The member then cannot serve, and takes the backup.
-      const needsBackup = member.hasUnusableData && member.repairOutcome === "loses keys";
-      if (needsBackup) this.#mayLoseAfter(this.#backedUpValue);
+  #damage(victims: readonly SimMember[]): Promise<void> {
+    return this.#whileDown(victims, async () => {
+      for (const member of victims) await this.#damageFiles(member, this.#random.pick(damages));
     });
   }
 
-  #keepImage(): void {
-    // A rollback to an image without data would be a lost disk.
-    const hasData = this.#member.isUp || this.#member.history.kind === "behind";
-    if (!hasData) return;
+  async #damageFiles(member: SimMember, damage: (typeof damages)[number]): Promise<void> {
+    this.#log(`${member.name}: ${damage}`);
 
-    this.#whileIntact(() => {
-      this.#member.keepImage();
-      this.#imageFloor = this.#floor;
-    });
-  }
+    const hasOneDatabase = member.images.stores.length === 1;
+    if ((damage === "database" || damage === "both") && hasOneDatabase)
+      member.startError = new BackendCorruptError("store", "page", "corrupt");
+    if (damage === "frame" || damage === "both") await this.#marks.corruptFrame(member, this.#random);
+    if (damage === "row") this.#corruptRow(member);
 
-  #loseDisk(): void {
     // With `--recovery off`, the member would start a new cluster beside the backup.
-    if (this.#member.recovery === "off") return;
+    if (damage === "lost disk" && member.recovery !== "off") member.loseDisk();
+  }
 
-    this.#whileDown(() => {
-      this.#member.loseDisk();
-      this.#mayLoseAfter(this.#backedUpValue);
+  #corruptRow(member: SimMember): void {
+    const [image] = member.images.stores;
+    const key = `k${1 + this.#random.below(3)}`;
+    const hasRow = image?.written
+      .slice(0, image.durableCount)
+      .some((step) => "memtable" in step && step.memtable.versions.some((row) => row.key === key));
+    if (!hasRow || member.hasUnusableData || !this.check.required.has(key)) return;
+
+    image!.corruptKeys.add(key);
+    member.server?.store.dropCaches();
+  }
+
+  #keepImage(member: SimMember): Promise<void> | undefined {
+    // A rollback to an image without data would be a lost disk.
+    const hasData = member.isUp || member.history.kind === "behind";
+    if (!hasData || member.hasUnusableData) return;
+
+    return this.#whileDown([member], () => {
+      member.keepImage();
+      this.#inImage = this.check.required;
     });
   }
 
-  /** By itself it may cost nothing, because the member knows the revision that it has served. */
-  #corruptRow(): void {
-    const member = this.#member;
-    const hasRow = this.#floor > 0;
-    if (!member.isUp || member.hasUnusableData || !hasRow) return;
+  #rollBack(member: SimMember): Promise<void> | undefined {
+    if (member.hasUnusableData) return;
 
-    member.repairOutcome = this.#random.pick(["complete", "loses keys", "blocked"] as const);
-    (member.stores!.current as DurableStore).corrupt(backedUpKey);
-    member.server!.store.dropCaches();
-  }
+    return this.#whileDown([member], () => {
+      if (!member.rollBack()) return;
 
-  /** The better of the backup and of a repair is the least that the member must keep. */
-  #corruptAtStart(isWal: boolean): void {
-    const member = this.#member;
-    // Only the backup can replace keys that a repair loses.
-    const isBackedUp = member.isUp && member.history.kind === "in sync" && this.#backup.isPartOf(member);
-    const outcomes = isBackedUp ? (["complete", "loses keys", "blocked"] as const) : (["complete"] as const);
-    const outcome = isWal ? "loses last writes" : this.#random.pick(outcomes);
-    if (isWal && !isBackedUp) return;
-
-    this.#whileIntact(() => {
-      member.repairOutcome = outcome;
-      member.startError = isWal
-        ? new LostDataError("the WAL is corrupt")
-        : new BackendCorruptError("store", "page", "corrupt");
-      if (outcome === "loses keys" || outcome === "loses last writes")
-        this.#mayLoseAfter(this.#backedUpValue);
+      this.#logs.get(member)!.clear();
+      this.#operator.hasSeenRollback = true;
+      this.check.keepOnly(this.#inImage!);
+      this.check.allowRepeats("stale data");
     });
   }
 
-  #mayLoseAfter(value: number): void {
-    this.#floor = Math.min(this.#floor, value);
-    this.#imageFloor = Math.min(this.#imageFloor, value);
-    this.#epoch++;
+  /** Cuts the power of a member that is recovering, within the next moments. */
+  #interrupt(): void {
+    const member = this.cluster.members.find(({ isUp, isRunning }) => isRunning && !isUp);
+    if (member === undefined) return;
+
+    this.cluster.events.after(this.#random.below(400), () =>
+      this.#guard(() => this.#isCalm || this.#whileDown([member], () => {})),
+    );
   }
 
-  #whileIntact(change: () => void): void {
-    if (!this.#member.hasUnusableData) this.#whileDown(change);
-  }
+  async #whileDown(members: readonly SimMember[], change: () => unknown, downMsMax = 2_000): Promise<void> {
+    await this.check.around(() => {
+      for (const member of members) member.crash("power");
+      return change();
+    });
 
-  #whileDown(change: () => void): void {
-    const member = this.#member;
-    member.crash("power");
-    change();
-    this.cluster.events.after(this.#random.below(2_000), () => member.start());
+    const { events } = this.cluster;
+    this.#operator.forget();
+    this.#downUntilMs = Math.max(this.#downUntilMs, events.nowMs + downMsMax + startMs);
+    for (const member of members) events.after(this.#random.below(downMsMax), () => member.start());
   }
 }

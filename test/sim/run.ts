@@ -39,7 +39,7 @@ if (values.help) {
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters, simultaneous starts and restores
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
-  --healing       one member with a backup, whose data becomes corrupt, is rolled back or is lost
+  --healing       one to three members and a backup, whose databases, rows, WAL frames and files become unreadable
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed

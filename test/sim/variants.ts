@@ -65,7 +65,9 @@ async function simulateSharedLog(options: SeedOptions): Promise<Outcome> {
 async function simulateHealing(options: SeedOptions): Promise<Outcome> {
   const simulation = new HealingSimulation(options);
   await simulation.run();
-  return { states: [...simulation.cluster.messages.keys()] };
+
+  const exceptions = [...simulation.check.used].map((name) => `exception: ${name}`);
+  return { states: [...simulation.cluster.messages.keys(), ...exceptions] };
 }
 
 async function simulateOperator(options: SeedOptions): Promise<Outcome> {

@@ -66,7 +66,8 @@ export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
 
 /** The image after a process kill, which loses nothing. */
 export function imageAfterKill(image: StoreImage): StoreImage {
-  return { ...image, written: [...image.written] };
+  const { written, corruptKeys, journal } = image;
+  return { ...image, written: [...written], corruptKeys: new Set(corruptKeys), journal: [...journal] };
 }
 
 /** Simulates I/O latency. Never resolves if the process dies first. */
@@ -121,6 +122,10 @@ export class DurableStore implements Backend {
   /** Makes every stored value of `key` fail its checksum. */
   corrupt(key: BinaryKey): void {
     this.#image.corruptKeys.add(key);
+  }
+
+  get image(): StoreImage {
+    return this.#image;
   }
 
   /** The contents without their corruption, and without read errors. */

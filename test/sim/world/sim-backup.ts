@@ -1,10 +1,9 @@
 /**
- * A model of a backup target and of the automatic restore from it. It holds one key; the `backup` suite tests
- * the real files.
+ * A model of a backup target and of the automatic restore from it. The `backup` suite tests the real files.
  */
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
-import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { type Entry, emptyConfState } from "../../../src/codec/raftpb/entry.ts";
 import { sameBytes } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import {
@@ -16,19 +15,21 @@ import {
 } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { sleep } from "../../../src/lib/sleep.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
-import { bumpRevision, type RevisionBump } from "../../../src/replication/raft/revision-bump.ts";
+import { type BaseSource, UnfitBaseError } from "../../../src/replication/raft/base/base-source.ts";
+import { digestOf, type EntryDigest } from "../../../src/replication/raft/base/entry-digests.ts";
+import { sharedPrefix } from "../../../src/replication/raft/base/shared-prefix.ts";
 import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
-import { afterBump, type HistoryState } from "../../../src/server/datadir/history-state.ts";
+import type { HistoryState } from "../../../src/server/datadir/history-state.ts";
 import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { Backend, BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
-import { type DurableStore, emptyImage, openDurableStore } from "./durable-store.ts";
-import { imagesAfterKill } from "./sim-backend-pair.ts";
+import { type DurableStore, emptyImage, openDurableStore, type StoreImage } from "./durable-store.ts";
 import type { SimMember } from "./sim-member.ts";
 
 export const backedUpKey = "key";
@@ -38,9 +39,31 @@ export interface SimRestorer extends SupervisedTask<void> {
   isReachable(): boolean;
 }
 
+/** A member's record of the last upload that it knows of. */
+export interface SimPosition {
+  readonly history: number;
+  readonly index: number;
+}
+
+/** A recovery point. It stands for a snapshot, or for the files that lead to it from the point before. */
+export interface SimPoint {
+  readonly image: StoreImage;
+  readonly position: BackendPosition;
+  /** Of the entries since the point before, as far as the leader had them. */
+  readonly digests: readonly EntryDigest[];
+  readonly isSingleMember: boolean;
+  /** Set by a fault. */
+  isCorrupt: boolean;
+}
+
 export class SimBackup {
   readonly #random: Prng;
-  #latest: { readonly version: Version; readonly position: BackendPosition } | undefined;
+  /** The recovery points of the current history, the latest last. */
+  #points: SimPoint[] = [];
+  /** Changes when an upload does not continue the previous one. */
+  #history = 0;
+  /** The last write of the latest upload. */
+  #lastVersion: Version | undefined;
   /** The cluster that made the latest upload. */
   #clusterId: ClusterId | undefined;
   /** The generations that have been uploaded. */
@@ -49,6 +72,14 @@ export class SimBackup {
 
   constructor(random: Prng) {
     this.#random = random;
+  }
+
+  get points(): readonly SimPoint[] {
+    return this.#points;
+  }
+
+  get #latest(): SimPoint | undefined {
+    return this.#points.at(-1);
   }
 
   get isEmpty(): boolean {
@@ -60,21 +91,48 @@ export class SimBackup {
     return this.#latest?.position.revision ?? 0;
   }
 
-  /** The value of the latest upload. */
-  get value(): Uint8Array | undefined {
-    return this.#latest?.version.value;
+  /** The position of the latest upload. */
+  get position(): SimPosition {
+    return { history: this.#history, index: this.#latest?.position.appliedIndex ?? 0 };
   }
 
-  /** Uploads what the leader's backend holds, if the target is reachable. */
-  upload(leader: SimMember): void {
+  /**
+   * Uploads what the leader's backend holds, if the target is reachable.
+   * @param entryAt Returns an entry of the leader's log.
+   */
+  upload(leader: SimMember, entryAt: (index: number) => Entry | undefined = () => undefined): void {
     const backend = intactStoreOf(leader);
     const { position } = backend;
-    const version = backend.versionAt(backedUpKey, position.revision);
-    const isLater = position.revision > this.revision;
-    if (!this.isReachable || version === undefined || !isLater) return;
+    const lastVersion = lastVersionOf(backend);
+    // The writer reads its files back, and replaces a broken chain.
+    const isDue = position.revision > this.revision || (this.#latest?.isCorrupt && this.isPartOf(leader));
+    if (!this.isReachable || lastVersion === undefined || !isDue) return;
 
-    this.#latest = { version, position };
-    this.#clusterId = leader.server!.cluster.id;
+    if (!this.isEmpty && !this.isPartOf(leader)) this.#startHistory();
+    const digests: EntryDigest[] = [];
+    for (let index: number = position.appliedIndex; index > this.position.index; index--) {
+      const entry = entryAt(index);
+      if (entry === undefined) break;
+      digests.unshift(digestOf(entry));
+    }
+
+    const { cluster } = leader.server!;
+    const image = intactCopyOf((leader.stores!.current as DurableStore).image);
+    this.#points.push({
+      image,
+      position,
+      digests,
+      isSingleMember: cluster.voters().length === 1,
+      isCorrupt: false,
+    });
+    this.#lastVersion = lastVersion;
+    this.#clusterId = cluster.id;
+    leader.backupPosition = this.position;
+  }
+
+  #startHistory(): void {
+    this.#history++;
+    this.#points = [];
   }
 
   /** Records that the next upload is the first of a generation. */
@@ -84,13 +142,57 @@ export class SimBackup {
 
   /** Whether the member's store has the backup's last write. */
   isPartOf(member: SimMember): boolean {
-    if (this.#latest === undefined) return false;
+    if (this.#lastVersion === undefined) return false;
 
-    const { modRevision, value } = this.#latest.version;
+    const { key, modRevision, value } = this.#lastVersion;
     const store = intactStoreOf(member);
     const revision = Math.max(modRevision, store.position.compactRevision) as Revision;
-    const own = revision <= store.position.revision ? store.versionAt(backedUpKey, revision) : undefined;
-    return own !== undefined && sameBytes(own.value!, value!);
+    const own = revision <= store.position.revision ? store.versionAt(key, revision) : undefined;
+    return own !== undefined && own.modRevision >= modRevision && sameBytes(own.value!, value!);
+  }
+
+  /** As backup/restore/backup-base.ts, whose comparison with the WAL it shares. */
+  baseFor(member: SimMember, isSingle: boolean): BaseSource {
+    const fetch: BaseSource["fetch"] = async (wanted, staging) => {
+      await sleep(member.clock!, this.#random.below(600));
+      if (!this.isReachable || this.isEmpty) throw new Error("the target is unreachable or empty");
+
+      const [points, end] = [this.#points, this.position];
+      const isOwn = member.backupPosition?.history === end.history;
+      const parts = points.toReversed().map(({ position, digests, isCorrupt }) => ({
+        index: position.appliedIndex,
+        read: async () => (isCorrupt ? [] : digests),
+      }));
+      const shared = await sharedPrefix(wanted, parts, isOwn ? member.backupPosition!.index : 0);
+      const isAhead = isOwn && !shared.hasForked && end.index > wanted.wal.end.index;
+      const limit = isAhead && isSingle ? end.index : shared.index;
+
+      // Unlike real files, a point cannot be restored in part, so one that ends in empty entries counts too.
+      const isShared = ({ position, digests }: SimPoint) =>
+        position.appliedIndex <= limit ||
+        (!shared.hasForked &&
+          digests.findLast(({ checksum }) => checksum !== undefined)?.index === shared.index);
+      const fitting = points.filter(
+        (point) => isShared(point) && point.position.appliedIndex >= wanted.indexMin,
+      );
+      const point = fitting.findLast(({ isCorrupt }) => !isCorrupt);
+      if (point !== undefined) return copyInto(await staging.createBackend(), point.image);
+
+      throw fitting.length > 0
+        ? new Error("a file is corrupt")
+        : new UnfitBaseError("no recovery point fits");
+    };
+    return { name: "the backup", fetch };
+  }
+
+  /** Why the latest point must not replace the member's data; undefined if it may. */
+  whyNoReplacement({ backupPosition }: SimMember, revisionMin: number): string | undefined {
+    const latest = this.#latest;
+    if (latest === undefined || backupPosition?.history !== this.#history)
+      return "the backup has another history";
+    if (latest.isCorrupt) return "a file is corrupt";
+    if (!latest.isSingleMember) return "the backup belongs to a cluster of several members";
+    return this.revision < revisionMin ? "the backup lacks the last writes" : undefined;
   }
 
   /** Never settles while the target is unreachable. */
@@ -119,16 +221,37 @@ export class SimBackup {
     return Promise.resolve({ staleness, ofCluster });
   }
 
-  /** Replaces the data of a member that has closed it, and starts a new history. */
+  /** Replaces the data of a member that has closed it with the latest readable point, in a new history. */
   async restoreInto(member: SimMember): Promise<void> {
-    const { version } = this.#latest!;
     const { incarnation } = member;
-    const { disk, image, position } = await restoredDisks(member, version, this.#latest!.position);
+    const restored = await this.#restoredDisks(member);
     if (member.incarnation !== incarnation) return new Promise(() => {});
 
-    this.#latest = { version, position };
+    this.#uploadRestored(restored);
+    this.#install(member, restored);
+  }
+
+  #restoredDisks(member: SimMember): Promise<RestoredDisks> {
+    const point = this.#points.findLast(({ isCorrupt }) => !isCorrupt)!;
+    return restoredDisks(member, point.image, this.revision);
+  }
+
+  #uploadRestored({ image, position, lastVersion }: RestoredDisks): void {
+    this.#startHistory();
+    this.#points.push({
+      image: intactCopyOf(image),
+      position,
+      digests: [],
+      isSingleMember: true,
+      isCorrupt: false,
+    });
+    this.#lastVersion = lastVersion;
     this.#clusterId = undefined;
+  }
+
+  #install(member: SimMember, { disk, image }: RestoredDisks): void {
     member.replaceDisk(disk, { stores: [image], unfinished: undefined });
+    member.backupPosition = this.position;
   }
 
   restorerOf(member: SimMember): SimRestorer {
@@ -148,14 +271,14 @@ export class SimBackup {
           } while (!this.isReachable);
         };
         await transfer();
-        if (this.#latest === undefined) return;
-        const { version } = this.#latest;
-        const { disk, image, position } = await restoredDisks(member, version, this.#latest.position);
+        // An automatic restore skips no corrupt file.
+        if (this.#latest === undefined || this.#latest.isCorrupt) return;
+
+        const restored = await this.#restoredDisks(member);
         await transfer();
-        this.#latest = { version, position };
-        this.#clusterId = undefined;
+        this.#uploadRestored(restored);
         await pause();
-        member.replaceDisk(disk, { stores: [image], unfinished: undefined });
+        this.#install(member, restored);
       },
     };
   }
@@ -163,44 +286,50 @@ export class SimBackup {
 
 const intactStoreOf = ({ stores }: SimMember): Backend => (stores!.current as DurableStore).intact;
 
-/** A model of the repair of a member whose WAL is lost: it keeps the store, and bumps the revision. */
-export async function rebuildWithoutWal(member: SimMember, generationId: string): Promise<void> {
-  const { incarnation, history } = member;
-  const [image] = imagesAfterKill(member.images).stores;
-  const store = await openDurableStore(image!, async () => {});
-  let made: RevisionBump | undefined;
-  const onBump = async (bump: RevisionBump) => {
-    made = bump;
-  };
-  await bumpRevision(store, member.node!.term, { onBump });
+const intactCopyOf = (image: StoreImage): StoreImage => ({ ...emptyImage(), written: [...image.written] });
 
-  const { appliedIndex: index, appliedTerm: term } = store.position;
-  const ids = member.lastIds!;
-  const confState = { ...emptyConfState, voters: [ids.localId] };
-  const disk = await diskWithWalOf(ids, confState, { index, term }, member.clock!);
-  if (member.incarnation !== incarnation) return;
-
-  member.replaceDisk(disk, { stores: [image!], unfinished: undefined });
-  member.history = afterBump(history, made!, generationId);
+/** The last write of a client that the backend still has. */
+function lastVersionOf(backend: Backend): Version | undefined {
+  const options = { atRevision: backend.position.revision, limit: Number.MAX_SAFE_INTEGER, keysOnly: false };
+  const versions = backend.scan({ from: "\0", to: undefined }, options);
+  return versions.reduce<Version | undefined>(
+    (a, b) => (a && a.modRevision > b.modRevision ? a : b),
+    undefined,
+  );
 }
 
-async function restoredDisks(member: SimMember, version: Version, from: BackendPosition) {
-  const image = emptyImage();
+async function copyInto(backend: Backend, { written }: StoreImage): Promise<Backend> {
+  await Promise.all(written.map((step) => ("memtable" in step ? backend.write(step.memtable) : undefined)));
+  await backend.sync();
+  return backend;
+}
+
+interface RestoredDisks {
+  readonly disk: FaultDisk;
+  readonly image: StoreImage;
+  readonly position: BackendPosition;
+  readonly lastVersion: Version | undefined;
+}
+
+async function restoredDisks(
+  member: SimMember,
+  from: StoreImage,
+  backupRevision: number,
+): Promise<RestoredDisks> {
+  const image = intactCopyOf(from);
   const store = await openDurableStore(image, async () => {});
-  await store.write({
-    ...from,
-    compactRevision: 0 as Revision,
-    versions: [version],
-    meta: [],
-    isImport: true,
-  });
-  const members = initialMembers(new Map([[member.name, [member.peerUrl]]]), `restored ${from.revision}`);
+  const { revision } = store.position;
+
+  const members = initialMembers(new Map([[member.name, [member.peerUrl]]]), `restored ${revision}`);
   const local = members[0]!;
   const confState = { ...emptyConfState, voters: [local.id] };
   const cluster = { members, local, confState };
-  const position = await finalizeBackend(store, clusterRows(cluster), revisionBump);
+  const bump = revisionBump * Math.ceil((backupRevision - revision) / revisionBump + 0.5);
+  const position = await finalizeBackend(store, clusterRows(cluster), bump);
   await store.sync();
-  return { disk: await diskWithWal(cluster, position, member.clock!), image, position: store.position };
+
+  const disk = await diskWithWal(cluster, position, member.clock!);
+  return { disk, image, position: store.position, lastVersion: lastVersionOf(store) };
 }
 
 /** Returns a disk with the WAL of a member that was restored to `position`. */

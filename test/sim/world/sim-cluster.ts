@@ -35,7 +35,7 @@ export class SimCluster {
   /** How often each message has been logged. The messages mark the states that the members have reached. */
   readonly messages = new Map<string, number>();
   /** Called for each message, so that a fault can follow it. */
-  onMessage: (member: SimMember, message: string) => void = () => {};
+  onMessage: (member: SimMember, message: string, fields?: LogFields) => void = () => {};
   readonly #options: SimClusterOptions;
 
   constructor(options: SimClusterOptions) {
@@ -107,8 +107,8 @@ export class SimCluster {
         events: this.events,
         network: this.network,
         witness: this.witness,
-        logger: observed(log === undefined ? silentLogger : this.#loggerOf(name, log), (message) =>
-          this.#onLog(member, message),
+        logger: observed(log === undefined ? silentLogger : this.#loggerOf(name, log), (message, fields) =>
+          this.#onLog(member, message, fields),
         ),
         settings,
         initialClusterState,
@@ -133,9 +133,9 @@ export class SimCluster {
     return member;
   }
 
-  #onLog(member: SimMember, message: string): void {
+  #onLog(member: SimMember, message: string, fields: LogFields | undefined): void {
     this.messages.set(message, (this.messages.get(message) ?? 0) + 1);
-    this.onMessage(member, message);
+    this.onMessage(member, message, fields);
   }
 
   #loggerOf(name: string, log: (line: string) => void): Logger {
@@ -178,11 +178,11 @@ export class SimCluster {
 }
 
 /** Returns `logger`, and passes each of its messages to `onMessage`, whatever its level. */
-function observed(logger: Logger, onMessage: (message: string) => void): Logger {
+function observed(logger: Logger, onMessage: (message: string, fields?: LogFields) => void): Logger {
   const at =
     (level: "debug" | "info" | "warn" | "error" | "fatal") => (message: string, fields?: LogFields) => {
       logger[level](message, fields);
-      onMessage(message);
+      onMessage(message, fields);
     };
   return {
     enabled: (level) => logger.enabled(level),

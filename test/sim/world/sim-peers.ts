@@ -52,7 +52,7 @@ export class SimPeers implements Peers {
   }
 
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
-    const { chunks, message } = snapshot;
+    const { chunks } = snapshot;
     const received: Uint8Array[] = [];
     const clock = this.#local.clock!;
     const pull = () => {
@@ -62,7 +62,7 @@ export class SimPeers implements Peers {
         while (bytes < snapshotBytesPerMs) {
           const { done: ended, value } = chunks.next();
           if (ended) {
-            this.#deliver(message, received, done);
+            this.#deliver(snapshot, received, done);
             return;
           }
           // The source may reuse a chunk's buffer.
@@ -78,8 +78,21 @@ export class SimPeers implements Peers {
     clock.nextIteration(pull);
   }
 
-  #deliver(message: Message, chunks: readonly Uint8Array[], done: (ok: boolean) => void): void {
-    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(chunks)));
+  #deliver(
+    { message, baseNonce }: OutgoingSnapshot,
+    chunks: readonly Uint8Array[],
+    done: (ok: boolean) => void,
+  ): void {
+    const bytes = joined(chunks);
+    const response =
+      baseNonce === undefined
+        ? this.#request(message.to, (to) => to.receiveSnapshot(message, bytes))
+        : this.#network.requestAt(
+            this.#local,
+            () => this.#station(message.to),
+            (to) => (to as SimMember).auto.receiveBase(baseNonce, message, bytes),
+            (to) => (to as SimMember).isRunning,
+          );
     response.then(
       () => done(true),
       () => done(false),

@@ -1,0 +1,252 @@
+/**
+ * Keeps the acknowledged writes that a cluster must still serve, and the revision that it must exceed. A fault
+ * removes only what it has made unreadable (readable.ts). Every other excuse has a name in `exceptions`, and a
+ * row in docs/reference/data-loss.md.
+ */
+
+import { quorumOf } from "../../../src/lib/quorum.ts";
+import type { SimBackup } from "../world/sim-backup.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import {
+  type Base,
+  basesOf,
+  type Copy,
+  emptyDatabase,
+  isIntact,
+  type Marks,
+  type Reach,
+  reachOf,
+} from "./readable.ts";
+import { Violation } from "./violation.ts";
+
+export const exceptions = [
+  /** Revisions may repeat if nothing that is readable shows that there were later entries. */
+  "unseen loss",
+  /** Writes may be lost if they depend on a copy that was unreachable when a member asked for it. */
+  "unreachable copy",
+  /** With `--recovery off`, a member does not take writes from its backup. */
+  "ignored backup",
+  /** A cluster member with a usable database gives up its entries after a corrupt frame, as it starts. */
+  "entries after a gap",
+  /** A cluster member whose WAL does not show its ID any more counts as one that has lost its disk. */
+  "lost identity",
+  /** An operator is needed, and chooses between the writes of a rolled-back disk and those of the backup. */
+  "stale data",
+  /** Revisions may repeat after an operator has started an empty cluster, or forced data from before a bump. */
+  "earlier history",
+  /** An operator is needed if the quorum depends on a member that has no WAL, and so has lost its promises. */
+  "lost disk",
+  /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
+  "no base",
+  /** An operator is needed if the quorum depends on a member that runs with a corrupt row. */
+  "corrupt rows",
+  /** An operator is needed to skip a corrupt file in a restore. */
+  "corrupt backup",
+] as const;
+export type Exception = (typeof exceptions)[number];
+
+type Owner = Base["owner"];
+
+export class LossCheck {
+  /** Changes whenever writes are excused, so that the responses to earlier calls are ignored. */
+  epoch = 0;
+  /** Whether an acknowledged write has become unreadable since the cluster was last intact. */
+  hasLostWrites = false;
+  readonly used = new Set<Exception>();
+  readonly #members: readonly SimMember[];
+  readonly #backup: SimBackup | undefined;
+  readonly #marks: Marks;
+  /** The revisions of the acknowledged writes that must be served, by key. */
+  readonly #required = new Map<string, number>();
+  #issued = 0;
+
+  constructor(members: readonly SimMember[], backup: SimBackup | undefined, marks: Marks) {
+    this.#members = members;
+    this.#backup = backup;
+    this.#marks = marks;
+  }
+
+  get required(): ReadonlySet<string> {
+    return new Set(this.#required.keys());
+  }
+
+  /** Call it in the order of the writes. `key` is undefined for a write that has created none. */
+  acknowledged(key: string | undefined, revision: number): void {
+    if (revision <= this.#issued)
+      throw new Violation("unique revisions", `revision ${revision} is issued after ${this.#issued}`);
+
+    this.#issued = revision;
+    if (key !== undefined) this.#required.set(key, revision);
+  }
+
+  /** @param expected `required` when the read was sent. */
+  served(keys: ReadonlySet<string>, expected: ReadonlySet<string>): void {
+    const [missing] = expected.difference(keys);
+    if (missing !== undefined)
+      throw new Violation("durable", `the cluster serves, and has lost write ${missing}`);
+  }
+
+  /** Checks that the recovery has dropped nothing so far, injects `fault`, and excuses what that has destroyed. */
+  async around(fault: () => unknown): Promise<void> {
+    const [dropped] = this.required.difference(unionOf(this.#reaches(await this.#copies())));
+    if (dropped !== undefined) throw new Violation("durable", `no member can read write ${dropped} any more`);
+
+    await fault();
+    await this.#excuseUnreadable(new Set());
+
+    const ignoresBackup = this.#backup !== undefined && this.#members[0]!.recovery === "off";
+    if (ignoresBackup) await this.excuseCopies(new Set([this.#backup]), "ignored backup");
+  }
+
+  /** Excuses the writes that depend on the bases of `owners`. */
+  async excuseCopies(owners: ReadonlySet<Owner>, exception: Exception): Promise<void> {
+    const before = this.#required.size;
+    await this.#excuseUnreadable(owners);
+    if (this.#required.size < before) this.used.add(exception);
+  }
+
+  /** Excuses the corrupt rows that no complete copy can replace, before an operator repairs them. */
+  async excuseRows(): Promise<void> {
+    const copies = await this.#copies();
+    if (this.#isComplete(copies)) return;
+
+    const corrupt = copies.flatMap(({ databases }) =>
+      databases.flatMap(({ corruptKeys }) => [...corruptKeys]),
+    );
+    this.keepOnly(this.required.difference(new Set(corrupt)));
+  }
+
+  keepOnly(keys: ReadonlySet<string>): void {
+    for (const key of this.required.difference(keys)) {
+      this.#required.delete(key);
+      this.hasLostWrites = true;
+    }
+    this.epoch++;
+  }
+
+  /** Lets the revisions after the last write that must be served repeat. */
+  allowRepeats(exception: Exception): void {
+    const issued = Math.max(0, ...this.#required.values());
+    if (issued < this.#issued) this.used.add(exception);
+    this.#issued = issued;
+    this.epoch++;
+  }
+
+  get issued(): number {
+    return this.#issued;
+  }
+
+  async #excuseUnreadable(unreachable: ReadonlySet<Owner>): Promise<void> {
+    const copies = await this.#copies();
+    const reaches = this.#reaches(copies, unreachable);
+    const readable = unionOf(reaches);
+
+    const bridged = unionOf(this.#reaches(copies, unreachable, true));
+    if (!this.required.intersection(bridged).isSubsetOf(readable)) this.used.add("entries after a gap");
+    this.keepOnly(readable);
+
+    // The loss is known if a readable entry follows the last one that can be reached.
+    const reached = Math.max(...reaches.map(({ index }) => index));
+    const shows = ({ log }: Copy) =>
+      [...log.values()].some(({ index, isReadable }) => isReadable && index > reached);
+    const isHidden = ({ endIndex, databases }: Copy) =>
+      endIndex > reached || databases.some(({ index }) => index > reached);
+    const wasWiped = copies.some(({ endIndex }) => endIndex === 0);
+    if (!copies.some(shows) && (wasWiped || copies.some(isHidden))) this.allowRepeats("unseen loss");
+  }
+
+  /** Returns why the cluster may need an operator although its settings allow an automatic recovery. */
+  async excuseOperator(): Promise<Exception | "lost writes" | undefined> {
+    const copies = await this.#copies();
+    if (this.hasLostWrites || !this.#isComplete(copies)) return "lost writes";
+
+    const exception = this.#exceptionFor(copies);
+    if (exception !== undefined) this.used.add(exception);
+    return exception;
+  }
+
+  #exceptionFor(copies: readonly Copy[]): Exception | undefined {
+    const intactBases = this.#bases(copies).filter(isIntact);
+    const lacksBase = (copy: Copy) =>
+      copy.endIndex === 0 || !intactBases.some((base) => isContinued(base, copy));
+    const latestPoint = this.#backup?.points.at(-1);
+    if (copies.length === 1) {
+      if (!lacksBase(copies[0]!)) return undefined;
+      if (latestPoint === undefined) return "no base";
+      return latestPoint.isCorrupt ? "corrupt backup" : undefined;
+    }
+
+    const voters = copies.filter(({ member }) => this.#isVoter(member));
+    const hasQuorum = voters.filter(isUnharmed).length >= quorumOf(voters.length);
+    if (hasQuorum) return undefined;
+    if (copies.some(({ endIndex }) => endIndex === 0)) return "lost disk";
+    if (copies.some(({ databases }) => databases.some(({ corruptKeys }) => corruptKeys.size > 0)))
+      return "corrupt rows";
+
+    const needsBase = ({ databases, log }: Copy) =>
+      databases.every(({ isTorn }) => isTorn) || [...log.values()].some(({ isReadable }) => !isReadable);
+    return copies.filter(needsBase).some(lacksBase) ? "no base" : undefined;
+  }
+
+  /** A member that rejoins is removed first, and is then a learner. */
+  #isVoter({ peerUrl }: SimMember): boolean {
+    const views = this.#members.flatMap(({ server }) => (server ? [server.cluster.voters()] : []));
+    return views.every((voters) => voters.some(({ peerUrls }) => peerUrls.includes(peerUrl)));
+  }
+
+  /** Whether one intact base and one log have every write that must be served. */
+  #isComplete(copies: readonly Copy[]): boolean {
+    const { required } = this;
+    return this.#reaches(copies).some(({ base, keys }) => isIntact(base) && required.isSubsetOf(keys));
+  }
+
+  async #copies(): Promise<Copy[]> {
+    const copies = await Promise.all(this.#members.map((member) => this.#marks.copyOf(member)));
+    return copies.map((copy) => {
+      if (copies.length === 1 || copy.hasIdentity || copy.endIndex === 0) return copy;
+
+      this.used.add("lost identity");
+      return { ...copy, databases: [], log: new Map(), endIndex: 0 };
+    });
+  }
+
+  #bases(copies: readonly Copy[]): Base[] {
+    const databases = copies.flatMap((copy) => copy.databases).filter(({ isTorn }) => !isTorn);
+    return [emptyDatabase, ...databases, ...basesOf(this.#backup)];
+  }
+
+  /** Every base by itself, and with every log that may continue it. */
+  #reaches(
+    copies: readonly Copy[],
+    unreachable: ReadonlySet<Owner> = new Set(),
+    bridgesAll = false,
+  ): Reach[] {
+    const bases = this.#bases(copies);
+    const mayContinue = (base: Base, { member, databases }: Copy) => {
+      if (base.owner === member) return true;
+      if (!isIntact(base) || unreachable.has(base.owner)) return false;
+
+      const startsByItself = copies.length > 1 && databases.some(({ isTorn }) => !isTorn);
+      return bridgesAll || !startsByItself;
+    };
+
+    // A member that is down has its database again when it returns. A cluster never returns to the backup.
+    const isCounted = ({ owner }: Base) => owner !== this.#backup || !unreachable.has(owner);
+    return bases.flatMap((base) => [
+      ...(isCounted(base) ? [reachOf(base, undefined)] : []),
+      ...copies.filter((copy) => mayContinue(base, copy)).map((copy) => reachOf(base, copy)),
+    ]);
+  }
+}
+
+const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flatMap(({ keys }) => [...keys]));
+
+const isContinued = (base: Base, copy: Copy): boolean =>
+  base.index >= copy.endIndex || reachOf(base, copy).index > base.index;
+
+/** Whether a member has no mark, and is not recovering from one. */
+const isUnharmed = ({ member, databases, log, endIndex }: Copy): boolean =>
+  endIndex > 0 &&
+  databases.every(isIntact) &&
+  [...log.values()].every(({ isReadable }) => isReadable) &&
+  member.node?.isRecovering !== true;

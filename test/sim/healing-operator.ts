@@ -1,0 +1,167 @@
+/** The operator of `HealingSimulation`, who does what the members' logs advise. */
+
+import { isNewer } from "../../src/codec/raftpb/entry.ts";
+import { jumpRevisions } from "../../src/lib/ids.ts";
+import type { LogFields } from "../../src/lib/logger.ts";
+import type { Prng } from "../../src/lib/prng.ts";
+import { repairWithBases } from "../../src/recovery/repair-with-bases.ts";
+import { newGeneration } from "../../src/server/datadir/history-state.ts";
+import { repairMember } from "../../src/server/datadir/offline/rebuild-member.ts";
+import type { LossCheck } from "./check/loss-check.ts";
+import { basesOf } from "./check/readable.ts";
+import type { SimBackup } from "./world/sim-backup.ts";
+import type { SimCluster } from "./world/sim-cluster.ts";
+import type { SimMember } from "./world/sim-member.ts";
+import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
+
+export interface OperatorOptions {
+  readonly cluster: SimCluster;
+  readonly backup: SimBackup | undefined;
+  readonly check: LossCheck;
+  readonly random: Prng;
+  readonly log: (text: string) => void;
+}
+
+/** The advice of a member that waits for a leader, with the member to force in the end. */
+const advice = /start (m\d), which has the latest data|and force (m\d) with --force-new-cluster/;
+
+export class HealingOperator {
+  /** Set from a rollback until the member and its backup agree again. */
+  hasSeenRollback = false;
+  readonly #options: OperatorOptions;
+  /** The members whose next process first runs `etclite utl repair`. */
+  readonly #toRepair = new Set<SimMember>();
+  /** The members on which that has failed since the cluster last served. */
+  readonly #unrepaired = new Set<SimMember>();
+  /** The latest advice: the member to force, and whether a repair comes first. */
+  #advised: { readonly name: string; readonly repairsFirst: boolean } | undefined;
+
+  constructor(options: OperatorOptions) {
+    this.#options = options;
+  }
+
+  read(fields: LogFields | undefined): void {
+    const [, latest, lastResort] = advice.exec(String(fields?.["why"])) ?? [];
+    const name = latest ?? lastResort;
+    if (name !== undefined) this.#advised = { name, repairsFirst: latest === undefined };
+  }
+
+  /** Call it when the cluster serves, or a fault has changed it. */
+  forget(): void {
+    this.#unrepaired.clear();
+    this.#advised = undefined;
+  }
+
+  /** Makes the process run the repair before its start, if the operator wants one. */
+  attach(host: SimRecoveryHost, member: SimMember): void {
+    const { open } = host;
+    host.open = async () => {
+      if (this.#toRepair.delete(member)) await this.#repair(host, member);
+      return open();
+    };
+  }
+
+  async #repair(host: SimRecoveryHost, member: SimMember): Promise<void> {
+    const { backup, log } = this.#options;
+    const options = {
+      isDryRun: false,
+      hasBackup: backup !== undefined,
+      sourcesOf: async (hasPeers: boolean) => host.sourcesOf(hasPeers),
+      onWarning() {},
+    };
+    // The error advises a repair without the backup if that has a corrupt file.
+    const withoutBackup = (error: Error) => {
+      if (!error.message.includes("repair without the backup")) throw error;
+      return host.withSite((site) => repairMember(site, () => true));
+    };
+
+    await host
+      .withSite((site) => repairWithBases(site, options))
+      .catch(withoutBackup)
+      .catch((error: Error) => {
+        log(`the repair of ${member.name} has failed: ${error.message}`);
+        this.#unrepaired.add(member);
+      });
+  }
+
+  /** Takes the next step. The backup must be reachable. */
+  async act(): Promise<void> {
+    const { cluster, check } = this.#options;
+    const isDamaged = (member: SimMember) =>
+      !isStale(member) && (member.hasUnusableData || (!member.isUp && member.disk.paths().some(isSegment)));
+    const damaged = cluster.members.filter((member) => isDamaged(member) && !this.#unrepaired.has(member));
+    const repairsFirst = this.#advised?.repairsFirst !== false || damaged.some(({ isHalted }) => isHalted);
+    if (damaged.length > 0 && repairsFirst) {
+      await check.excuseRows();
+      this.#toRepair.add(damaged[0]!);
+      return this.#restart(damaged[0]!, "repairs");
+    }
+
+    const running = cluster.members.filter(({ isUp }) => isUp);
+    const stale = cluster.members.find(isStale);
+    if (running.length > 0) return this.#force(running);
+    return stale ? this.#chooseHistory(stale) : this.#restore();
+  }
+
+  /** For a sole voter. After a rollback, either choice gives up writes. */
+  async #chooseHistory(member: SimMember): Promise<void> {
+    const { cluster, check, backup, random } = this.#options;
+    const point = basesOf(backup).at(-1);
+    const keepsData = this.hasSeenRollback
+      ? random.chance(0.5)
+      : member.history.since!.index > (point?.index ?? 0);
+
+    if (this.hasSeenRollback) check.used.add("stale data");
+    if (this.hasSeenRollback && !keepsData) check.keepOnly(point?.keys ?? new Set());
+    if (!keepsData) return this.#restore();
+
+    member.crash("kill");
+    member.history = newGeneration(`kept at ${cluster.events.nowMs}`, backup!.revision);
+    this.#restart(member, "keeps the data of");
+  }
+
+  /** Without advice, that of a recovering member applies: force the one with the most data. */
+  #force(running: readonly SimMember[]): void {
+    const { cluster, check } = this.#options;
+    const endOf = ({ node }: SimMember) => ({ index: node!.lastIndex, term: node!.lastTerm });
+    const longest = running.reduce((a, b) => (isNewer(endOf(b), endOf(a)) ? b : a));
+    const chosen = running.find(({ name }) => name === this.#advised?.name) ?? longest;
+    if (check.issued > chosen.server!.store.revision + jumpRevisions / 2)
+      check.allowRepeats("earlier history");
+
+    for (const member of cluster.members) member.crash("kill");
+    for (const member of cluster.members) if (member !== chosen) member.loseDisk();
+    chosen.forcesNewCluster = true;
+    this.#restartAll(`forces ${chosen.name}`);
+  }
+
+  async #restore(): Promise<void> {
+    const { cluster, check, backup } = this.#options;
+    for (const member of cluster.members) {
+      member.crash("kill");
+      member.loseDisk();
+    }
+
+    if (basesOf(backup).length > 0) await backup!.restoreInto(cluster.members[0]!);
+    else check.allowRepeats("earlier history");
+    this.#restartAll("restores the backup, if there is one");
+  }
+
+  #restart(member: SimMember, action: string): void {
+    this.#options.log(`the operator ${action} ${member.name}`);
+    member.crash("kill");
+    this.#options.cluster.events.after(100, () => member.start());
+  }
+
+  #restartAll(action: string): void {
+    const { cluster, log } = this.#options;
+    log(`the operator ${action}`);
+    this.forget();
+    cluster.events.after(100, () => cluster.startAll());
+  }
+}
+
+const isStale = ({ staleReason, history, isUp }: SimMember): boolean =>
+  !isUp && staleReason !== undefined && history.kind === "behind";
+
+const isSegment = (path: string): boolean => path.endsWith(".wal");

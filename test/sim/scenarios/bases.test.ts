@@ -1,0 +1,149 @@
+/** Members of a cluster lose their databases or parts of their WALs, and no intact leader is left. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
+import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
+import type { SimCluster } from "../world/sim-cluster.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import { type ClusterClient, startedCluster } from "./cluster-client.ts";
+import { logOf, started } from "./sim-witnessed-cluster.ts";
+
+/** The WAL soon loses its first segments, so that it needs a peer's database. */
+const settings = { snapshotCount: 10, retainedBytesMax: 0 };
+const segmentsOf = ({ disk }: SimMember) => disk.paths().filter((path) => path.endsWith(".wal"));
+
+/** Resolves with the last revision. */
+async function write(client: ClusterClient, member: SimMember, key: string, count: number): Promise<number> {
+  let revision = 0;
+  for (let left = count; left > 0; left--)
+    revision = Number((await client.put(member, key, `${left}`.padEnd(1_000))).header!.revision);
+  return revision;
+}
+
+const hasLastWrite = async (client: ClusterClient, member: SimMember, key: string) =>
+  (await client.get(member, key))?.trim() === "1";
+
+function tearDatabase(member: SimMember): void {
+  member.crash("power");
+  member.startError = new BackendCorruptError("store", "page", "corrupt");
+}
+
+/** Corrupts the frame that is `back` frames before the end of the WAL. */
+function corruptFrame(member: SimMember, back: number): void {
+  member.crash("power");
+  const path = segmentsOf(member).at(-1)!;
+  const content = member.disk.contentOf(path).slice();
+  content[frameStarts(content).at(-back)! + 32]! ^= 1;
+  member.disk.put(path, content);
+}
+
+async function untilRecovered(cluster: SimCluster): Promise<void> {
+  const hasRecovered = ({ isUp, node }: SimMember) => isUp && !node!.isRecovering;
+  await cluster.until("a recovery", () => !!cluster.leader && cluster.members.every(hasRecovered), 60_000);
+}
+
+/** One follower lacks the writes of the key "late", and has no leader. The other two members are down. */
+async function withLaggingFollower() {
+  const world = await startedCluster({ isAuto: true, settings });
+  const { cluster, client, leader, followers } = world;
+  await write(client, leader, "early", 150);
+  await cluster.run(10_000);
+  assert.doesNotMatch(segmentsOf(leader)[0]!, /-0+1\.wal$/);
+
+  const [lagging, current] = followers;
+  lagging.crash("kill");
+  const revision = await write(client, leader, "late", 5);
+  const { lastIndex } = leader.node!;
+  for (const member of [leader, current]) member.crash("power");
+  return { ...world, lagging, current, revision, lastIndex };
+}
+
+describe("a member without a database", { timeout: 120_000 }, () => {
+  it("keeps its ID, and applies its WAL to the database of a peer that lags", async () => {
+    const { cluster, client, leader, lagging, current, revision } = await withLaggingFollower();
+    const ids = cluster.members.map(({ id }) => id);
+    for (const member of [leader, current]) tearDatabase(member);
+    cluster.startAll();
+
+    await untilRecovered(cluster);
+    assert.ok(await hasLastWrite(client, lagging, "late"));
+    assert.equal(await write(client, lagging, "next", 1), revision + 1);
+    assert.deepEqual(
+      cluster.members.map(({ id }) => id),
+      ids,
+    );
+  });
+
+  it("does not help to elect a peer that lags, if its WAL has lost its end unnoticed", async () => {
+    const { cluster, client, leader, lagging, current } = await withLaggingFollower();
+    tearDatabase(current);
+    for (let count = 0; count < 5; count++) cutLastFrame(current);
+    for (const member of [current, lagging]) member.start();
+
+    await cluster.until("a base", () => current.isUp, 60_000);
+    await cluster.run(20_000);
+    assert.equal(cluster.leader, undefined);
+
+    leader.start();
+    await untilRecovered(cluster);
+    assert.ok(await hasLastWrite(client, lagging, "late"));
+  });
+
+  it("keeps the entries that it has rejected empty", async () => {
+    const { cluster, client, leader, lagging, current, lastIndex: index } = await withLaggingFollower();
+    for (const member of [leader, current]) tearDatabase(member);
+    for (const { images } of [leader, current])
+      images.stores[0]!.journal.push({
+        event: "rejected",
+        index,
+        location: "store",
+      });
+    cluster.startAll();
+
+    await untilRecovered(cluster);
+    assert.equal((await client.get(lagging, "late"))?.trim(), "2");
+  });
+
+  it("gets no database from a peer that is connected to a member with its ID, or of another cluster", async () => {
+    const { leader, followers } = await startedCluster({ isAuto: true });
+    const { cluster } = leader.server!;
+    const request = { clusterId: cluster.id, memberId: followers[0].id!, indexMin: 0, nonce: "1" };
+    const refusalOf = (changes: object) => logOf(leader).bases.request({ ...request, ...changes }) ?? "";
+
+    assert.match(refusalOf({}), /connected to a member with this ID/);
+    assert.match(refusalOf({ clusterId: 1n }), /another cluster/);
+    assert.match(refusalOf({ memberId: 1n }), /not one of its peers/);
+  });
+});
+
+function cutLastFrame(member: SimMember): void {
+  const path = segmentsOf(member).at(-1)!;
+  const content = member.disk.contentOf(path).slice();
+  member.disk.put(path, content.fill(0, frameStarts(content).at(-1)));
+}
+
+describe("a corrupt frame in the WAL of a solo leader", { timeout: 120_000 }, () => {
+  async function revisionsAround(back: number) {
+    const { pair, cluster, client, leader, follower } = await started(1, true);
+    follower.crash("power");
+    await pair.pauseMs(leader);
+    const before = await write(client, leader, "solo", 8);
+
+    corruptFrame(leader, back);
+    cluster.startAll();
+    await untilRecovered(cluster);
+    return { pair, before, after: await write(client, cluster.leader!, "next", 1) };
+  }
+
+  it("raises the revision, and is reported", async () => {
+    const { pair, before, after } = await revisionsAround(4);
+    assert.ok(after > jumpRevisions, `revision ${after} follows ${before}`);
+    pair.assertLogged(/may have lost acknowledged writes/);
+  });
+
+  it("does not raise it if it looks like a torn last write", async () => {
+    const { before, after } = await revisionsAround(1);
+    assert.ok(after <= before + 1, `revision ${after} follows ${before}`);
+  });
+});

@@ -1,0 +1,106 @@
+/** The files of a simulated member, for the product's repair. Only the salvage of corrupt rows is a model. */
+
+import { toBinaryKey } from "../../../src/lib/binary-key.ts";
+import { noBytes, sameBytes } from "../../../src/lib/bytes.ts";
+import type { Revision } from "../../../src/lib/ids.ts";
+import { sleep } from "../../../src/lib/sleep.ts";
+import { afterBump } from "../../../src/server/datadir/history-state.ts";
+import type { RepairSite } from "../../../src/server/datadir/offline/rebuild-member.ts";
+import type { OldDatabase } from "../../../src/server/datadir/offline/rebuild-store.ts";
+import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
+import { openWal } from "../../../src/storage/wal/open.ts";
+import { replaceWal, type WalFiles } from "../../../src/storage/wal/salvage.ts";
+import { emptyImage, imageAfterKill, openDurableStore, type StoreImage } from "./durable-store.ts";
+import type { SimMember } from "./sim-member.ts";
+
+export const walDir = "log";
+export const segmentBytes = 32 * 1024;
+/** The time of each write, within which the process may crash. */
+const writeMs = 2;
+const everything = Number.MAX_SAFE_INTEGER;
+
+export const walFilesOf = ({ disk, clock }: SimMember): WalFiles => ({ disk, dir: walDir, clock: clock! });
+
+/** The member's process must be running, with its data closed. */
+export async function withSimSite<T>(
+  member: SimMember,
+  newGenerationId: () => string,
+  work: (site: RepairSite) => Promise<T>,
+): Promise<T> {
+  const { disk, images } = member;
+  const files = walFilesOf(member);
+  const [old = emptyImage(), second] = images.stores;
+  if (second !== undefined) throw new Error("a leader's snapshot is being installed");
+
+  const delay = () => sleep(files.clock, writeMs);
+  let staged = emptyImage();
+  const createBackend = () => {
+    staged = emptyImage();
+    return openDurableStore(staged, delay);
+  };
+
+  const site: RepairSite = {
+    files,
+    rejected: old.journal.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
+    openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
+    openOld: () => openOld(old, member.startError),
+
+    async stage(build) {
+      const result = await build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) });
+      await delay();
+      staged.durableCount = staged.written.length;
+      return result;
+    },
+
+    async install({ bump, replacement }) {
+      if (bump !== undefined) member.history = afterBump(member.history, bump, newGenerationId());
+      await delay();
+      images.stores = [staged];
+      member.startError = undefined;
+
+      if (replacement !== undefined) await replaceWal(files, replacement);
+      return "the quarantine";
+    },
+  };
+
+  await disk.makeDir(walDir);
+  disk.hook = async ({ kind }) => {
+    if (kind !== "read" && kind !== "open") await delay();
+    return kind === "read" && member.failsReads ? { code: "EIO" } : undefined;
+  };
+  return work(site).finally(() => {
+    disk.hook = undefined;
+  });
+}
+
+async function openOld(image: StoreImage, startError: Error | undefined): Promise<OldDatabase> {
+  if (startError !== undefined) throw new BackendCorruptError("store", "header", startError.message);
+
+  const { intact } = await openDurableStore(imageAfterKill(image), async () => {});
+  const { position } = intact;
+  return {
+    position,
+    close() {},
+
+    async copyTo(target, { buckets, findValues }) {
+      const versions = intact.history({ revision: 0 as Revision, sub: 0 }, everything, everything);
+      let placeholders = versions.filter(({ key }) => image.corruptKeys.has(key));
+      await findValues?.((key, value) => {
+        placeholders = placeholders.filter(
+          (lost) => lost.key !== toBinaryKey(key) || !sameBytes(lost.value!, value),
+        );
+      });
+
+      const meta = buckets.flatMap((bucket) =>
+        intact.meta(bucket, undefined, everything).map((row) => ({ bucket, ...row })),
+      );
+      await target.write({ ...position, versions, meta, isImport: true });
+      return {
+        placeholders,
+        hasLostVersions: placeholders.length > 0,
+        unidentified: [],
+        incompleteBuckets: [],
+      };
+    },
+  };
+}
