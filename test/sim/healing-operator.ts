@@ -40,7 +40,10 @@ export class HealingOperator {
     this.#options = options;
   }
 
-  read(fields: LogFields | undefined): void {
+  /** Advice holds only until another member runs. */
+  read(message: string, fields: LogFields | undefined): void {
+    if (message === "restarting local member") this.#advised = undefined;
+
     const [, latest, lastResort] = advice.exec(String(fields?.["why"])) ?? [];
     const name = latest ?? lastResort;
     if (name !== undefined) this.#advised = { name, repairsFirst: latest === undefined };
@@ -164,4 +167,4 @@ export class HealingOperator {
 const isStale = ({ staleReason, history, isUp }: SimMember): boolean =>
   !isUp && staleReason !== undefined && history.kind === "behind";
 
-const isSegment = (path: string): boolean => path.endsWith(".wal");
+export const isSegment = (path: string): boolean => path.endsWith(".wal");

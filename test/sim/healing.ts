@@ -18,7 +18,7 @@ import { bytesOf, textOf } from "../framework/test-client.ts";
 import { LossCheck } from "./check/loss-check.ts";
 import { type Base, Marks } from "./check/readable.ts";
 import { Violation } from "./check/violation.ts";
-import { HealingOperator } from "./healing-operator.ts";
+import { HealingOperator, isSegment } from "./healing-operator.ts";
 import { Runner } from "./runner.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";
 import { SimBackup } from "./world/sim-backup.ts";
@@ -146,7 +146,7 @@ export class HealingSimulation {
       log: (text) => this.#log(text),
     });
     cluster.onMessage = (member, message, fields) => {
-      this.#operator.read(fields);
+      this.#operator.read(message, fields);
       if (message === "forcing restart member") member.forcesNewCluster = false;
       if (steps.test(message) && random.chance(0.2)) this.#interrupt();
     };
@@ -443,7 +443,7 @@ export class HealingSimulation {
   async #damageFiles(member: SimMember, damage: (typeof damages)[number]): Promise<void> {
     this.#log(`${member.name}: ${damage}`);
 
-    const hasOneDatabase = member.images.stores.length === 1;
+    const hasOneDatabase = member.images.stores.length === 1 && member.disk.paths().some(isSegment);
     if ((damage === "database" || damage === "both") && hasOneDatabase)
       member.startError = new BackendCorruptError("store", "page", "corrupt");
     if (damage === "frame" || damage === "both") await this.#marks.corruptFrame(member, this.#random);
