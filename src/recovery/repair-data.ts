@@ -66,7 +66,7 @@ export function withSiteIn(dirs: MemberDirs): WithSite {
     if (hasEntry(found, names.repaired))
       throw new UnavailableError("the next start installs the repaired database");
 
-    const locked = await lockStopped(dirs.dataDir, dirs.walDir, undefined);
+    const locked = await lockStopped(dirs.dataDir, dirs.walDir, undefined, { mayLackDatabase: true });
     return withRepairSite(locked, work).finally(locked.release);
   };
 }

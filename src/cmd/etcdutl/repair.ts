@@ -22,7 +22,10 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
   }
   try {
     const { config, isFromFile } = await readSettings("repair", flags);
-    const locked = await lockStopped(config.dataDir, config.walDir || undefined, flags.durationMs("timeout"));
+    const walDir = config.walDir || undefined;
+    const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
+      mayLackDatabase: true,
+    });
     const isDryRun = flags.bool("dry-run");
     const bases = {
       isDryRun,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
@@ -60,6 +60,18 @@ describe("a member with `recovery: automatic`", () => {
     assert.ok((await etcd.client.kv.put("d", "")) > revision + jumpRevisions / 2);
     assert.deepEqual(site.quarantined, []);
   });
+
+  for (const [what, pathOf] of [
+    ["file", (database: string) => database],
+    ["directory", dirname],
+  ] as const) {
+    it(`does so if the ${what} of its database is gone`, slow, async () => {
+      const site = await restored();
+      await writeOffline(site, "c");
+      rmSync(pathOf(site.database), { recursive: true });
+      assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
+    });
+  }
 
   it("starts from an earlier point if the last file of the backup is corrupt", slow, async () => {
     const site = await restored();

@@ -51,15 +51,17 @@ export interface LockedDataDir extends DirLock {
 /**
  * Locks the data directory and the WAL directory, for tools that read both.
  * @param timeoutMs How long to wait for each lock: 0 waits forever, and undefined does not wait.
+ * @param mayLackDatabase For a repair, which can replace a database that is gone.
  * @throws DirInUseError if a server holds either lock.
  */
 export async function lockStopped(
   dataDir: string,
   walDir: string | undefined,
   timeoutMs: number | undefined,
+  { mayLackDatabase = false } = {},
 ): Promise<LockedDataDir> {
   const member = memberDirOf(dataDir);
-  const store = await storeOf(dataDir);
+  const store = await storeOf(dataDir, mayLackDatabase);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
     const found = await takeInventory({ dataDir, walDir });
@@ -86,7 +88,7 @@ export async function lockStopped(
  * Returns the backend's directory.
  * @throws Error if there is no backend or a snapshot installation is unfinished.
  */
-export async function storeOf(dataDir: string): Promise<string> {
+export async function storeOf(dataDir: string, mayLackDatabase = false): Promise<string> {
   const found = await takeInventory({ dataDir, walDir: undefined });
   const { member, stores, databases } = found;
   const error = incompleteError(found);
@@ -113,6 +115,8 @@ export async function storeOf(dataDir: string): Promise<string> {
   if (found.etcd === "data") {
     throw new Error(`${dataDir} is an etcd data directory: use etcdutl, or \`etclite utl import\` it first`);
   }
+  if (mayLackDatabase && (await exists(stores))) return dir;
+
   throw new Error(
     `stat ${join(dir, "store.db")}: no such file or directory: check the path, and that its disk is mounted. ` +
       "If the database is lost and the server does not start, restore a snapshot or a backup",

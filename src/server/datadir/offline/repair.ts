@@ -6,7 +6,7 @@ import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import type { Staging } from "../../../replication/raft/base/base-source.ts";
-import { fromNewDatabase } from "../../../storage/backend/errors.ts";
+import { BackendCorruptError, fromNewDatabase } from "../../../storage/backend/errors.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/corruption-journal.ts";
 import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
@@ -41,7 +41,11 @@ export async function withRepairSite<T>(
     files,
     rejected: records.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
     openWal: (from) => openWal({ ...files, metadata: new Uint8Array(0) }, from),
-    openOld: () => confirmRead(() => Salvage.open(store)),
+    async openOld() {
+      if (!found.databases[0]?.hasFile)
+        throw new BackendCorruptError(store, "header", "the database is missing");
+      return confirmRead(() => Salvage.open(store));
+    },
     stage: (build) => stage(found, dir, build),
 
     async install({ bump, replacement }) {
@@ -54,6 +58,8 @@ export async function withRepairSite<T>(
       // entries would succeed there.
       const oldSegments = replacement ? await replaceWal(files, replacement) : [];
       const quarantine = await finishRepair(found);
+
+      await nodeDisk.makeDir(quarantine);
 
       // On another file system, the segments stay where they are until the server removes them.
       for (const [name, path] of oldSegments)
