@@ -95,7 +95,7 @@ const cluster: readonly Situation[] = [
   ["The data has become corrupt, and the peers have a quorum", factsOf(failed({ wasServing: true }))],
   ["A start finds the data corrupt, and the peers have a quorum", factsOf(failed())],
   [
-    "The same, but no peer has a leader within 5 s",
+    "The same, but they all respond and have no leader for 5 s",
     factsOf(failed({ hasFoundNoLeader: true, repair: unrepaired("has peers") })),
   ],
 ];

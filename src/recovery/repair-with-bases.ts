@@ -46,7 +46,7 @@ export async function repairWithBases(
 
   const hasPeers = own instanceof ClusterMemberError;
   const withSources = await options.sourcesOf(hasPeers);
-  const wanted = { wal, indexMin, objectionTo, isDryRun };
+  const wanted = { wal, indexMin, objectionTo, isDryRun, ignoresFailures: true };
   const result = await withSources(wal, (sources) => rebaseMember(site, { ...wanted, sources }));
   if (!("kind" in result)) return result;
 

@@ -4,6 +4,7 @@ import type { Member as MemberMessage } from "../../codec/gen/etcdserverpb/rpc_p
 import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type {
+  BaseRefusal,
   BaseRequest,
   BootstrapStatus,
   DamagedLog,
@@ -125,11 +126,14 @@ export function decodeBaseRequest(bytes: Uint8Array): BaseRequest {
   };
 }
 
-export const encodeBaseResponse = (refusal = ""): Uint8Array => toBinary("BaseResponse", { refusal });
+export const encodeBaseResponse = (refusal: BaseRefusal | undefined): Uint8Array =>
+  toBinary("BaseResponse", { refusal: refusal?.reason ?? "", isUnfit: refusal?.isUnfit ?? false });
 
 /** Returns the refusal, if there is one. @throws Error if the bytes are not such a response. */
-export const decodeBaseResponse = (bytes: Uint8Array): string | undefined =>
-  fromBinary("BaseResponse", bytes).refusal || undefined;
+export function decodeBaseResponse(bytes: Uint8Array): BaseRefusal | undefined {
+  const { refusal: reason, isUnfit } = fromBinary("BaseResponse", bytes);
+  return reason === "" ? undefined : { reason, isUnfit };
+}
 
 export const encodeJoinRequest = (request: JoinRequest): Uint8Array =>
   toBinary("JoinRequest", { ...request, peerUrls: [...request.peerUrls] });

@@ -115,7 +115,7 @@ export const fieldsByMessage: Readonly<Record<string, string>> = {
   "BackupStateRequest": "etclitepb.BackupStateRequest",
   "BackupStateResponse": "etclitepb.BackupStateResponse 1:header:header:ResponseHeader 2:is_writing:isWriting:bool 3:newest_ms:newestMs:int64 4:waiting_entries:waitingEntries:int64",
   "BaseRequest": "etclitepb.BaseRequest 1:cluster_id:clusterId:uint64 2:member_id:memberId:uint64 3:index_min:indexMin:uint64 4:nonce:nonce:string",
-  "BaseResponse": "etclitepb.BaseResponse 1:refusal:refusal:string",
+  "BaseResponse": "etclitepb.BaseResponse 1:refusal:refusal:string 2:is_unfit:isUnfit:bool",
   "BootstrapStatus": "etclitepb.BootstrapStatus 1:unjoined:unjoined:Unjoined 2:joined:joined:Joined 3:decision:decision:InitialMember:list 4:token_digest:tokenDigest:string",
   "CheckClusterRequest": "etclitepb.CheckClusterRequest 1:name:name:string 2:password:password:string",
   "Claim": "etclitepb.Claim 1:cluster_id:clusterId:uint64 2:member_id:memberId:uint64 3:priority:priority:uint32 4:last_index:lastIndex:uint64",

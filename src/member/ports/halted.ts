@@ -54,7 +54,7 @@ export async function serveHalted(
 ): Promise<void> {
   const { config, logger } = member;
   const remedy =
-    "run `etclite utl repair` (with --config-file if there is a backup or a peer), or replace the member if its cluster has a quorum";
+    "run `etclite utl repair` (with --config-file if there is a backup or a peer), or replace this member if its cluster has a quorum";
   logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
   logger.status?.halted(`halted by corruption: ${remedy}`);
   // The cause is omitted because it may contain a key, and clients are not authenticated here.

@@ -40,7 +40,7 @@ export class LostTailStatus {
     logger.info("this member has caught up after losing the end of its WAL", { revision: revision() });
     if (node.lostEnd === undefined) return;
 
-    const text = `may have lost acknowledged writes: its log reached entry ${node.lostEnd.index}, and no member could read that far`;
+    const text = `may have lost acknowledged writes: its log reached entry ${node.lostEnd.index}, and the cluster has continued from an earlier one`;
     logger.error(`this member ${text}`);
     logger.problems?.set({ kind: "data-loss", text });
   }

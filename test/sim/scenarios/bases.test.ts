@@ -79,15 +79,36 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     const { cluster, client, leader, lagging, current } = await withLaggingFollower();
     tearDatabase(current);
     for (let count = 0; count < 5; count++) cutLastFrame(current);
-    for (const member of [current, lagging]) member.start();
 
+    // The only complete log fails again as soon as it has responded.
+    tearDatabase(leader);
+    cluster.onMessage = (_, message) => message.startsWith("checking the database") && leader.crash("power");
+    cluster.startAll();
     await cluster.until("a base", () => current.isUp, 60_000);
     await cluster.run(20_000);
     assert.equal(cluster.leader, undefined);
 
+    cluster.onMessage = () => {};
     leader.start();
     await untilRecovered(cluster);
     assert.ok(await hasLastWrite(client, lagging, "late"));
+  });
+
+  it("keeps the entries after a gap while a peer that may bridge it fails to send its database", async () => {
+    const { cluster, client, leader, followers } = await startedCluster({ isAuto: true });
+    await write(client, leader, "key", 20);
+    const [intact, other] = followers;
+    corruptFrame(leader, 10);
+    for (const member of [leader, other]) tearDatabase(member);
+    other.loseDisk();
+
+    const bases = logOf(intact).bases;
+    bases.request = () => ({ reason: "an earlier transfer is in progress", isUnfit: false });
+    for (const member of [leader, other]) member.start();
+    await cluster.until("an attempt", () =>
+      cluster.messages.has("found no database that this member's WAL continues"),
+    );
+    assert.ok(leader.hasUnusableData);
   });
 
   it("keeps the entries that it has rejected empty", async () => {
@@ -105,15 +126,20 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     assert.equal((await client.get(lagging, "late"))?.trim(), "2");
   });
 
-  it("gets no database from a peer that is connected to a member with its ID, or of another cluster", async () => {
+  it("gets no database from a peer that is connected to its ID, or may have another history", async () => {
     const { leader, followers } = await startedCluster({ isAuto: true });
     const { cluster } = leader.server!;
     const request = { clusterId: cluster.id, memberId: followers[0].id!, indexMin: 0, nonce: "1" };
-    const refusalOf = (changes: object) => logOf(leader).bases.request({ ...request, ...changes }) ?? "";
+    const refusalOf = (changes: object) =>
+      logOf(leader).bases.request({ ...request, ...changes })?.reason ?? "";
 
     assert.match(refusalOf({}), /connected to a member with this ID/);
     assert.match(refusalOf({ clusterId: 1n }), /another cluster/);
     assert.match(refusalOf({ memberId: 1n }), /not one of its peers/);
+
+    // As after a restore.
+    cluster.members = () => [];
+    assert.match(refusalOf({}), /has never been served/);
   });
 });
 

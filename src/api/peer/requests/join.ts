@@ -3,6 +3,7 @@ import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import {
   AutoUnsupportedError,
+  type BaseRefusal,
   type BaseRequest,
   type BootstrapStatus,
   type JoinOrigin,
@@ -66,14 +67,14 @@ export async function requestBase(
   urls: readonly string[],
   request: BaseRequest,
   options: RequestOptions,
-): Promise<string | undefined> {
+): Promise<BaseRefusal | undefined> {
   const headers = { "Content-Type": protobufType };
   const post = { method: "POST", path: basePath, headers, body: encodeBaseRequest(request) };
   try {
     return decodeBaseResponse(await send(urls, post, options));
   } catch (error) {
-    if (error instanceof AutoUnsupportedError) return "it runs etcd, or etclite 0.2.0 or earlier";
-    throw error;
+    if (!(error instanceof AutoUnsupportedError)) throw error;
+    return { reason: "it runs etcd, or etclite 0.2.0 or earlier", isUnfit: false };
   }
 }
 

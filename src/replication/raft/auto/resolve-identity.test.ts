@@ -50,7 +50,7 @@ function resolve(
     hasData: false,
     client: {
       status,
-      requestBase: async () => "no base is requested here",
+      requestBase: () => assert.fail("no base is requested here"),
       join: async (_, { clusterId }) => ({
         kind: "added",
         id: 5n as MemberId,
@@ -215,4 +215,21 @@ it("a member without a database does not join a cluster that was forced without 
 
   assert.ok(await joinWith(5));
   assert.equal(await joinWith(6), undefined);
+});
+
+it("a member without a database concludes that there is no leader only if every voter responds", async () => {
+  const flags = flagsOf("a", "b", "c");
+  const { members } = leader(flags);
+  const mayHaveLeader = async (names: readonly string[]) => {
+    const voters = names.map((name) => ({ ...members[0]!, name, peerUrls: [] }));
+    const status = async ([url]: readonly string[]) => {
+      if (url === "http://c:2380") throw new Error("connection refused");
+      return leader(flags, { hasLeader: false, members: voters });
+    };
+
+    let isCalled = false;
+    await resolve(flags, status, { ownLog: ownLogTo(1), onMayHaveLeader: () => (isCalled = true) });
+    return isCalled;
+  };
+  assert.deepEqual([await mayHaveLeader(["a", "b", "c"]), await mayHaveLeader(["a", "b"])], [true, false]);
 });

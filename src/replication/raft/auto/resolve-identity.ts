@@ -59,6 +59,8 @@ export interface OwnLog extends DamagedLog {
   readonly memberId: MemberId;
   /** The last entry that may have changed a key or a lease; 0 if there is none. */
   readonly lastWriteIndex: number;
+  /** False if the WAL shows that there is no other member, whatever the settings list. */
+  readonly hasPeers?: boolean | undefined;
 }
 
 export interface ResolveOptions {
@@ -68,8 +70,8 @@ export interface ResolveOptions {
   readonly hasData: boolean;
   /** With unusable data: reads its WAL, once. Resolves with undefined if that is unreadable. */
   readonly ownLog?: (() => Promise<OwnLog | undefined>) | undefined;
-  /** Called whenever a poll finds a peer that has a leader, or that does not report whether it has. */
-  readonly onLeader?: (() => void) | undefined;
+  /** Called whenever a poll does not show that the cluster is complete and still has no leader. */
+  readonly onMayHaveLeader?: (() => void) | undefined;
   readonly client: AutoClient;
   readonly listener: Pick<BootstrapListener, "publish" | "callers">;
   readonly clock: Clock;
@@ -135,13 +137,31 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
 
 /** Tells the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
 async function reportLog(
-  { listener, ownLog, onLeader }: ResolveOptions,
+  { listener, ownLog, onMayHaveLeader }: ResolveOptions,
   own: Unjoined,
   peers: readonly PolledPeer[],
 ): Promise<void> {
   const hasLeader = joinedPeers(peers).some(({ status }) => status.hasLeader);
-  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) onLeader?.();
-  else if (ownLog) listener.publish({ ...own, log: await ownLog() });
+  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return onMayHaveLeader?.();
+
+  const log = await ownLog?.();
+  if (log !== undefined) listener.publish({ ...own, log });
+
+  // With a base, this member would count in no quorum until every voter has responded. Without one, it can
+  // still rejoin if the others elect a leader.
+  if (log?.hasPeers !== false && hasSilentVoter(peers)) onMayHaveLeader?.();
+}
+
+/** A listed peer is taken for a voter, unless a running member knows better. */
+function hasSilentVoter(peers: readonly PolledPeer[]): boolean {
+  const isVoter = ({ name, urls }: PolledPeer) =>
+    joinedPeers(peers).every(({ status }) =>
+      status.members.some((member) => {
+        const isSame = member.name === name || member.peerUrls.some((url) => urls.includes(url));
+        return isSame && !member.isLearner;
+      }),
+    );
+  return peers.some((peer) => peer.status === undefined && isVoter(peer));
 }
 
 /**

@@ -37,6 +37,10 @@ async function fetchFrom(
   staging: Staging,
 ): Promise<Backend> {
   const { memberId, clusterId } = wanted.wal;
+  const status = await client.status(urls, memberId, requestTimeoutMs);
+  const isStarting = status.kind === "unjoined" && status.claim !== undefined;
+  if (status.kind === "unjoined" && !isStarting) throw new UnfitBaseError("it has no usable database");
+
   const request = { memberId, clusterId, indexMin: wanted.indexMin, nonce: createNonce() };
 
   let imported: Promise<Backend> | undefined;
@@ -49,7 +53,9 @@ async function fetchFrom(
   try {
     while (!isSettled && !isStopped()) {
       const refusal = imported ? undefined : await client.requestBase(urls, request, requestTimeoutMs);
-      if (refusal !== undefined && imported === undefined) throw new Error(refusal);
+      if (refusal !== undefined && imported === undefined)
+        throw refusal.isUnfit ? new UnfitBaseError(refusal.reason) : new Error(refusal.reason);
+
       await sleep(clock, pollIntervalMs);
     }
   } catch (error) {

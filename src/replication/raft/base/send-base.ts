@@ -10,7 +10,7 @@ import type { Logger } from "../../../lib/logger.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { StateMachine } from "../../../state/state-machine.ts";
 import type { ReplicatedLog } from "../../log.ts";
-import type { BaseRequest } from "../auto/protocol.ts";
+import type { BaseRefusal, BaseRequest } from "../auto/protocol.ts";
 import type { RaftPeers } from "../options.ts";
 import { outgoingSnapshot, peerReader } from "../snapshot/send-snapshot.ts";
 import { digestOf, encodeDigest } from "./entry-digests.ts";
@@ -28,8 +28,10 @@ export interface BaseSenderOptions {
 interface Transfer {
   readonly nonce: string;
   /** Set when the transfer has ended: the response to a repeated request. */
-  outcome?: string;
+  outcome?: BaseRefusal;
 }
+
+const forNow = (reason: string): BaseRefusal => ({ reason, isUnfit: false });
 
 export class BaseSender {
   readonly #options: BaseSenderOptions;
@@ -41,37 +43,45 @@ export class BaseSender {
   }
 
   /**
-   * Starts a transfer, unless it has been requested before. Returns undefined while it is in progress, and
-   * otherwise why no base will arrive. Anyone can make this request, so the data goes only to the member's
-   * peer URL.
+   * Starts a transfer, unless it has been requested before. Returns undefined while it is in progress. Anyone
+   * can make this request, so the data goes only to the member's peer URL.
    */
-  request(request: BaseRequest): string | undefined {
+  request(request: BaseRequest): BaseRefusal | undefined {
     const { memberId, nonce } = request;
     const latest = this.#transfers.get(memberId);
     if (latest?.nonce === nonce) return latest.outcome;
-    if (latest !== undefined && latest.outcome === undefined) return "an earlier transfer is in progress";
+    if (latest !== undefined && latest.outcome === undefined)
+      return forNow("an earlier transfer is in progress");
 
-    const refusal = this.#refusalOf(request);
-    if (refusal !== undefined) return refusal;
+    const reason = this.#whyUnfit(request);
+    if (reason !== undefined) return { reason, isUnfit: true };
+
+    const isConnected = this.#options.peers.activeSinceMs(memberId) !== undefined;
+    if (isConnected) return forNow("it is connected to a member with this ID");
 
     const transfer: Transfer = { nonce };
     this.#transfers.set(memberId, transfer);
     void this.#send(request)
       .catch(messageOf)
       .then((outcome) => {
-        transfer.outcome = outcome;
+        transfer.outcome = forNow(outcome);
       });
     return undefined;
   }
 
-  #refusalOf({ clusterId, memberId, indexMin }: BaseRequest): string | undefined {
-    const { machine, peers } = this.#options;
+  #whyUnfit({ clusterId, memberId, indexMin }: BaseRequest): string | undefined {
+    const { machine } = this.#options;
     const { cluster, appliedIndex } = machine;
     if (clusterId !== cluster.id) return "it belongs to another cluster";
 
     const isPeer = memberId !== cluster.localId && cluster.member(memberId) !== undefined;
     if (!isPeer) return `${formatId(memberId)} is not one of its peers`;
-    if (peers.activeSinceMs(memberId) !== undefined) return "it is connected to a member with this ID";
+
+    // Two restores can yield the same IDs and log position, and no entry would show the difference. A member
+    // publishes its client URLs as soon as its cluster has a quorum.
+    const hasServed = cluster.members().some(({ clientUrls }) => clientUrls.length > 0);
+    if (!hasServed) return "its data is new or restored, and has never been served";
+
     if (appliedIndex < indexMin)
       return `its database ends at entry ${appliedIndex}, and must reach ${indexMin}`;
 

@@ -114,11 +114,15 @@ class Surveyor implements SalvageSink {
 
   /** As in `salvageWal`, a new term after unreadable data is a gap: that data may have overwritten entries. */
   #continueAfter(index: number, term: Term): void {
-    const followsGap = index > this.#end.index || (this.#followsUnreadable && term !== this.#end.term);
-    this.#followsUnreadable = false;
-
+    const jumps = index > this.#end.index;
+    const followsGap = jumps || (this.#followsUnreadable && term !== this.#end.term);
     const hasEntries = this.#end.index > this.#runAfter;
     if (followsGap && hasEntries) this.#earlierRuns.push(this.#runAfter);
+
+    // An intact WAL jumps at a leader's snapshot, which replaces everything before it.
+    if (jumps && !this.#followsUnreadable) this.#earlierRuns = [];
+    this.#followsUnreadable = false;
+
     if (followsGap || index < this.#runAfter) this.#runAfter = index;
 
     // An overwrite can reach back into an earlier run.

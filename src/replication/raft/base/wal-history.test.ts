@@ -4,7 +4,13 @@ import { encodeLogMetadata } from "../../../codec/log-metadata.ts";
 import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
-import { frameStarts, hardState, logDir, SmallLog } from "../../../storage/wal/testing/small-log.ts";
+import {
+  frameStarts,
+  hardState,
+  logDir,
+  SmallLog,
+  snapshotAt,
+} from "../../../storage/wal/testing/small-log.ts";
 import type { WalBatch } from "../../../storage/wal/wal.ts";
 import { digestOf } from "./entry-digests.ts";
 import { sharedPrefix } from "./shared-prefix.ts";
@@ -61,6 +67,11 @@ describe("surveyWal", () => {
       return (await surveyWal(await walOf(batches, [2])))?.baseIndexes;
     };
     assert.deepEqual([await baseIndexesWith(1), await baseIndexesWith(2)], [[0], [1, 0]]);
+  });
+
+  it("offers no entries from before a leader's snapshot", async () => {
+    const batches = [{ entries: [put(1)] }, { snapshot: snapshotAt(8, 1) }, { entries: [put(9)] }];
+    assert.deepEqual((await surveyWal(await walOf(batches)))?.baseIndexes, [8]);
   });
 
   it("reads the entries of a WAL that has lost its IDs", async () => {

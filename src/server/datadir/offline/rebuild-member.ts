@@ -203,6 +203,8 @@ export interface RebaseOptions {
   readonly indexMin: number;
   /** Returns why the result must not replace the old database, or undefined if it may. */
   readonly objectionTo: (report: RepairReport, old: BackendPosition | undefined) => string | undefined;
+  /** For an operator: gives up the entries after a gap even if a source that has failed may bridge it. */
+  readonly ignoresFailures?: boolean;
   readonly isDryRun?: boolean;
 }
 
@@ -228,8 +230,8 @@ export const emptyBase: BaseSource = {
 };
 
 /**
- * Replaces the database with the first base that the WAL continues to its end. If there is none, it takes one
- * that the WAL continues up to the latest gap, and so on.
+ * Replaces the database with the first base that the WAL continues to its end. If there certainly is none, it
+ * takes one that the WAL continues up to the latest gap, and so on.
  * @throws if the installation fails.
  */
 export async function rebaseMember(
@@ -253,14 +255,16 @@ export async function rebaseMember(
     return rebuilt;
   };
 
+  const areAllUnfit = () => [...errors.values()].every((error) => error instanceof UnfitBaseError);
   for (const indexMin of new Set(floors)) {
     for (const source of sources) {
       const rebuilt = await attempt(source, indexMin).catch((error) => void errors.set(source.name, error));
       if (rebuilt !== undefined) return installIfAccepted(site, rebuilt, () => !options.isDryRun);
     }
+    if (!areAllUnfit() && !options.ignoresFailures) break;
   }
 
-  const isUnfit = errors.size > 0 && [...errors.values()].every((error) => error instanceof UnfitBaseError);
+  const isUnfit = errors.size > 0 && areAllUnfit();
   const reasons = [...errors].map(([name, error]) => `${name}: ${messageOf(error)}`);
   return {
     kind: isUnfit ? "unfit" : "blocked",

@@ -12,6 +12,7 @@ import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/cor
 import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
 import { openWal } from "../../../storage/wal/open.ts";
 import { replaceWal } from "../../../storage/wal/salvage.ts";
+import { brokenSuffix } from "../../../storage/wal/segment-name.ts";
 import { databaseBytes, withSpaceFor } from "../copy-space.ts";
 import { syncFiles } from "../create-backend.ts";
 import { recordBump } from "../history-state.ts";
@@ -58,12 +59,16 @@ export async function withRepairSite<T>(
       // entries would succeed there.
       const oldSegments = replacement ? await replaceWal(files, replacement) : [];
       const quarantine = await finishRepair(found);
-
       await nodeDisk.makeDir(quarantine);
 
       // On another file system, the segments stay where they are until the server removes them.
-      for (const [name, path] of oldSegments)
-        await nodeDisk.rename(path, join(quarantine, name)).catch(() => {});
+      const setAside = (path: string, name: string) =>
+        nodeDisk.rename(path, join(quarantine, name)).catch(() => {});
+      for (const [name, path] of oldSegments) await setAside(path, name);
+
+      // Segments that were replaced earlier may have the only copy of the entries after a gap.
+      const earlier = (await nodeDisk.list(found.log)).filter((name) => name.endsWith(brokenSuffix));
+      for (const name of earlier) await setAside(join(found.log, name), name);
       return quarantine;
     },
   };
