@@ -114,3 +114,14 @@ it("takes a page that stays unreadable for corruption, but not one that fails fo
   assert.deepEqual(await salvage(2, 8192, 8704, 5_000), [20, 20, true]);
   await assert.rejects(salvage(15, 0, 1e6), /EIO.*No entry is readable/);
 });
+
+it("keeps the segments that it has replaced, also through a second replacement", async () => {
+  const { log } = await writeRandomLog(new Prng(1));
+  const originals = log.files();
+  const replacement = { metadata: logMetadata, snapshot: undefined, entries: [], hardState: undefined };
+  await replaceWal(filesOf(log), replacement);
+  await replaceWal(filesOf(log), replacement);
+
+  await log.open();
+  for (const name of originals) assert.ok(log.files().some((kept) => kept.endsWith(`${name}.broken`)));
+});

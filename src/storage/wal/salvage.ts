@@ -345,12 +345,13 @@ export interface ReplacementLog {
 
 /**
  * Atomically and durably replaces the WAL, which must not be open. The old segments are kept as `.broken`
- * files until the new segment is removed. Returns their paths by their former names.
+ * files until the new segment is removed, and so are those that it has replaced earlier. Returns their paths by their former names.
  * @throws WalIoError
  */
 export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): Promise<Map<string, string>> {
   const { snapshot, hardState } = log;
   const old = await allSegments(disk, dir);
+  const { broken } = await listSegments(disk, dir);
   const { name, file } = await createSegment({
     ...log,
     disk,
@@ -372,6 +373,12 @@ export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): 
 
   const kept = new Map(old.map((one) => [one.name, `${dir}/${name.name}.${one.name}${brokenSuffix}`]));
   for (const [from, to] of kept) await withIoContext("rename", to, disk.rename(`${dir}/${from}`, to));
+
+  // They may have the only copy of the entries after a gap, and a bump replaces the WAL again at once.
+  for (const earlier of broken.filter((one) => one.endsWith(`.wal${brokenSuffix}`))) {
+    const to = `${dir}/${earlier.replace(/^.*?\.wal/, name.name)}`;
+    await withIoContext("rename", to, disk.rename(`${dir}/${earlier}`, to));
+  }
   await withIoContext("sync", dir, disk.syncDir(dir));
   return kept;
 }
