@@ -38,7 +38,7 @@ export const problemKinds = {
   "quota-near": warning("compact, delete keys, or raise --quota-backend-bytes"),
   certificate: warning("replace the file; no restart is needed"),
   "data-loss": warning(
-    "restart the clients that watch or cache keys, and check the disk; restart this member to clear the warning",
+    "repeat the last writes, restart the clients that watch or cache keys, and check the disk; a restart of the member clears the warning",
   ),
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",

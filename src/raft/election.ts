@@ -194,8 +194,8 @@ function handleVictory(raft: Raft): void {
 
   if (raft.tracker.isQuorumConditional && !endsInBump(raft)) {
     logger.warn(
-      `a majority may have lost the end of its log; any writes after entry ${log.last} are lost, and their revisions will be used again. ` +
-        "If there were any, restart the clients that watch or cache keys",
+      `a majority cannot confirm that its log ended at entry ${log.last}. If there were later writes, they are lost, and their revisions will be used again. ` +
+        "If in doubt, restart the clients that watch or cache keys",
     );
   }
   becomeLeader(raft);

@@ -128,7 +128,8 @@ function lossOf(report: RepairReport): RepairFailure {
 
 function announce(report: RepairReport, { logger, onLoss }: RepairEnvironment): void {
   const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision } = report;
-  logger.warn("repaired the database", { revision, base, "old-database": quarantine, "wal-loss": walLoss });
+  const reach = hasPeers ? { "wal-kept-up-to-entry": report.recoveredIndex } : { revision };
+  logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, "wal-loss": walLoss });
 
   // A member of a cluster may still get the entries from its peers.
   if (walLoss !== undefined && !hasPeers)

@@ -1,6 +1,6 @@
 /** The commands with which an operator ends a wait. */
 import { resolve } from "node:path";
-import { listsOneMember } from "../config/bootstrap.ts";
+import { listsOneMember, listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Member } from "../state/membership/member.ts";
 
@@ -64,6 +64,16 @@ const ownCluster = (config: Config): string =>
   peerUrlsOf(config)
     .map((url) => `${config.name}=${url}`)
     .join();
+
+/** Only a configuration file gives the repair the backup and the peers. */
+export function repairCommand(config: Config): string {
+  const { configFile, dataDir, walDir } = config;
+  if (configFile) return commandLine("repair", { "config-file": resolve(configFile) });
+
+  const hasOtherCopies = config.backupTo !== "" || !listsOneMember(config);
+  if (hasOtherCopies) return commandLine("repair", { "config-file": "FILE" });
+  return commandLine("repair", { "data-dir": resolve(dataDir), "wal-dir": walDir && resolve(walDir) });
+}
 
 const keepCommand = ({ dataDir }: Config): string =>
   commandLine("keep-data", { "data-dir": resolve(dataDir) });

@@ -208,7 +208,7 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./utility.ts")).migrate(call),
     },
     {
-      use: "repair --data-dir {data dir}",
+      use: "repair --config-file {file} | --data-dir {data dir}",
       short: "Rebuilds the corrupt database or WAL of a member, and reports what was lost",
       flags: [
         text(

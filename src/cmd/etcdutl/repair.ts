@@ -86,11 +86,11 @@ function textOf(report: RepairReport): string {
   return `${[...lines, outcome].join("\n")}\n`;
 }
 
-function linesInCluster({ base, revision, recoveredIndex, walLoss }: RepairReport): string[] {
+function linesInCluster({ base, recoveredIndex, walLoss }: RepairReport): string[] {
   return [
-    `rebuilt the database from ${base}, at revision ${revision}; the member keeps its ID, and its WAL up to entry ${recoveredIndex}`,
-    ...(walLoss === undefined ? [] : [`lost writes, unless a peer has them: ${walLoss}`]),
-    "start it: it counts in no quorum until every other voter has responded",
+    `the member keeps its ID and its WAL up to entry ${recoveredIndex}, which its next start applies to ${base}`,
+    walLoss === undefined ? "no loss was detected" : `lost writes, unless a peer has them: ${walLoss}`,
+    "it then needs a response from every other voter, so also repair any other member that has halted",
   ];
 }
 

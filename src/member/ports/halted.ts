@@ -14,6 +14,7 @@ import { noMember } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { problemOf } from "../../lib/problems.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { repairCommand } from "../../recovery/ways-out.ts";
 import type { KnownMember } from "../../server/known-members.ts";
 import { ServingPeers } from "../../server/members/absence.ts";
 import { registerMissingLeader } from "../../state/metrics/server-metrics.ts";
@@ -53,9 +54,9 @@ export async function serveHalted(
   untilStart: () => Promise<void>,
 ): Promise<void> {
   const { config, logger } = member;
-  const remedy =
-    "run `etclite utl repair` (with --config-file if there is a backup or a peer), or replace this member if its cluster has a quorum";
-  logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
+  const remedy = "run `etclite utl repair`, or replace this member if it has peers with a quorum";
+  const command = repairCommand(config);
+  logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy, command });
   logger.status?.halted(`halted by corruption: ${remedy}`);
   // The cause is omitted because it may contain a key, and clients are not authenticated here.
   const error = new EtcdError(

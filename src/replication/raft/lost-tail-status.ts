@@ -40,7 +40,7 @@ export class LostTailStatus {
     logger.info("this member has caught up after losing the end of its WAL", { revision: revision() });
     if (node.lostEnd === undefined) return;
 
-    const text = `may have lost acknowledged writes: its log reached entry ${node.lostEnd.index}, and the cluster has continued from an earlier one`;
+    const text = `may have lost acknowledged writes: its log reached entry ${node.lostEnd.index}, and the cluster has continued without the last entries`;
     logger.error(`this member ${text}`);
     logger.problems?.set({ kind: "data-loss", text });
   }
@@ -63,8 +63,8 @@ export class LostTailStatus {
     logger.error(this.problem!, {
       revision: revision(),
       remedy:
-        "start that member, or run `etclite ctl member remove` for it. If the cluster has no quorum for that, stop all members " +
-        "and start the one with the most data with --force-new-cluster",
+        "start that member, or repair it if it has halted. Only if it is gone for good, run `etclite ctl member remove` for it. " +
+        "If the cluster has no quorum for that, stop all members and start the one with the most data with --force-new-cluster",
     });
   }
 }

@@ -23,7 +23,8 @@ const absenceReasons = {
   },
   halted: {
     text: "it is halted by corruption",
-    remedy: "replace the member; see docs/operations/disaster-recovery.md",
+    remedy:
+      "repair the member, or replace it if its peers have a quorum; see docs/operations/disaster-recovery.md",
   },
 } as const;
 

@@ -36,6 +36,8 @@ export const exceptions = [
   "earlier history",
   /** An operator is needed if the quorum depends on a member that has no WAL, and so has lost its promises. */
   "lost disk",
+  /** An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead. */
+  "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
   "no base",
   /** An operator is needed if the quorum depends on a member that runs with a corrupt row. */
@@ -180,6 +182,7 @@ export class LossCheck {
     const hasQuorum = voters.filter(isUnharmed).length >= quorumOf(voters.length);
     if (hasQuorum) return undefined;
     if (copies.some(({ endIndex }) => endIndex === 0)) return "lost disk";
+    if (voters.length < copies.length) return "learner";
     if (copies.some(({ databases }) => databases.some(({ corruptKeys }) => corruptKeys.size > 0)))
       return "corrupt rows";
 

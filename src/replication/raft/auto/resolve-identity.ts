@@ -447,7 +447,7 @@ function withoutLeader(
 
   const why =
     `${problem} The WAL of ${longest.name} reaches entry ${longest.end.index}, further than the running members, but it needs a database ` +
-    `that this WAL continues. If it gets none from a peer or the backup, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
+    `that this WAL continues. It asks its peers and the backup by itself. If it gets none, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
     `Only if that fails too, keep it stopped and force ${latest.name} with --force-new-cluster, which gives up the entries after ${last.index}`;
   return { why, ...fields };
 }

@@ -219,7 +219,7 @@ export interface RebaseFailure {
 
 /** Any WAL that starts at the first entry continues an empty database. */
 export const emptyBase: BaseSource = {
-  name: "an empty one",
+  name: "an empty database",
   async fetch({ indexMin }, staging) {
     if (indexMin > 0) throw new UnfitBaseError("the WAL does not start at the first entry");
 

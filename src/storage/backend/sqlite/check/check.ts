@@ -148,7 +148,7 @@ export async function verifyBeforeOpen({ file, driver, isSuspect }: WorkerStart)
     throw new ErrorType(
       file,
       problem,
-      "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
+      "the database is corrupt or was copied while the server was running; repair it, or restore from a snapshot or backup",
     );
   } finally {
     // A read-only connection leaves these files behind, and the next start would treat them as evidence of a
