@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { listsOneMember } from "../src/config/bootstrap.ts";
 import type { Config } from "../src/config/config.ts";
 import { configFromObject } from "../src/config/from-object.ts";
-import type { Facts, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
+import type { Facts, MemberState, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
 import { policyOf } from "../src/recovery/policy.ts";
 import { preview } from "../src/recovery/preview.ts";
 import {
@@ -103,22 +103,25 @@ const cluster: readonly Situation[] = [
 /** A single member has no peer to join. */
 const rejoinOutcomeOf = (config: Config): string => (listsOneMember(config) ? "**Waits**" : "Rejoins");
 
+/** Adapts the state to the steps that a member with this policy has taken before. */
+function memberUnder(facts: Facts): MemberState {
+  const { member, policy } = facts;
+
+  // Only a member that may rejoin has polled its peers.
+  if (member.state === "failed" && member.hasFoundNoLeader && policy.onUnusable !== "rejoin") return failed();
+  if (member.state !== "serving" || member.data?.isSoleVoter !== false) return member;
+
+  // Whether a member of a cluster stays out of elections was decided when it loaded its data.
+  const { step } = preview({ ...facts, member: loaded(clusterVoter) });
+  return step.action === "serve" ? { ...member, requiredIndex: step.requiredIndex } : member;
+}
+
 function outcomeOf(situation: Facts, settings: Partial<Config>): string {
   const config = { ...configFromObject({}), backupTo: "backups", ...settings };
   const policy = policyOf(config);
   if (situation.member.state === "empty" && policy.onEmpty === "ignore") return "Starts empty";
 
-  // Whether a member of a cluster stays out of elections was decided when it loaded its data.
-  let { member } = situation;
-  if (member.state === "serving" && member.data?.isSoleVoter === false) {
-    const { step } = preview({ ...situation, policy, member: loaded(clusterVoter) });
-    if (step.action === "serve") member = { ...member, requiredIndex: step.requiredIndex };
-  }
-
-  // Only a member that may rejoin has asked its peers.
-  if (member.state === "failed" && member.hasFoundNoLeader && policy.onUnusable !== "rejoin")
-    member = failed();
-
+  const member = memberUnder({ ...situation, policy });
   const { step, facts } = preview({ ...situation, policy, member });
   switch (step.action) {
     case "serve":

@@ -4,7 +4,7 @@ import { BootstrapError } from "./bootstrap-error.ts";
 export class LostDataError extends BootstrapError {}
 
 /** The member's own files show the loss. Its identity is still valid, so a repair may help. */
-export class DamagedFilesError extends LostDataError {}
+export class UnusableFilesError extends LostDataError {}
 
 /** The WAL may be on a disk that is not mounted, and then holds later writes than `database`. */
 export const missingWalError = (database: string, walDir = "its directory"): LostDataError =>

@@ -8,7 +8,7 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
 import type { WithSources } from "../recovery/repair-data.ts";
-import { whileDamaged } from "../replication/raft/auto/auto-bootstrap.ts";
+import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { BaseSource } from "../replication/raft/base/base-source.ts";
 import { peerBases } from "../replication/raft/base/peer-base.ts";
 import { emptyBase } from "../server/datadir/offline/rebuild-member.ts";
@@ -30,7 +30,7 @@ export function baseSourcesOf(environment: Environment, hasPeers: boolean): With
     const backup = await backupSources(environment, !hasPeers);
     if (!hasPeers) return use(backup);
 
-    return whileDamaged(networkHostOf(environment), wal, (network) =>
+    return withoutDatabase(networkHostOf(environment), wal, (network) =>
       use([emptyBase, ...peerBases({ ...network, createNonce }), ...backup]),
     );
   };

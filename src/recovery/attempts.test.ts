@@ -34,7 +34,7 @@ describe("attemptsAfter", () => {
   });
 
   it("counts the rejoins that fail in a row, and not one that has ended or served", () => {
-    const rejoin: Step = { action: "rejoin", cause: error, isDamaged: true, needsLeader: true };
+    const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: true };
     const failedRejoinsAfter = (step: Step, to: MemberState) =>
       after(step, failed(), { failedRejoins: 1 }, 0, to).failedRejoins;
 

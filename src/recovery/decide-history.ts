@@ -233,7 +233,7 @@ const lacking = ({ reason, requiredIndex }: Staleness): Failed => ({
   state: "failed",
   error: new Error(reason),
   kind: "lost data",
-  isDamaged: true,
+  hasUnusableFiles: true,
   wasServing: true,
   hasFoundNoLeader: true,
   indexInBackup: requiredIndex,

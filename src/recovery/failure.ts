@@ -1,7 +1,7 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
-import { DamagedFilesError, LostDataError } from "../lib/lost-data-error.ts";
+import { LostDataError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
@@ -23,8 +23,8 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
   // stopped server.
   for (let next: unknown = error; next instanceof Error; next = next.cause) void next.stack;
 
-  const isDamaged = error instanceof DamagedFilesError || isCorruption(error);
-  return { state: "failed", error, kind: kindOf(error), isDamaged, wasServing };
+  const hasUnusableFiles = error instanceof UnusableFilesError || isCorruption(error);
+  return { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
 }
 
 function kindOf(error: Error): Failed["kind"] {

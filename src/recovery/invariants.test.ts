@@ -12,7 +12,7 @@ const heals = { policy: { onUnusable: "heal", mayHeal: true } } as const;
 const repair = { kind: "loses keys", reason: "" } as const;
 const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
-const rejoin: Step = { action: "rejoin", cause: error, isDamaged: true, needsLeader: false };
+const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: false };
 const rebase = { action: "rebase", isSingle: false, indexMin: 0, revisionMin: 0 } as const;
 const replace: Step = { action: "replace", revisionMin: 5 };
 const lossyRepair: Step = { action: "repair", mayLoseLastWrites: true, isListedAlone: true };
@@ -40,7 +40,10 @@ const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<s
     allowed: factsOf(failed({ hasFoundNoLeader: true }), rejoins),
     forbidden: {
       "beside a leader": factsOf(failed(), rejoins),
-      "after a verdict of the peers": factsOf(failed({ hasFoundNoLeader: true, isDamaged: false }), rejoins),
+      "after a verdict of the peers": factsOf(
+        failed({ hasFoundNoLeader: true, hasUnusableFiles: false }),
+        rejoins,
+      ),
       "against the settings of a cluster": factsOf(failed({ hasFoundNoLeader: true })),
     },
   },

@@ -22,8 +22,11 @@ export function assertMayPerform(step: Step, facts: Facts): void {
     }
     case "rebase": {
       const isPermitted = step.isSingle ? policy.mayHeal : mayRejoin(policy);
-      const { isDamaged, hasFoundNoLeader } = unusableData(facts, isPermitted, "take a base");
-      assert(step.isSingle || isDamaged, "recovery: a member that its peers have rejected keeps no ID");
+      const { hasUnusableFiles, hasFoundNoLeader } = unusableData(facts, isPermitted, "take a base");
+      assert(
+        step.isSingle || hasUnusableFiles,
+        "recovery: a member that its peers have rejected keeps no ID",
+      );
       assert(step.isSingle || hasFoundNoLeader === true, "recovery: a leader's copy is better than a base");
       return;
     }

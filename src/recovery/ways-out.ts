@@ -1,6 +1,6 @@
 /** The commands with which an operator ends a wait. */
 import { resolve } from "node:path";
-import { listsOneMember, listsOneMember } from "../config/bootstrap.ts";
+import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Member } from "../state/membership/member.ts";
 

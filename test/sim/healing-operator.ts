@@ -90,14 +90,14 @@ export class HealingOperator {
   /** Takes the next step. The backup must be reachable. */
   async act(): Promise<void> {
     const { cluster, check } = this.#options;
-    const isDamaged = (member: SimMember) =>
+    const needsRepair = (member: SimMember) =>
       !isStale(member) && (member.hasUnusableData || (!member.isUp && member.disk.paths().some(isSegment)));
-    const damaged = cluster.members.filter((member) => isDamaged(member) && !this.#unrepaired.has(member));
-    const repairsFirst = this.#advised?.repairsFirst !== false || damaged.some(({ isHalted }) => isHalted);
-    if (damaged.length > 0 && repairsFirst) {
+    const corrupt = cluster.members.filter((member) => needsRepair(member) && !this.#unrepaired.has(member));
+    const repairsFirst = this.#advised?.repairsFirst !== false || corrupt.some(({ isHalted }) => isHalted);
+    if (corrupt.length > 0 && repairsFirst) {
       await check.excuseRows();
-      this.#toRepair.add(damaged[0]!);
-      return this.#restart(damaged[0]!, "repairs");
+      this.#toRepair.add(corrupt[0]!);
+      return this.#restart(corrupt[0]!, "repairs");
     }
 
     const running = cluster.members.filter(({ isUp }) => isUp);

@@ -43,16 +43,16 @@ const commonFaults = [
   "target outage",
   "slow uploads",
   "corrupt backup",
-  "damage",
-  "damage",
-  "damage",
+  "unreadable files",
+  "unreadable files",
+  "unreadable files",
   "corrupt row",
 ] as const;
 const singleFaults = [...commonFaults, "disk image", "rollback"] as const;
 type FaultKind = (typeof singleFaults)[number];
 
 /** What a power failure does to a member. */
-const damages = [
+const effects = [
   "none",
   "none",
   "database",
@@ -417,8 +417,8 @@ export class HealingSimulation {
         return;
       case "corrupt backup":
         return this.check.around(() => this.#corruptBackup());
-      case "damage":
-        return this.#damage(random.chance(0.7) ? members : [member]);
+      case "unreadable files":
+        return this.#failPower(random.chance(0.7) ? members : [member]);
       case "corrupt row":
         return this.check.around(() => this.#corruptRow(member));
       case "disk image":
@@ -434,23 +434,23 @@ export class HealingSimulation {
     for (const point of later.slice(-1 - this.#random.below(3))) point.isCorrupt = true;
   }
 
-  #damage(victims: readonly SimMember[]): Promise<void> {
+  #failPower(victims: readonly SimMember[]): Promise<void> {
     return this.#whileDown(victims, async () => {
-      for (const member of victims) await this.#damageFiles(member, this.#random.pick(damages));
+      for (const member of victims) await this.#corruptFiles(member, this.#random.pick(effects));
     });
   }
 
-  async #damageFiles(member: SimMember, damage: (typeof damages)[number]): Promise<void> {
-    this.#log(`${member.name}: ${damage}`);
+  async #corruptFiles(member: SimMember, effect: (typeof effects)[number]): Promise<void> {
+    this.#log(`${member.name}: ${effect}`);
 
     const hasOneDatabase = member.images.stores.length === 1 && member.disk.paths().some(isSegment);
-    if ((damage === "database" || damage === "both") && hasOneDatabase)
+    if ((effect === "database" || effect === "both") && hasOneDatabase)
       member.startError = new BackendCorruptError("store", "page", "corrupt");
-    if (damage === "frame" || damage === "both") await this.#marks.corruptFrame(member, this.#random);
-    if (damage === "row") this.#corruptRow(member);
+    if (effect === "frame" || effect === "both") await this.#marks.corruptFrame(member, this.#random);
+    if (effect === "row") this.#corruptRow(member);
 
     // With `--recovery off`, the member would start a new cluster beside the backup.
-    if (damage === "lost disk" && member.recovery !== "off") member.loseDisk();
+    if (effect === "lost disk" && member.recovery !== "off") member.loseDisk();
   }
 
   #corruptRow(member: SimMember): void {

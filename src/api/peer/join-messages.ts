@@ -7,9 +7,9 @@ import type {
   BaseRefusal,
   BaseRequest,
   BootstrapStatus,
-  DamagedLog,
   JoinRequest,
   JoinResponse,
+  RemainingLog,
 } from "../../replication/raft/auto/protocol.ts";
 import type { Member } from "../../state/membership/member.ts";
 
@@ -105,7 +105,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
   return { kind: "unjoined", ...header, name, initialCluster, nonce, hasData, claim, ...(log && { log }) };
 }
 
-const toLogMessage = ({ clusterId, end }: DamagedLog) => ({
+const toLogMessage = ({ clusterId, end }: RemainingLog) => ({
   clusterId,
   lastTerm: BigInt(end.term),
   lastIndex: BigInt(end.index),

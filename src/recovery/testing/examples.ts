@@ -86,7 +86,7 @@ export const failed = (changes: Partial<Failed> = {}): Failed => ({
   state: "failed",
   error,
   kind: "corruption",
-  isDamaged: true,
+  hasUnusableFiles: true,
   wasServing: false,
   ...changes,
 });

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file etclitepb/join.proto.
  */
 export const file_etclitepb_join: GenFile = /*@__PURE__*/
-  fileDesc("ChRldGNsaXRlcGIvam9pbi5wcm90bxIJZXRjbGl0ZXBiIp0BCg9Cb290c3RyYXBTdGF0dXMSJQoIdW5qb2luZWQYASABKAsyEy5ldGNsaXRlcGIuVW5qb2luZWQSIQoGam9pbmVkGAIgASgLMhEuZXRjbGl0ZXBiLkpvaW5lZBIqCghkZWNpc2lvbhgDIAMoCzIYLmV0Y2xpdGVwYi5Jbml0aWFsTWVtYmVyEhQKDHRva2VuX2RpZ2VzdBgEIAEoCSKXAQoIVW5qb2luZWQSDAoEbmFtZRgBIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYAiABKAkSDQoFbm9uY2UYAyABKAkSEAoIaGFzX2RhdGEYBCABKAgSHwoFY2xhaW0YBSABKAsyEC5ldGNsaXRlcGIuQ2xhaW0SIgoDbG9nGAYgASgLMhUuZXRjbGl0ZXBiLkRhbWFnZWRMb2ciRwoKRGFtYWdlZExvZxISCgpjbHVzdGVyX2lkGAEgASgEEhEKCWxhc3RfdGVybRgCIAEoBBISCgpsYXN0X2luZGV4GAMgASgEIlYKC0Jhc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAQSEQoJbWVtYmVyX2lkGAIgASgEEhEKCWluZGV4X21pbhgDIAEoBBINCgVub25jZRgEIAEoCSIxCgxCYXNlUmVzcG9uc2USDwoHcmVmdXNhbBgBIAEoCRIQCghpc191bmZpdBgCIAEoCCJUCgVDbGFpbRISCgpjbHVzdGVyX2lkGAEgASgEEhEKCW1lbWJlcl9pZBgCIAEoBBIQCghwcmlvcml0eRgDIAEoDRISCgpsYXN0X2luZGV4GAQgASgEIj8KDUluaXRpYWxNZW1iZXISDAoEbmFtZRgBIAEoCRINCgVub25jZRgCIAEoCRIRCglwZWVyX3VybHMYAyADKAkitQIKBkpvaW5lZBISCgpjbHVzdGVyX2lkGAEgASgEEiUKB21lbWJlcnMYAiADKAsyFC5ldGNkc2VydmVycGIuTWVtYmVyEhIKCmhhc19sZWFkZXIYAyABKAgSEgoKaXNfcmVtb3ZlZBgEIAEoCBIUCgxpc19jb25uZWN0ZWQYBSABKAgSEwoLbWF0Y2hfaW5kZXgYBiABKAQSEQoJbGFzdF90ZXJtGAcgASgEEhIKCmxhc3RfaW5kZXgYCCABKAQSDAoEbmFtZRgJIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYCiABKAkSEQoJbWVtYmVyX2lkGAsgASgEEhEKCWxlYWRlcl9pZBgMIAEoBBISCgpidW1wX2luZGV4GA0gASgEEhUKDWJ1bXBfcmV2aXNpb24YDiABKAQiWAoLSm9pblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwZWVyX3VybHMYAiADKAkSEgoKY2x1c3Rlcl9pZBgDIAEoBBIUCgx0b2tlbl9kaWdlc3QYBCABKAkibwoMSm9pblJlc3BvbnNlEhEKCXJlamVjdGlvbhgBIAEoCRIRCgltZW1iZXJfaWQYAiABKAQSEgoKY2x1c3Rlcl9pZBgDIAEoBBIlCgdtZW1iZXJzGAQgAygLMhQuZXRjZHNlcnZlcnBiLk1lbWJlcmIGcHJvdG8z", [file_etcdserverpb_rpc]);
+  fileDesc("ChRldGNsaXRlcGIvam9pbi5wcm90bxIJZXRjbGl0ZXBiIp0BCg9Cb290c3RyYXBTdGF0dXMSJQoIdW5qb2luZWQYASABKAsyEy5ldGNsaXRlcGIuVW5qb2luZWQSIQoGam9pbmVkGAIgASgLMhEuZXRjbGl0ZXBiLkpvaW5lZBIqCghkZWNpc2lvbhgDIAMoCzIYLmV0Y2xpdGVwYi5Jbml0aWFsTWVtYmVyEhQKDHRva2VuX2RpZ2VzdBgEIAEoCSKZAQoIVW5qb2luZWQSDAoEbmFtZRgBIAEoCRIXCg9pbml0aWFsX2NsdXN0ZXIYAiABKAkSDQoFbm9uY2UYAyABKAkSEAoIaGFzX2RhdGEYBCABKAgSHwoFY2xhaW0YBSABKAsyEC5ldGNsaXRlcGIuQ2xhaW0SJAoDbG9nGAYgASgLMhcuZXRjbGl0ZXBiLlJlbWFpbmluZ0xvZyJJCgxSZW1haW5pbmdMb2cSEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCglsYXN0X3Rlcm0YAiABKAQSEgoKbGFzdF9pbmRleBgDIAEoBCJWCgtCYXNlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgEEhEKCW1lbWJlcl9pZBgCIAEoBBIRCglpbmRleF9taW4YAyABKAQSDQoFbm9uY2UYBCABKAkiMQoMQmFzZVJlc3BvbnNlEg8KB3JlZnVzYWwYASABKAkSEAoIaXNfdW5maXQYAiABKAgiVAoFQ2xhaW0SEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCgltZW1iZXJfaWQYAiABKAQSEAoIcHJpb3JpdHkYAyABKA0SEgoKbGFzdF9pbmRleBgEIAEoBCI/Cg1Jbml0aWFsTWVtYmVyEgwKBG5hbWUYASABKAkSDQoFbm9uY2UYAiABKAkSEQoJcGVlcl91cmxzGAMgAygJIrUCCgZKb2luZWQSEgoKY2x1c3Rlcl9pZBgBIAEoBBIlCgdtZW1iZXJzGAIgAygLMhQuZXRjZHNlcnZlcnBiLk1lbWJlchISCgpoYXNfbGVhZGVyGAMgASgIEhIKCmlzX3JlbW92ZWQYBCABKAgSFAoMaXNfY29ubmVjdGVkGAUgASgIEhMKC21hdGNoX2luZGV4GAYgASgEEhEKCWxhc3RfdGVybRgHIAEoBBISCgpsYXN0X2luZGV4GAggASgEEgwKBG5hbWUYCSABKAkSFwoPaW5pdGlhbF9jbHVzdGVyGAogASgJEhEKCW1lbWJlcl9pZBgLIAEoBBIRCglsZWFkZXJfaWQYDCABKAQSEgoKYnVtcF9pbmRleBgNIAEoBBIVCg1idW1wX3JldmlzaW9uGA4gASgEIlgKC0pvaW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGVlcl91cmxzGAIgAygJEhIKCmNsdXN0ZXJfaWQYAyABKAQSFAoMdG9rZW5fZGlnZXN0GAQgASgJIm8KDEpvaW5SZXNwb25zZRIRCglyZWplY3Rpb24YASABKAkSEQoJbWVtYmVyX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAQSJQoHbWVtYmVycxgEIAMoCzIULmV0Y2RzZXJ2ZXJwYi5NZW1iZXJiBnByb3RvMw", [file_etcdserverpb_rpc]);
 
 /**
  * What a member reports about itself. Exactly one of `unjoined` and `joined` is set.
@@ -96,9 +96,9 @@ export type Unjoined = Message<"etclitepb.Unjoined"> & {
   /**
    * Set if its database is unusable, and it has read its WAL. Not sent by 0.2.0.
    *
-   * @generated from field: etclitepb.DamagedLog log = 6;
+   * @generated from field: etclitepb.RemainingLog log = 6;
    */
-  log?: DamagedLog | undefined;
+  log?: RemainingLog | undefined;
 };
 
 /**
@@ -109,9 +109,9 @@ export const UnjoinedSchema: GenMessage<Unjoined> = /*@__PURE__*/
   messageDesc(file_etclitepb_join, 1);
 
 /**
- * @generated from message etclitepb.DamagedLog
+ * @generated from message etclitepb.RemainingLog
  */
-export type DamagedLog = Message<"etclitepb.DamagedLog"> & {
+export type RemainingLog = Message<"etclitepb.RemainingLog"> & {
   /**
    * @generated from field: uint64 cluster_id = 1;
    */
@@ -129,10 +129,10 @@ export type DamagedLog = Message<"etclitepb.DamagedLog"> & {
 };
 
 /**
- * Describes the message etclitepb.DamagedLog.
- * Use `create(DamagedLogSchema)` to create a new message.
+ * Describes the message etclitepb.RemainingLog.
+ * Use `create(RemainingLogSchema)` to create a new message.
  */
-export const DamagedLogSchema: GenMessage<DamagedLog> = /*@__PURE__*/
+export const RemainingLogSchema: GenMessage<RemainingLog> = /*@__PURE__*/
   messageDesc(file_etclitepb_join, 2);
 
 /**

@@ -14,8 +14,6 @@ import {
   type AutoFlags,
   type BootstrapDecision,
   clusterOf,
-  type DamagedLog,
-  damagedLogs,
   formatCluster,
   hasOtherToken,
   type InitialMember,
@@ -25,6 +23,8 @@ import {
   type PolledPeer,
   PollPacer,
   pollPeers,
+  type RemainingLog,
+  remainingLogs,
   statusHeader,
   statusTimeoutMs,
   tokenDigest,
@@ -55,7 +55,7 @@ export interface BootstrapListener {
   close(): Promise<void>;
 }
 
-export interface OwnLog extends DamagedLog {
+export interface OwnLog extends RemainingLog {
   readonly memberId: MemberId;
   /** The last entry that may have changed a key or a lease; 0 if there is none. */
   readonly lastWriteIndex: number;
@@ -135,7 +135,7 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   return undefined;
 }
 
-/** Tells the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
+/** Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
 async function reportLog(
   { listener, ownLog, onMayHaveLeader }: ResolveOptions,
   own: Unjoined,
@@ -427,7 +427,7 @@ function describeLaterWrites({ name, status }: JoinedPeer, log: OwnLog | undefin
 function withoutLeader(
   running: readonly JoinedPeer[],
   peers: readonly PolledPeer[],
-  own: { readonly name: string; readonly log: DamagedLog | undefined },
+  own: { readonly name: string; readonly log: RemainingLog | undefined },
 ): LogFields {
   const latest = running.reduce((a, b) => (isNewer(b.status.last, a.status.last) ? b : a));
   const { clusterId, last } = latest.status;
@@ -435,9 +435,12 @@ function withoutLeader(
   const problem =
     "the cluster has no leader: too many of its members are down or have lost their disks. Start the members that have data, and repair any that has halted.";
 
-  const damaged = damagedLogs(peers, clusterId);
-  if (own.log?.clusterId === clusterId) damaged.push({ name: own.name, end: own.log.end });
-  const longest = damaged.reduce((a, b) => (isNewer(b.end, a.end) ? b : a), { name: latest.name, end: last });
+  const remaining = remainingLogs(peers, clusterId);
+  if (own.log?.clusterId === clusterId) remaining.push({ name: own.name, end: own.log.end });
+  const longest = remaining.reduce((a, b) => (isNewer(b.end, a.end) ? b : a), {
+    name: latest.name,
+    end: last,
+  });
   if (longest.name === latest.name) {
     const why =
       `${problem} If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file). ` +
@@ -447,7 +450,7 @@ function withoutLeader(
 
   const why =
     `${problem} The WAL of ${longest.name} reaches entry ${longest.end.index}, further than the running members, but it needs a database ` +
-    `that this WAL continues. It asks its peers and the backup by itself. If it gets none, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
+    `that this WAL continues. It requests one from its peers and the backup by itself. If it gets none, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
     `Only if that fails too, keep it stopped and force ${latest.name} with --force-new-cluster, which gives up the entries after ${last.index}`;
   return { why, ...fields };
 }

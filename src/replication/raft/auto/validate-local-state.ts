@@ -22,7 +22,6 @@ import {
   type AutoClient,
   type AutoFlags,
   type Claim,
-  damagedLogs,
   type Joined,
   type JoinedPeer,
   joinedPeers,
@@ -31,6 +30,7 @@ import {
   type PolledPeer,
   PollPacer,
   pollPeers,
+  remainingLogs,
 } from "./protocol.ts";
 
 /** Values of `Claim.priority`. */
@@ -491,9 +491,9 @@ function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly P
     );
   }
 
-  const damaged = damagedLogs(peers, clusterId).find(({ end }) => isNewer(end, last));
-  if (damaged !== undefined) {
-    const { name, end } = damaged;
+  const remaining = remainingLogs(peers, clusterId).find(({ end }) => isNewer(end, last));
+  if (remaining !== undefined) {
+    const { name, end } = remaining;
     throw new BootstrapError(
       `${name} has no usable database, but a newer WAL: its last entry is ${end.index} of term ${end.term}, and this member's is ${last.index} of term ${last.term}. ` +
         `To keep those entries, ${remedy}, and follow the log of ${name}. To continue without them, stop ${name} first`,

@@ -5,6 +5,7 @@ import { sleep } from "../../../lib/sleep.ts";
 import { importSnapshot } from "../../../state/snapshot/next-store.ts";
 import type { Backend } from "../../../storage/backend/backend.ts";
 import type { Listening } from "../auto/auto-bootstrap.ts";
+import type { BaseRefusal, BootstrapStatus } from "../auto/protocol.ts";
 import { ShutdownRequestedError } from "../auto/validate-local-state.ts";
 import type { IncomingSnapshot } from "../snapshot/receive-snapshot.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
@@ -37,9 +38,7 @@ async function fetchFrom(
   staging: Staging,
 ): Promise<Backend> {
   const { memberId, clusterId } = wanted.wal;
-  const status = await client.status(urls, memberId, requestTimeoutMs);
-  const isStarting = status.kind === "unjoined" && status.claim !== undefined;
-  if (status.kind === "unjoined" && !isStarting) throw new UnfitBaseError("it has no usable database");
+  requireDatabase(await client.status(urls, memberId, requestTimeoutMs));
 
   const request = { memberId, clusterId, indexMin: wanted.indexMin, nonce: createNonce() };
 
@@ -53,9 +52,7 @@ async function fetchFrom(
   try {
     while (!isSettled && !isStopped()) {
       const refusal = imported ? undefined : await client.requestBase(urls, request, requestTimeoutMs);
-      if (refusal !== undefined && imported === undefined)
-        throw refusal.isUnfit ? new UnfitBaseError(refusal.reason) : new Error(refusal.reason);
-
+      if (refusal !== undefined && imported === undefined) throw errorOf(refusal);
       await sleep(clock, pollIntervalMs);
     }
   } catch (error) {
@@ -69,6 +66,15 @@ async function fetchFrom(
   if (imported === undefined) throw new ShutdownRequestedError();
   return imported;
 }
+
+/** A peer with a claim has a database, and is about to start. @throws UnfitBaseError */
+function requireDatabase(status: BootstrapStatus): void {
+  if (status.kind === "unjoined" && status.claim === undefined)
+    throw new UnfitBaseError("it has no usable database");
+}
+
+const errorOf = ({ reason, isUnfit }: BaseRefusal): Error =>
+  isUnfit ? new UnfitBaseError(reason) : new Error(reason);
 
 async function importBase(
   { message, open }: IncomingSnapshot,

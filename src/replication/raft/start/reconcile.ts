@@ -7,7 +7,7 @@ import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadat
 import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { DamagedFilesError } from "../../../lib/lost-data-error.ts";
+import { UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { computeClusterId, memberFromRow } from "../../../state/membership/member.ts";
@@ -51,7 +51,7 @@ const lastResort = "--force-new-cluster starts a single-member cluster with what
 /**
  * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
  * WAL that does not is replaced by what can be salvaged.
- * @throws DamagedFilesError if an operator or the peers must supply the data. The WAL is then unchanged.
+ * @throws UnusableFilesError if an operator or the peers must supply the data. The WAL is then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
   const { stores, walFiles } = options;
@@ -141,7 +141,7 @@ export interface Remains {
 /**
  * "keep" loses nothing, "break" continues from the database, and "recover" gets the lost entries from the
  * peers. Pure.
- * @throws DamagedFilesError if an operator or the peers must supply the data.
+ * @throws UnusableFilesError if an operator or the peers must supply the data.
  */
 export function planSalvage({ database, databaseName, walDir, log, isForced, memberName }: Remains) {
   const { appliedIndex, revision } = database.position;
@@ -149,7 +149,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   const metadata = log.metadata ?? deriveMetadata(database, isForced ? memberName : undefined);
   const problem = `${describeLoss(log, walDir)}; ${databaseName} has revision ${revision} (entry ${appliedIndex})`;
 
-  const reject = (remedy: string) => new DamagedFilesError(`${problem}. ${remedy}`);
+  const reject = (remedy: string) => new UnusableFilesError(`${problem}. ${remedy}`);
   if (voters.size === 0) throw reject(`Neither has the cluster's membership: ${otherWaysOut}`);
   if (metadata === undefined) throw reject(`The member's ID is unknown: ${otherWaysOut}. ${lastResort}`);
 
