@@ -42,7 +42,7 @@ export const exceptions = [
   "no base",
   /** An operator is needed if the quorum depends on a member that runs with a corrupt row. */
   "corrupt rows",
-  /** An operator is needed to skip a corrupt file in a restore. */
+  /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
   "corrupt backup",
 ] as const;
 export type Exception = (typeof exceptions)[number];
@@ -188,7 +188,12 @@ export class LossCheck {
 
     const needsBase = ({ databases, log }: Copy) =>
       databases.every(({ isTorn }) => isTorn) || [...log.values()].some(({ isReadable }) => !isReadable);
-    return copies.filter(needsBase).some(lacksBase) ? "no base" : undefined;
+    if (copies.filter(needsBase).some(lacksBase)) return "no base";
+
+    const hasGap = (copy: Copy) => intactBases.every((base) => reachOf(base, copy).index < copy.endIndex);
+    const backup = this.#backup;
+    const isBackupInDoubt = backup?.isEmpty || backup?.points.some(({ isCorrupt }) => isCorrupt);
+    return isBackupInDoubt && copies.filter(needsBase).some(hasGap) ? "corrupt backup" : undefined;
   }
 
   /** A member that rejoins is removed first, and is then a learner. */

@@ -110,6 +110,9 @@ export class Marks {
     for (const { entries, snapshotIndex, checksum } of frames) {
       const isReadable = !this.#frames.has(checksum);
       followsMark ||= !isReadable;
+
+      // A leader's snapshot replaces the log.
+      if (snapshotIndex > endIndex) log.clear();
       endIndex = Math.max(endIndex, snapshotIndex);
 
       for (const entry of entries) {
