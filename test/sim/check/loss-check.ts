@@ -168,7 +168,9 @@ export class LossCheck {
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
-    const intactBases = this.#bases(copies).filter(isIntact);
+    // Nothing shows whose history a database is, before its first write.
+    const hasHistory = ({ index, keys }: Base) => index === 0 || keys.size > 0;
+    const intactBases = this.#bases(copies).filter(isIntact).filter(hasHistory);
     const lacksBase = (copy: Copy) =>
       copy.endIndex === 0 || !intactBases.some((base) => isContinued(base, copy));
     const latestPoint = this.#backup?.points.at(-1);
