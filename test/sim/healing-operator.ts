@@ -72,9 +72,11 @@ export class HealingOperator {
       sourcesOf: async (hasPeers: boolean) => host.sourcesOf(hasPeers),
       onWarning() {},
     };
-    // The error advises a repair without the backup if that has a corrupt file.
+    const mayRetry = ({ message }: Error) => backup?.isEmpty === false && message.includes("unreachable");
+
+    // The error advises a repair without the backup if that is empty, or has a corrupt file.
     const withoutBackup = (error: Error) => {
-      if (!error.message.includes("repair without the backup")) throw error;
+      if (mayRetry(error) || !error.message.includes("repair without the backup")) throw error;
       return host.withSite((site) => repairMember(site, () => true));
     };
 
@@ -83,7 +85,7 @@ export class HealingOperator {
       .catch(withoutBackup)
       .catch((error: Error) => {
         log(`the repair of ${member.name} has failed: ${error.message}`);
-        this.#unrepaired.add(member);
+        if (!mayRetry(error)) this.#unrepaired.add(member);
       });
   }
 

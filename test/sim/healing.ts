@@ -26,6 +26,9 @@ import { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
+// The sender of a base loads this on demand. That would take real time in the first seed only.
+await import("../../src/storage/wal/log-follower.ts");
+
 export interface HealingOptions {
   readonly seed: number;
   /** By default, this and `recovery` depend on the seed. Two members have a witness. */
@@ -336,7 +339,8 @@ export class HealingSimulation {
       return;
     }
 
-    const hasOtherWrites = !backup.isEmpty && !backup.isPartOf(member);
+    // A cluster cannot bump after its start. `LossCheck` covers the revisions that its clients have seen.
+    const hasOtherWrites = this.#kind === "single" && !backup.isEmpty && !backup.isPartOf(member);
     if (hasOtherWrites && !isFarAbove(revision, backup.revision))
       throw new Violation(
         "unique revisions",

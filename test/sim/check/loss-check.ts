@@ -145,6 +145,7 @@ export class LossCheck {
 
     const bridged = unionOf(this.#reaches(copies, unreachable, true));
     if (!this.required.intersection(bridged).isSubsetOf(readable)) this.used.add("entries after a gap");
+    const losesToOutage = unreachable.size > 0 && !this.required.isSubsetOf(readable);
     this.keepOnly(readable);
 
     // The loss is known if a readable entry follows the last one that can be reached.
@@ -154,7 +155,8 @@ export class LossCheck {
     const isHidden = ({ endIndex, databases }: Copy) =>
       endIndex > reached || databases.some(({ index }) => index > reached);
     const wasWiped = copies.some(({ endIndex }) => endIndex === 0);
-    if (!copies.some(shows) && (wasWiped || copies.some(isHidden))) this.allowRepeats("unseen loss");
+    const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
+    if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
   }
 
   /** Returns why the cluster may need an operator although its settings allow an automatic recovery. */
