@@ -252,7 +252,9 @@ function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness):
   // In a pair with a witness, one member can commit entries while its peer is down. If those hold no write,
   // the peer may still win an election with the witness's vote, and only then receives them. So it must be
   // allowed to campaign with the shorter log.
-  const mayLackOnlyEmptyEntries = data.hasWitness && data.revision >= backupRevision;
+  // `revision` is an upper bound, which could hide a write that the member has lost.
+  const revision = data.isRecovering ? data.appliedRevision : data.revision;
+  const mayLackOnlyEmptyEntries = data.hasWitness && revision >= backupRevision;
   return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
 

@@ -95,7 +95,8 @@ export class HealingOperator {
     const needsRepair = (member: SimMember) =>
       !isStale(member) && (member.hasUnusableData || (!member.isUp && member.disk.paths().some(isSegment)));
     const corrupt = cluster.members.filter((member) => needsRepair(member) && !this.#unrepaired.has(member));
-    const repairsFirst = this.#advised?.repairsFirst !== false || corrupt.some(({ isHalted }) => isHalted);
+    const blocksAdvice = ({ isHalted, name }: SimMember) => isHalted || name === this.#advised?.name;
+    const repairsFirst = this.#advised?.repairsFirst !== false || corrupt.some(blocksAdvice);
     if (corrupt.length > 0 && repairsFirst) {
       await check.excuseRows();
       this.#toRepair.add(corrupt[0]!);

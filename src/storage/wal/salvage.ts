@@ -51,8 +51,6 @@ export interface SalvagedLog {
   readonly snapshotIndex: number;
   /** The unreadable data that may have held entries after `last`, or a later hard state. */
   readonly corruption: WalCorruptError | undefined;
-  /** Whether the WAL has another entry at the requested position, so that its later ones were not committed. */
-  readonly isSuperseded: boolean;
   /** Whether `entries` and `hardState` are what an intact WAL would have returned. */
   readonly isComplete: boolean;
 }
@@ -273,7 +271,6 @@ class Salvager implements SalvageSink {
       endTerm: this.#end.term as Term,
       snapshotIndex: this.#snapshotIndex,
       corruption,
-      isSuperseded: this.#isStale,
       isComplete: this.#metadata !== undefined && !corruption && this.#isAtEnd && endIndex === index,
     };
   }

@@ -299,11 +299,7 @@ async function continueBase(
 ): Promise<Rebuilt> {
   const base = await source.fetch(wanted, staging);
   try {
-    const { appliedIndex } = base.position;
     const log = await salvageWal(site.files, appliedPosition(base.position));
-    const followsGap = log.entries.length === 0 && log.endIndex > appliedIndex && !log.isSuperseded;
-    if (followsGap) throw new UnfitBaseError(`it ends at entry ${appliedIndex}, and the WAL lacks the next`);
-
     const { memberId } = wanted.wal;
     const confState = storedConfState(base) ?? emptyConfState;
     const { voters, learners } = membersAfter(confState, log.entries);
