@@ -95,6 +95,9 @@ export class HealingOperator {
     const needsRepair = (member: SimMember) =>
       !isStale(member) && (member.hasUnusableData || (!member.isUp && member.disk.paths().some(isSegment)));
     const corrupt = cluster.members.filter((member) => needsRepair(member) && !this.#unrepaired.has(member));
+    // A member with intact files may only be waiting for one without.
+    corrupt.sort((a, b) => Number(b.hasUnusableData) - Number(a.hasUnusableData));
+
     const blocksAdvice = ({ isHalted, name }: SimMember) => isHalted || name === this.#advised?.name;
     const repairsFirst = this.#advised?.repairsFirst !== false || corrupt.some(blocksAdvice);
     if (corrupt.length > 0 && repairsFirst) {

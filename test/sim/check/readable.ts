@@ -55,8 +55,11 @@ export interface Copy {
   readonly endIndex: number;
   /** Whether a readable frame has the member's ID. */
   readonly hasIdentity: boolean;
-  /** The keys that the member would have without any mark. They identify its history. */
-  readonly history: ReadonlySet<string>;
+  /**
+   * The keys that the member would have without any mark. They identify its history. Undefined if its WAL
+   * starts after its database, as after a crash in the middle of a repair.
+   */
+  readonly history: ReadonlySet<string> | undefined;
 }
 
 interface Frame {
@@ -125,7 +128,9 @@ export class Marks {
     }
 
     const logged = [...log.values()].flatMap(({ key }) => key ?? []);
-    const history = new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
+    const [firstIndex = 0] = log.keys();
+    const hasHole = databases.every(({ index }) => index + 1 < firstIndex);
+    const history = hasHole ? undefined : new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
     const hasIdentity = frames.some(
       ({ hasMetadata, checksum }) => hasMetadata && !this.#frames.has(checksum),
     );
@@ -233,7 +238,7 @@ export interface Reach {
 }
 
 export function reachOf(base: Base, copy: Copy | undefined): Reach {
-  const isSameHistory = copy !== undefined && base.keys.isSubsetOf(copy.history);
+  const isSameHistory = copy !== undefined && base.keys.isSubsetOf(copy.history ?? base.keys);
   const added: string[] = [];
   let { index } = base;
   for (; isSameHistory && copy.log.get(index + 1)?.isReadable; index++) {

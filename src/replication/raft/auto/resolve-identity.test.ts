@@ -220,16 +220,16 @@ it("a member without a database does not join a cluster that was forced without 
 it("a member without a database concludes that there is no leader only if every voter responds", async () => {
   const flags = flagsOf("a", "b", "c");
   const { members } = leader(flags);
-  const mayHaveLeader = async (names: readonly string[]) => {
+  const isLeaderless = async (names: readonly string[]) => {
     const voters = names.map((name) => ({ ...members[0]!, name, peerUrls: [] }));
     const status = async ([url]: readonly string[]) => {
       if (url === "http://c:2380") throw new Error("connection refused");
       return leader(flags, { hasLeader: false, members: voters });
     };
 
-    let isCalled = false;
-    await resolve(flags, status, { ownLog: ownLogTo(1), onMayHaveLeader: () => (isCalled = true) });
-    return isCalled;
+    const verdicts: boolean[] = [];
+    await resolve(flags, status, { ownLog: ownLogTo(1), onPoll: (verdict) => verdicts.push(verdict) });
+    return verdicts[0];
   };
-  assert.deepEqual([await mayHaveLeader(["a", "b", "c"]), await mayHaveLeader(["a", "b"])], [true, false]);
+  assert.deepEqual([await isLeaderless(["a", "b", "c"]), await isLeaderless(["a", "b"])], [false, true]);
 });

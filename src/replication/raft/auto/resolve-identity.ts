@@ -70,8 +70,8 @@ export interface ResolveOptions {
   readonly hasData: boolean;
   /** With unusable data: reads its WAL, once. Resolves with undefined if that is unreadable. */
   readonly ownLog?: (() => Promise<OwnLog | undefined>) | undefined;
-  /** Called whenever a poll does not show that the cluster is complete and still has no leader. */
-  readonly onMayHaveLeader?: (() => void) | undefined;
+  /** Called after each poll, with whether it shows that the cluster is complete and still has no leader. */
+  readonly onPoll?: ((isLeaderless: boolean) => void) | undefined;
   readonly client: AutoClient;
   readonly listener: Pick<BootstrapListener, "publish" | "callers">;
   readonly clock: Clock;
@@ -137,19 +137,19 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
 
 /** Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
 async function reportLog(
-  { listener, ownLog, onMayHaveLeader }: ResolveOptions,
+  { listener, ownLog, onPoll }: ResolveOptions,
   own: Unjoined,
   peers: readonly PolledPeer[],
 ): Promise<void> {
   const hasLeader = joinedPeers(peers).some(({ status }) => status.hasLeader);
-  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return onMayHaveLeader?.();
+  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return onPoll?.(false);
 
   const log = await ownLog?.();
   if (log !== undefined) listener.publish({ ...own, log });
 
   // With a base, this member would count in no quorum until every voter has responded. Without one, it can
   // still rejoin if the others elect a leader.
-  if (log?.hasPeers !== false && hasSilentVoter(peers)) onMayHaveLeader?.();
+  onPoll?.(log?.hasPeers === false || !hasSilentVoter(peers));
 }
 
 /** A listed peer is taken for a voter, unless a running member knows better. */
