@@ -1,9 +1,12 @@
-/** `etclite utl repair --config-file`: the steps "repair" and "rebase" for an operator, who accepts a loss. */
+/**
+ * `etclite utl repair --config-file`: the steps "repair" and "rebase" for an operator, who accepts a loss.
+ */
 
 import { toError } from "../lib/caught.ts";
 import { surveyWal } from "../replication/raft/base/survey-wal.ts";
 import {
   ClusterMemberError,
+  type RebaseOptions,
   type RepairReport,
   type RepairSite,
   rebaseMember,
@@ -41,8 +44,11 @@ export async function repairWithBases(
 
   const ownIndex = reached?.recoveredIndex ?? 0;
   const indexMin = reached !== undefined && keepsEveryKey(reached) ? ownIndex + 1 : 0;
-  const objectionTo = ({ recoveredIndex }: RepairReport) =>
-    recoveredIndex < ownIndex ? "the member's own rows reach further" : undefined;
+  const objectionTo: RebaseOptions["objectionTo"] = ({ recoveredIndex, hasPeers }, old) => {
+    // A member of a cluster can still use its own rows, after a forced start.
+    const reach = hasPeers ? (old?.appliedIndex ?? 0) : ownIndex;
+    return recoveredIndex < reach ? "the member's own rows reach further" : undefined;
+  };
 
   const hasPeers = own instanceof ClusterMemberError;
   const withSources = await options.sourcesOf(hasPeers);
@@ -51,8 +57,12 @@ export async function repairWithBases(
   if (!("kind" in result)) return result;
 
   const problem = `found no database that the WAL continues (${result.reason})`;
-  if (hasPeers)
-    throw new Error(`${problem}. Start the other members, or replace this one if they have a quorum`);
+  if (hasPeers) {
+    throw new Error(
+      `${problem}. Start the other members, or replace this one if they have a quorum. ` +
+        "If no member has better data, start this one with --force-new-cluster, and repair it then",
+    );
+  }
 
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked" && options.hasBackup)
