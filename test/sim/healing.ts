@@ -1,7 +1,7 @@
 /**
  * One, two or three members, mostly with a backup, whose databases, rows, WAL frames and backup files become
- * unreadable. Such a cluster may lose writes, so the checkers of `Simulation` do not apply. check/loss-check.ts
- * derives from the faults what it must keep, and when it may need an operator.
+ * unreadable. Such a cluster may lose writes, so the checkers of `Simulation` do not apply.
+ * check/loss-check.ts derives from the faults what it must keep, and when it may need an operator.
  */
 import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
@@ -289,12 +289,18 @@ export class HealingSimulation {
   async #put(member: SimMember): Promise<void> {
     const [random, { check }] = [this.#random, this];
     const { epoch } = check;
-    const ignoreValue = this.#lastKey > 0 && random.chance(0.1);
-    const key = `k${ignoreValue ? 1 + random.below(Math.min(3, this.#lastKey)) : ++this.#lastKey}`;
+    const oldKey = random.chance(0.1) ? this.#pickOldKey() : undefined;
+    const ignoreValue = oldKey !== undefined;
+    const key = oldKey ?? `k${++this.#lastKey}`;
     const value = bytesOf(ignoreValue ? "" : key.padEnd(1_000, "."));
 
     const { header } = await this.#client.send(member, "put", { key: bytesOf(key), value, ignoreValue });
     if (epoch === check.epoch) check.acknowledged(ignoreValue ? undefined : key, Number(header!.revision));
+  }
+
+  /** Picks one of the first keys that were acknowledged, so that faults and writes often meet in a row. */
+  #pickOldKey(): string | undefined {
+    return [...this.check.required][this.#random.below(3)];
   }
 
   async #get(member: SimMember): Promise<void> {
@@ -459,11 +465,11 @@ export class HealingSimulation {
 
   #corruptRow(member: SimMember): void {
     const [image] = member.images.stores;
-    const key = `k${1 + this.#random.below(3)}`;
+    const key = this.#pickOldKey();
     const hasRow = image?.written
       .slice(0, image.durableCount)
       .some((step) => "memtable" in step && step.memtable.versions.some((row) => row.key === key));
-    if (!hasRow || member.hasUnusableData || !this.check.required.has(key)) return;
+    if (key === undefined || !hasRow || member.hasUnusableData) return;
 
     image!.corruptKeys.add(key);
     member.server?.store.dropCaches();

@@ -64,9 +64,9 @@ export const healing: RequiredStates = {
     "cannot repair the database",
     "found no database that this member's WAL continues",
     "starting without a comparison with the backup",
-    "waiting for an operator",
   ],
   rare: [
+    "waiting for an operator",
     "checking the database for a member that has lost its own",
     "restoring the backup",
     "waiting to restore the backup",

@@ -1,7 +1,7 @@
 /**
- * Keeps the acknowledged writes that a cluster must still serve, and the revision that it must exceed. A fault
- * removes only what it has made unreadable (readable.ts). Every other excuse has a name in `exceptions`, and a
- * row in docs/reference/data-loss.md.
+ * Keeps the acknowledged writes that a cluster must still serve, and the revision that it must exceed. A
+ * fault removes only what it has made unreadable (readable.ts). Every other excuse has a name in
+ * `exceptions`, and a row in docs/reference/data-loss.md.
  */
 
 import { quorumOf } from "../../../src/lib/quorum.ts";
@@ -32,11 +32,17 @@ export const exceptions = [
   "lost identity",
   /** An operator is needed, and chooses between the writes of a rolled-back disk and those of the backup. */
   "stale data",
-  /** Revisions may repeat after an operator has started an empty cluster, or forced data from before a bump. */
+  /**
+   * Revisions may repeat after an operator has started an empty cluster, or forced data from before a bump.
+   */
   "earlier history",
-  /** An operator is needed if the quorum depends on a member that has no WAL, and so has lost its promises. */
+  /**
+   * An operator is needed if the quorum depends on a member that has no WAL, and so has lost its promises.
+   */
   "lost disk",
-  /** An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead. */
+  /**
+   * An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead.
+   */
   "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
   "no base",
@@ -88,7 +94,10 @@ export class LossCheck {
       throw new Violation("durable", `the cluster serves, and has lost write ${missing}`);
   }
 
-  /** Checks that the recovery has dropped nothing so far, injects `fault`, and excuses what that has destroyed. */
+  /**
+   * Checks that the recovery has dropped nothing so far, injects `fault`, and excuses what that has
+   * destroyed.
+   */
   async around(fault: () => unknown): Promise<void> {
     const [dropped] = this.required.difference(unionOf(this.#reaches(await this.#copies())));
     if (dropped !== undefined) throw new Violation("durable", `no member can read write ${dropped} any more`);

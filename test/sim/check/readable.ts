@@ -1,7 +1,7 @@
 /**
  * Computes which writes can still be read, from the faults' marks alone: a database, a row, a WAL frame or a
- * backup file is unreadable. It knows the format of the WAL, and none of the product's rules of recovery. Each
- * write has a key of its own, so a state is a set of keys.
+ * backup file is unreadable. It knows the format of the WAL, and none of the product's rules of recovery.
+ * Each write has a key of its own, so a state is a set of keys.
  */
 
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
