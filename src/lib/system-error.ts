@@ -17,13 +17,16 @@ export const isFileSystemCorrupt = ({ errno }: NodeJS.ErrnoException): boolean =
   process.platform === "linux" && corruptFileSystemErrnos.includes(errno);
 
 const fsckRemedy = "the file system is corrupt: unmount it, and run fsck";
+/** An error may pass several callers that add the remedy. */
+const withRemedy = new WeakSet<Error>();
 
 /** Adds the remedy to an error that a corrupt file system has caused. Returns the same error. */
 export function withFsckRemedy<Caught>(error: Caught): Caught {
   const failedCall = systemErrorOf(error);
   if (!(error instanceof Error) || failedCall === undefined || !isFileSystemCorrupt(failedCall)) return error;
 
-  if (!error.message.includes(fsckRemedy)) error.message += `; ${fsckRemedy}`;
+  if (!withRemedy.has(error)) error.message += `; ${fsckRemedy}`;
+  withRemedy.add(error);
   return error;
 }
 

@@ -39,7 +39,9 @@ export function mustBump({ tracker, log, knownLoss }: Raft): boolean {
 export const endsInBump = ({ log, knownLoss }: Raft): boolean =>
   log.last - jumpRevisions === knownLoss.unbumpedIndex;
 
-/** Call when this member has recovered. Returns the end of its lost entries, unless a peer has supplied them. */
+/**
+ * Call when this member has recovered. Returns the end of its lost entries, unless a peer has supplied them.
+ */
 export function unrecoveredEnd({ log }: Raft, { end, hasVotedForLess }: LostTail): LogPosition | undefined {
   if (end === undefined) return undefined;
 

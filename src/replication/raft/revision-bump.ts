@@ -80,7 +80,9 @@ export async function bumpRevision(
   await backend.sync();
 }
 
-/** A member has won an election after a known loss (raft/known-loss.ts), with a log that ends at `lastIndex`. */
+/**
+ * A member has won an election after a known loss (raft/known-loss.ts), with a log that ends at `lastIndex`.
+ */
 export class BumpRequiredError extends Error {
   readonly lastIndex: number;
 

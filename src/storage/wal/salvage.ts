@@ -106,7 +106,9 @@ export async function scanEntries(
   for (const name of [...broken, ...current]) await readSegment(files, `${files.dir}/${name}`, sink, true);
 }
 
-/** Passes every readable record of the current WAL to `sink`, in order. It reads once, and confirms nothing. */
+/**
+ * Passes every readable record of the current WAL to `sink`, in order. It reads once, and confirms nothing.
+ */
 export async function scanWal(files: WalFiles, sink: SalvageSink): Promise<void> {
   for (const { name } of await allSegments(files.disk, files.dir))
     await readSegment(files, `${files.dir}/${name}`, sink, true);
@@ -342,7 +344,8 @@ export interface ReplacementLog {
 
 /**
  * Atomically and durably replaces the WAL, which must not be open. The old segments are kept as `.broken`
- * files until the new segment is removed, and so are those that it has replaced earlier. Returns their paths by their former names.
+ * files until the new segment is removed, and so are those that it has replaced earlier. Returns their paths
+ * by their former names.
  * @throws WalIoError
  */
 export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): Promise<Map<string, string>> {

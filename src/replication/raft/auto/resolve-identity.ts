@@ -135,7 +135,9 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   return undefined;
 }
 
-/** Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first. */
+/**
+ * Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first.
+ */
 async function reportLog(
   { listener, ownLog, onPoll }: ResolveOptions,
   own: Unjoined,

@@ -112,7 +112,9 @@ class Surveyor implements SalvageSink {
     this.#end = { index, term };
   }
 
-  /** As in `salvageWal`, a new term after unreadable data is a gap: that data may have overwritten entries. */
+  /**
+   * As in `salvageWal`, a new term after unreadable data is a gap: that data may have overwritten entries.
+   */
   #continueAfter(index: number, term: Term): void {
     const jumps = index > this.#end.index;
     const followsGap = jumps || (this.#followsUnreadable && term !== this.#end.term);

@@ -26,7 +26,9 @@ const put = (index: number, term = 1, key = index): Entry => ({
   data: Uint8Array.of(0x22, 3, 0x0a, 1, key),
 });
 
-/** Writes each batch as a frame, and corrupts the frames with the numbers in `corrupt`. Frame 0 has the IDs. */
+/**
+ * Writes each batch as a frame, and corrupts the frames with the numbers in `corrupt`. Frame 0 has the IDs.
+ */
 async function walOf(
   batches: readonly Partial<WalBatch>[],
   corrupt: readonly number[] = [],

@@ -61,7 +61,9 @@ export interface RepairReport extends Losses {
   readonly source: "wal" | "database" | "base";
   /** With a base: its source. */
   readonly base?: string;
-  /** Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base. */
+  /**
+   * Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base.
+   */
   readonly hasPeers?: true;
   /** The revision of the old database. Undefined if it is unreadable. */
   readonly revisionBefore: Revision | undefined;

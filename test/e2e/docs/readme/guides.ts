@@ -110,7 +110,7 @@ ${rollBack}
 ${page.take("--replace")}ready; show replaced
 ${rollBack}
 ${page.take("keep-data")}ready; show kept
-${page.take("alarm disarm", "--dry-run", "repair --data-dir")}show repaired`;
+${page.take("alarm disarm", "--dry-run", "repair --config-file")}show repaired`;
   return script
     .replace(/\/etc\/etclite\b/g, "etc")
     .replaceAll("/var/lib/etclite", "lib")
