@@ -52,7 +52,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 21,
+    firstSeed: 62,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step) => repair({ ...step, mayLoseLastWrites: true });
@@ -71,7 +71,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 332,
+    firstSeed: 54,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {
