@@ -123,6 +123,7 @@ export class HealingOperator {
     if (this.hasSeenRollback) check.used.add("stale data");
     if (this.hasSeenRollback && !keepsData) check.keepOnly(point?.keys ?? new Set());
     if (!keepsData) return this.#restore();
+    if (this.hasSeenRollback) await check.excuseCopies(new Set([backup]), "stale data");
 
     member.crash("kill");
     member.history = newGeneration(`kept at ${cluster.events.nowMs}`, backup!.revision);

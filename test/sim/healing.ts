@@ -94,6 +94,8 @@ export class HealingSimulation {
   readonly #logs = new Map<SimMember, Map<number, Entry>>();
   /** The writes that had to be served when the disk image was taken. */
   #inImage: ReadonlySet<string> | undefined;
+  /** A repair may have deleted these. */
+  readonly #corruptKeys = new Set<string | undefined>();
   #lastKey = 0;
   /** When a read last succeeded, or an operator last acted. */
   #progressMs = 0;
@@ -346,7 +348,8 @@ export class HealingSimulation {
     }
 
     // A cluster cannot bump after its start. `LossCheck` covers the revisions that its clients have seen.
-    const hasOtherWrites = this.#kind === "single" && !backup.isEmpty && !backup.isPartOf(member);
+    const isComparable = this.#kind === "single" && !backup.isEmpty && !this.#corruptKeys.has(backup.lastKey);
+    const hasOtherWrites = isComparable && !backup.isPartOf(member);
     if (hasOtherWrites && !isFarAbove(revision, backup.revision))
       throw new Violation(
         "unique revisions",
@@ -472,6 +475,7 @@ export class HealingSimulation {
     if (key === undefined || !hasRow || member.hasUnusableData) return;
 
     image!.corruptKeys.add(key);
+    this.#corruptKeys.add(key);
     member.server?.store.dropCaches();
   }
 

@@ -119,7 +119,12 @@ export class LossCheck {
   /** Excuses the corrupt rows that no complete copy can replace, before an operator repairs them. */
   async excuseRows(): Promise<void> {
     const copies = await this.#copies();
-    if (this.#isComplete(copies)) return;
+    const reaches = this.#reaches(copies);
+    const reached = Math.max(...reaches.map(({ index }) => index));
+
+    // Entries without a new key are writes too, and no database is pieced together from two.
+    const hasIntactCopy = reaches.some(({ base, index }) => isIntact(base) && index === reached);
+    if (hasIntactCopy && this.#isComplete(copies)) return;
 
     const corrupt = copies.flatMap(({ databases }) =>
       databases.flatMap(({ corruptKeys }) => [...corruptKeys]),

@@ -86,6 +86,11 @@ export class SimBackup {
     return this.#latest === undefined;
   }
 
+  /** The key of the write by which `isPartOf` recognizes the backup. */
+  get lastKey(): string | undefined {
+    return this.#lastVersion?.key;
+  }
+
   /** The revision of the latest upload; 0 if there is none. */
   get revision(): number {
     return this.#latest?.position.revision ?? 0;
@@ -167,7 +172,7 @@ export class SimBackup {
       const isAhead = isOwn && !shared.hasForked && end.index > wanted.wal.end.index;
       const limit = isAhead && isSingle ? end.index : shared.index;
 
-      // Unlike real files, a point cannot be restored in part, so one that ends in empty entries counts too.
+      // Unlike real files, a point cannot be restored up to every entry, so empty ones at its end count too.
       const isShared = ({ position, digests }: SimPoint) =>
         position.appliedIndex <= limit ||
         (!shared.hasForked &&
@@ -177,6 +182,9 @@ export class SimBackup {
       );
       const point = fitting.findLast(({ isCorrupt }) => !isCorrupt);
       if (point !== undefined) return copyInto(await staging.createBackend(), point.image);
+
+      const part = partOf(points, wanted.indexMin, limit);
+      if (part !== undefined) return copyInto(await staging.createBackend(), part);
 
       throw fitting.length > 0
         ? new Error("a file is corrupt")
@@ -296,6 +304,17 @@ function lastVersionOf(backend: Backend): Version | undefined {
     (a, b) => (a && a.modRevision > b.modRevision ? a : b),
     undefined,
   );
+}
+
+/** Restores the point after `limit` in part, if one of its writes ends between `indexMin` and there. */
+function partOf(points: readonly SimPoint[], indexMin: number, limit: number): StoreImage | undefined {
+  const next = points.find(({ position }) => position.appliedIndex > limit);
+  if (next === undefined || next.isCorrupt) return undefined;
+
+  const memtables = next.image.written.flatMap((step) => ("memtable" in step ? [step] : []));
+  const written = memtables.filter(({ memtable }) => memtable.appliedIndex <= limit);
+  const index = written.at(-1)?.memtable.appliedIndex ?? 0;
+  return index > 0 && index >= indexMin ? { ...emptyImage(), written } : undefined;
 }
 
 async function copyInto(backend: Backend, { written }: StoreImage): Promise<Backend> {
