@@ -46,7 +46,9 @@ export const exceptions = [
   "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
   "no base",
-  /** An operator is needed if the quorum depends on a member that runs with a corrupt row. */
+  /**
+   * An operator is needed if the quorum depends on a member with a corrupt row, which can also block a bump.
+   */
   "corrupt rows",
   /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
   "corrupt backup",
@@ -120,7 +122,7 @@ export class LossCheck {
   async excuseRows(): Promise<void> {
     const copies = await this.#copies();
     const reaches = this.#reaches(copies);
-    const reached = Math.max(...reaches.map(({ index }) => index));
+    const reached = Math.max(...reaches.map(({ index }) => index), ...copies.map(({ endIndex }) => endIndex));
 
     // Entries without a new key are writes too, and no database is pieced together from two.
     const hasIntactCopy = reaches.some(({ base, index }) => isIntact(base) && index === reached);
@@ -171,6 +173,9 @@ export class LossCheck {
     const wasWiped = copies.some(({ endIndex }) => endIndex === 0);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
     if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
+
+    const mayFailToBump = copies.length > 1 && copies.some(hasCorruptRow);
+    if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
   }
 
   /** Returns why the cluster may need an operator although its settings allow an automatic recovery. */
@@ -201,8 +206,7 @@ export class LossCheck {
     if (hasQuorum) return undefined;
     if (copies.some(({ endIndex }) => endIndex === 0)) return "lost disk";
     if (voters.length < copies.length) return "learner";
-    if (copies.some(({ databases }) => databases.some(({ corruptKeys }) => corruptKeys.size > 0)))
-      return "corrupt rows";
+    if (copies.some(hasCorruptRow)) return "corrupt rows";
 
     const needsBase = ({ databases, log }: Copy) =>
       databases.every(({ isTorn }) => isTorn) || [...log.values()].some(({ isReadable }) => !isReadable);
@@ -266,6 +270,9 @@ export class LossCheck {
 }
 
 const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flatMap(({ keys }) => [...keys]));
+
+const hasCorruptRow = ({ databases }: Copy): boolean =>
+  databases.some(({ corruptKeys }) => corruptKeys.size > 0);
 
 const isContinued = (base: Base, copy: Copy): boolean =>
   base.index >= copy.endIndex || reachOf(base, copy).index > base.index;
