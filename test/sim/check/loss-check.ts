@@ -24,6 +24,8 @@ export const exceptions = [
   "unseen loss",
   /** Writes may be lost if they depend on a copy that was unreachable when a member asked for it. */
   "unreachable copy",
+  /** A recovery point is no base if neither a common entry nor the member's record shows its history. */
+  "unproven history",
   /** With `--recovery off`, a member does not take writes from its backup. */
   "ignored backup",
   /** A cluster member with a usable database gives up its entries after a corrupt frame, as it starts. */
@@ -245,6 +247,14 @@ export class LossCheck {
     return [emptyDatabase, ...databases, ...basesOf(this.#backup)];
   }
 
+  #isUnproven({ owner, index }: Base, { member, log }: Copy): boolean {
+    const [firstIndex] = log.keys();
+    const isAdjacentPoint = owner !== undefined && owner === this.#backup && firstIndex === index + 1;
+    const isUnproven = isAdjacentPoint && (member.backupPosition?.index ?? 0) < index;
+    if (isUnproven && member.hasUnusableData) this.used.add("unproven history");
+    return isUnproven;
+  }
+
   /** Every base by itself, and with every log that may continue it. */
   #reaches(
     copies: readonly Copy[],
@@ -252,9 +262,11 @@ export class LossCheck {
     bridgesAll = false,
   ): Reach[] {
     const bases = this.#bases(copies);
-    const mayContinue = (base: Base, { member, databases }: Copy) => {
+    const mayContinue = (base: Base, copy: Copy) => {
+      const { member, databases } = copy;
       if (base.owner === member) return true;
       if (!isIntact(base) || unreachable.has(base.owner)) return false;
+      if (this.#isUnproven(base, copy)) return false;
 
       const startsByItself = copies.length > 1 && databases.some(({ isTorn }) => !isTorn);
       return bridgesAll || !startsByItself;
