@@ -111,6 +111,27 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     assert.ok(leader.hasUnusableData);
   });
 
+  it("takes no database whose last requests differ from those in its WAL", async () => {
+    const { cluster, leader, current } = await withLaggingFollower();
+    let uploads = 0;
+    for (const member of [leader, current]) {
+      tearDatabase(member);
+      const receive = member.auto.receiveBase.bind(member.auto);
+      member.auto.receiveBase = (nonce, message, bytes) => {
+        uploads++;
+        const entries = message.entries.map((digest) => ({
+          ...digest,
+          data: digest.data.map((byte) => ~byte),
+        }));
+        return receive(nonce, { ...message, entries }, bytes);
+      };
+    }
+
+    cluster.startAll();
+    await cluster.run(20_000);
+    assert.ok(uploads > 0 && leader.hasUnusableData && current.hasUnusableData);
+  });
+
   it("keeps the entries that it has rejected empty", async () => {
     const { cluster, client, leader, lagging, current, lastIndex: index } = await withLaggingFollower();
     for (const member of [leader, current]) tearDatabase(member);
