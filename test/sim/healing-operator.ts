@@ -6,7 +6,7 @@ import type { LogFields } from "../../src/lib/logger.ts";
 import type { Prng } from "../../src/lib/prng.ts";
 import { repairWithBases } from "../../src/recovery/repair-with-bases.ts";
 import { newGeneration } from "../../src/server/datadir/history-state.ts";
-import { repairMember } from "../../src/server/datadir/offline/rebuild-member.ts";
+import { type RepairSite, repairMember } from "../../src/server/datadir/offline/rebuild-member.ts";
 import type { LossCheck } from "./check/loss-check.ts";
 import { basesOf } from "./check/readable.ts";
 import type { SimBackup } from "./world/sim-backup.ts";
@@ -77,16 +77,25 @@ export class HealingOperator {
     // The error advises a repair without the backup if that is empty, or has a corrupt file.
     const withoutBackup = (error: Error) => {
       if (mayRetry(error) || !error.message.includes("repair without the backup")) throw error;
-      return host.withSite((site) => repairMember(site, () => true));
+      return host.withSite((site) => repairMember(this.#excusingRows(site), () => true));
     };
 
     await host
-      .withSite((site) => repairWithBases(site, options))
+      .withSite((site) => repairWithBases(this.#excusingRows(site), options))
       .catch(withoutBackup)
       .catch((error: Error) => {
         log(`the repair of ${member.name} has failed: ${error.message}`);
         if (!mayRetry(error)) this.#unrepaired.add(member);
       });
+  }
+
+  /** A fault may destroy the last intact copy of a row while the repair runs. */
+  #excusingRows(site: RepairSite): RepairSite {
+    const install: RepairSite["install"] = async (change) => {
+      await this.#options.check.excuseRows();
+      return site.install(change);
+    };
+    return { ...site, install };
   }
 
   /** Takes the next step. The backup must be reachable. */
