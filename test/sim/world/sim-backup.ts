@@ -29,6 +29,7 @@ import { clusterRows, type FilledStore, type NewCluster } from "../../../src/ser
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { Backend, BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
+import { saveToWal } from "../../../src/storage/wal/wal.ts";
 import { type DurableStore, emptyImage, openDurableStore, type StoreImage } from "./durable-store.ts";
 import type { SimMember } from "./sim-member.ts";
 
@@ -385,7 +386,7 @@ async function diskWithWalOf(
     entries: [],
     hardState: { term: currentTerm, vote: noMember, commit: index },
   };
-  await new Promise((resolve) => wal.save({ ...batch, mustSync: true }, resolve));
+  await saveToWal(wal, { ...batch, mustSync: true });
   await wal.close();
   return disk;
 }

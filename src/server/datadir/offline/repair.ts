@@ -1,6 +1,7 @@
 /** The `RepairSite` of a real data directory, for `utl repair` and for a member that heals itself. */
 
 import { join } from "node:path";
+import { noBytes } from "../../../lib/bytes.ts";
 import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
@@ -41,7 +42,7 @@ export async function withRepairSite<T>(
   const site: RepairSite = {
     files,
     rejected: records.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
-    openWal: (from) => openWal({ ...files, metadata: new Uint8Array(0) }, from),
+    openWal: (from) => openWal({ ...files, metadata: noBytes }, from),
     async openOld() {
       if (!found.databases[0]?.hasFile)
         throw new BackendCorruptError(store, "header", "the database is missing");
