@@ -49,6 +49,7 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     memberId,
     leaderId,
     hasLeader,
+    awaitsVoters: status.awaitsVoters ?? false,
     members: status.members.map(toMessage),
     ...caller,
     matchIndex: BigInt(caller.matchIndex),
@@ -81,6 +82,7 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
       memberId: joined.memberId as MemberId,
       members,
       hasLeader,
+      ...(joined.awaitsVoters && { awaitsVoters: true }),
       leaderId: joined.leaderId as MemberId,
       last: { term: Number(joined.lastTerm) as Term, index: Number(joined.lastIndex) as RaftIndex },
       ...(joined.bumpIndex > 0n && {

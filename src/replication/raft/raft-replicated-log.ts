@@ -435,6 +435,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       members: cluster.members(),
       hasLeader: node.leader !== noMember,
       leaderId: node.leader,
+      awaitsVoters: node.awaitedVoters.length > 0,
       last: { term: node.lastTerm, index: node.lastIndex },
       lastBump: cluster.lastBump,
       decision: settings.auto.decision,

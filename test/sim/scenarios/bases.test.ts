@@ -75,6 +75,31 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     );
   });
 
+  it("takes a base if the leader cannot commit, because its other follower waits for this member", async () => {
+    const { cluster, client, leader, followers } = await startedCluster({ isAuto: true });
+    await write(client, leader, "key", 20);
+    const [recovering, torn] = followers;
+    const { id } = torn;
+
+    // A loss of entries whose acknowledgments have arrived would end the leader's term.
+    cluster.network.cut(recovering, leader);
+    await write(client, leader, "key", 5);
+    corruptFrame(recovering, 3);
+    cluster.network.heal();
+
+    // The follower returns before the leader misses its quorum, and too late to learn the other's term.
+    recovering.start();
+    await cluster.until("a restart", () => recovering.node?.isRecovering === true);
+    tearDatabase(torn);
+    await cluster.run(5_000);
+    assert.ok(cluster.leader === leader && recovering.node!.isRecovering);
+
+    torn.start();
+    await untilRecovered(cluster);
+    assert.ok(await hasLastWrite(client, torn, "key"));
+    assert.equal(torn.id, id);
+  });
+
   it("does not help to elect a peer that lags, if its WAL has lost its end unnoticed", async () => {
     const { cluster, client, leader, lagging, current } = await withLaggingFollower();
     tearDatabase(current);

@@ -4,6 +4,7 @@ import { isNewer } from "../../../codec/raftpb/entry.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { jumpRevisions, type MemberId, noMember } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
+import { quorumOf } from "../../../lib/quorum.ts";
 import { computeMemberId, formatId } from "../../../state/membership/member.ts";
 import { sha1 } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
@@ -143,7 +144,7 @@ async function reportLog(
   own: Unjoined,
   peers: readonly PolledPeer[],
 ): Promise<void> {
-  const hasLeader = joinedPeers(peers).some(({ status }) => status.hasLeader);
+  const hasLeader = ledPeers(joinedPeers(peers), own.name).length > 0;
   if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return onPoll?.(false);
 
   const log = await ownLog?.();
@@ -152,6 +153,23 @@ async function reportLog(
   // With a base, this member would count in no quorum until every voter has responded. Without one, it can
   // still rejoin if the others elect a leader.
   onPoll?.(log?.hasPeers === false || !hasSilentVoter(peers));
+}
+
+/**
+ * Returns the peers whose leader may be able to admit this member. A follower that awaits all voters responds
+ * to heartbeats, so its leader stays, but it acknowledges no new entry. If the quorum depends on it, the
+ * leader and this member would wait for each other.
+ */
+function ledPeers(running: readonly JoinedPeer[], ownName: string): JoinedPeer[] {
+  const waitingIds = running.filter(({ status }) => status.awaitsVoters).map(({ status }) => status.memberId);
+
+  return running.filter(({ status }) => {
+    const voters = status.members.filter(({ isLearner }) => !isLearner);
+    const others = voters.filter(({ name }) => name !== ownName);
+    const waiting = others.filter(({ id }) => waitingIds.includes(id));
+    const isBlocked = waiting.length > 0 && others.length - waiting.length < quorumOf(voters.length);
+    return status.hasLeader && !isBlocked;
+  });
 }
 
 /** A listed peer is taken for a voter, unless a running member knows better. */
@@ -367,7 +385,7 @@ async function tryJoin(
     return { wait: { why, members: status.members.map((member) => member.name) } };
   }
 
-  const led = expected.filter(({ status }) => status.hasLeader);
+  const led = ledPeers(expected, flags.name);
   if (led.length === 0) {
     const own = { name: flags.name, log: await ownLog?.() };
     return { wait: withoutLeader(expected, peers, own) };
