@@ -31,6 +31,8 @@ interface Peer {
   readonly isLearner: boolean;
   readonly isLeader: boolean;
   readonly isHealthy: boolean;
+  /** 0 if it is unknown. */
+  readonly commitIndex: number;
   /** Whether corruption is its only problem. With any other, it does not count in a quorum. */
   readonly isCorrupt: boolean;
   /** Whether the witness would elect it. */
@@ -41,8 +43,11 @@ interface Peer {
 export async function stepDown(deps: LeaveDependencies): Promise<void> {
   if (!deps.log.isLeader) return;
 
+  // A voter that lags may need a snapshot, which this member cannot read.
   const peers = await pollPeers(deps);
-  const successor = peers.find(({ isHealthy, isLearner }) => isHealthy && !isLearner);
+  const [successor] = peers
+    .filter(({ isHealthy, isLearner }) => isHealthy && !isLearner)
+    .sort((a, b) => b.commitIndex - a.commitIndex);
   if (successor !== undefined) await deps.moveLeader(successor.id).catch(() => {});
 }
 
@@ -108,6 +113,7 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
         isLeader,
         isLearner,
         isHealthy: problem === "",
+        commitIndex: Number(status?.raftIndex ?? 0),
         isCorrupt: problem === corruptDataProblem,
         hasWitness: views.some((view) => view.memberId === formatId(id) && (view.isSolo || view.canTakeOver)),
       },
