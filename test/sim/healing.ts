@@ -323,6 +323,7 @@ export class HealingSimulation {
     this.#operator.forget();
     this.#operator.hasSeenRollback = false;
     check.hasLostWrites = false;
+    check.hasLostUpload = false;
   }
 
   /** The steps of the backup writer, and of recovery/backup-history.ts. */

@@ -64,6 +64,8 @@ export class LossCheck {
   epoch = 0;
   /** Whether an acknowledged write has become unreadable since the cluster was last intact. */
   hasLostWrites = false;
+  /** Whether the last copy of an entry has been in a corrupt file of the backup since then. */
+  hasLostUpload = false;
   readonly used = new Set<Exception>();
   readonly #members: readonly SimMember[];
   readonly #backup: SimBackup | undefined;
@@ -176,6 +178,9 @@ export class LossCheck {
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
     if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
 
+    const latestPoint = this.#backup?.points.at(-1);
+    if (latestPoint?.isCorrupt && latestPoint.position.appliedIndex > reached) this.hasLostUpload = true;
+
     const mayFailToBump = copies.length > 1 && copies.some(hasCorruptRow);
     if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
   }
@@ -196,12 +201,7 @@ export class LossCheck {
     const intactBases = this.#bases(copies).filter(isIntact).filter(hasHistory);
     const lacksBase = (copy: Copy) =>
       copy.endIndex === 0 || !intactBases.some((base) => isContinued(base, copy));
-    const latestPoint = this.#backup?.points.at(-1);
-    if (copies.length === 1) {
-      if (!lacksBase(copies[0]!)) return undefined;
-      if (latestPoint === undefined) return "no base";
-      return latestPoint.isCorrupt ? "corrupt backup" : undefined;
-    }
+    if (copies.length === 1) return this.#exceptionForSingle(lacksBase(copies[0]!));
 
     const voters = copies.filter(({ member }) => this.#isVoter(member));
     const hasQuorum = voters.filter(isUnharmed).length >= quorumOf(voters.length);
@@ -218,6 +218,15 @@ export class LossCheck {
     const backup = this.#backup;
     const isBackupInDoubt = backup?.isEmpty || backup?.points.some(({ isCorrupt }) => isCorrupt);
     return isBackupInDoubt && copies.filter(needsBase).some(hasGap) ? "corrupt backup" : undefined;
+  }
+
+  #exceptionForSingle(lacksBase: boolean): Exception | undefined {
+    if (this.hasLostUpload) return "corrupt backup";
+    if (!lacksBase) return undefined;
+
+    const latestPoint = this.#backup?.points.at(-1);
+    if (latestPoint === undefined) return "no base";
+    return latestPoint.isCorrupt ? "corrupt backup" : undefined;
   }
 
   /** A member that rejoins is removed first, and is then a learner. */
