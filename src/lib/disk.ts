@@ -93,3 +93,19 @@ export async function replaceFile(disk: Disk, dir: string, name: string, text: s
   await disk.rename(`${path}.tmp`, path);
   await disk.syncDir(dir);
 }
+
+export interface DiskSpace {
+  /** The free space that this process may write. */
+  readonly availableBytes: number;
+  /** The figure of `df`, which excludes the blocks reserved for root. Default: `availableBytes`. */
+  readonly unprivilegedBytes?: number;
+  readonly totalBytes: number;
+  /** Whether no file can be created, whatever space is free. */
+  readonly lacksInodes?: boolean;
+}
+
+/** Whether a system call has failed because the disk is full, or a quota is used up. */
+export function isNoSpaceError(error: unknown): error is Error {
+  const code = (error as { code?: unknown } | undefined)?.code;
+  return code === "ENOSPC" || code === "EDQUOT";
+}

@@ -1,6 +1,6 @@
 /** Metrics for the size and free space of the data disks. */
 import type { Metrics } from "../../lib/metrics.ts";
-import type { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
+import { type DiskSpaceMonitor, shownBytes } from "../../state/persistence/disk-space-monitor.ts";
 
 export function registerDiskMetrics(metrics: Metrics, monitor: DiskSpaceMonitor): void {
   metrics.observed(
@@ -13,7 +13,7 @@ export function registerDiskMetrics(metrics: Metrics, monitor: DiskSpaceMonitor)
     "gauge",
     "etclite_disk_available_bytes",
     "Available space on the data disk in bytes, sampled every 10 seconds.",
-    () => monitor.spaces.map(({ dir, space }) => [{ dir }, space.availableBytes]),
+    () => monitor.spaces.map(({ dir, space }) => [{ dir }, shownBytes(space)]),
   );
   metrics.collected("gauge", "etclite_disk_size_bytes", "Total size of the data disk in bytes.", () =>
     monitor.spaces.map(({ dir, space }) => [{ dir }, space.totalBytes]),

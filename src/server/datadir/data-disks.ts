@@ -5,8 +5,9 @@
 
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { isNoSpaceError } from "../../lib/disk.ts";
 import { rename, rm, truncate } from "../../lib/runtime/disk/claimed-files.ts";
-import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
+import { diskSpace, probeSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
 import type { DataDisk } from "../../state/persistence/disk-space-monitor.ts";
@@ -36,6 +37,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
     dir,
     reserveBytes,
     space: () => diskSpace(dir),
+    probe: (bytes) => probeSpace(tempPath, bytes),
     async reservedBytes() {
       const found = await stat(path).catch(() => undefined);
       if (found === undefined) return undefined;
@@ -48,8 +50,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
         if (!signal.aborted) await rename(tempPath, path);
         return true;
       } catch (error) {
-        const { code } = error as NodeJS.ErrnoException;
-        if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
+        if (!isNoSpaceError(error)) throw error;
         return false;
       } finally {
         await rm(tempPath, { force: true });

@@ -4,7 +4,7 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
-import { writeTextFile } from "../../lib/disk.ts";
+import { isNoSpaceError, writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
@@ -405,8 +405,8 @@ async function reviewForcedMarker(
  * WAL.
  */
 async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promise<void> {
-  await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
+  await bindWal(paths, user).catch((error: unknown) => {
+    if (!isNoSpaceError(error)) throw error;
     logger.at("datadir").warn("failed to bind the WAL to the data directory", { error: error.message });
   });
 }

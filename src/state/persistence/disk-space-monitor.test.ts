@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { DiskSpace } from "../../lib/disk.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { type DataDisk, DiskSpaceMonitor } from "./disk-space-monitor.ts";
@@ -17,12 +18,19 @@ class TestDisk implements DataDisk {
   /** If set, `createReserve` throws this error. */
   broken: Error | undefined;
 
+  /** If set, `space` reports this instead of what can be written. */
+  reported: Partial<DiskSpace> | undefined;
+
   get freeBytes(): number {
     return 1024 * MiB - this.othersBytes - this.reserved;
   }
 
   async space() {
-    return { availableBytes: this.freeBytes, totalBytes: 1024 * MiB };
+    return { availableBytes: this.freeBytes, totalBytes: 1024 * MiB, ...this.reported };
+  }
+
+  probe(bytes: number) {
+    return this.freeBytes < bytes ? new Error("disk quota exceeded") : undefined;
   }
 
   async reservedBytes() {
@@ -68,6 +76,26 @@ describe("DiskSpaceMonitor", () => {
     await again.start();
     await clock.advance(600_000);
     assert.deepEqual([disk.reservesCreated, again.isFull], [1, false]);
+  });
+
+  it("releases the reserve at a start, and resumes, under a quota that the free space hides", async () => {
+    const { clock, disk, monitor } = await startMonitor((disk) => {
+      Object.assign(disk, { hadReserve: true, reserved: 64 * MiB, othersBytes: 980 * MiB });
+      disk.reported = { availableBytes: 900 * MiB };
+    });
+    await clock.advance(10_000);
+    assert.deepEqual([disk.reserved, monitor.isFull], [MiB, true]);
+
+    disk.othersBytes -= 10 * MiB;
+    await clock.advance(10_000);
+    assert.deepEqual([disk.reserved, monitor.isFull], [48 * MiB, false]);
+  });
+
+  it("warns with the figure of df, although this process may write more", async () => {
+    const { monitor } = await startMonitor((disk) => {
+      disk.reported = { unprivilegedBytes: 0 };
+    });
+    assert.deepEqual([monitor.lowSpace, monitor.isFull], ["the disk of /data has only 0 B free", false]);
   });
 
   it("releases a quarter of the reserve in steps, and serves meanwhile", async () => {

@@ -13,14 +13,9 @@
  * with some space to spare. The rest of the reserve follows when it fits.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
+import type { DiskSpace } from "../../lib/disk.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
-
-export interface DiskSpace {
-  /** Free space available to this process. */
-  readonly availableBytes: number;
-  readonly totalBytes: number;
-}
 
 /** A disk that holds some of the member's data. */
 export interface DataDisk {
@@ -29,6 +24,8 @@ export interface DataDisk {
   readonly reserveBytes: number;
   /** Resolves to undefined if the operating system does not report disk space. */
   space(): Promise<DiskSpace | undefined>;
+  /** Attempts to write `bytes`, and returns the error if there is no space. `space` may not show a quota. */
+  probe?(bytes: number): Error | undefined;
   /** Current size of the reserve file; undefined if it was never created. */
   reservedBytes(): Promise<number | undefined>;
   /**
@@ -85,6 +82,8 @@ const dayMs = 24 * 3_600_000;
 /** Disk space is low below 10% of the disk or 4 GiB, whichever is less. */
 const lowFraction = 0.1;
 const lowBytesMax = 4 * 1024 ** 3;
+
+const noInodeText = "the file system has no free inode (see df -i), so delete files of any size";
 
 interface MonitoredDisk {
   readonly disk: DataDisk;
@@ -195,13 +194,12 @@ export class DiskSpaceMonitor {
     await this.measure();
     await this.#readReserves();
     for (const { disk, space, reservedBytes } of this.#disks) {
-      if (space === undefined) continue;
       const neededBytes = neededToStart(disk, reservedBytes);
-      if (space.availableBytes >= neededBytes) continue;
+      const reason = shortageOf(disk, space, neededBytes);
+      if (reason === undefined) continue;
 
-      const reason = `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
       const hasReleased = await this.#releaseStep(reason, neededBytes);
-      if (hasReleased) continue;
+      if (hasReleased && probe(disk) === undefined) continue;
 
       await this.#becomeFull(reason);
       await this.#freeSpaceToStart();
@@ -213,7 +211,8 @@ export class DiskSpaceMonitor {
   async #freeSpaceToStart(): Promise<void> {
     for (const monitored of this.#disks) {
       const space = await monitored.disk.space().catch(() => undefined);
-      if (space !== undefined && space.availableBytes < startBytes) await this.#shrinkReserve(monitored, 0);
+      const isShort = shortageOf(monitored.disk, space, startBytes) !== undefined;
+      if (isShort) await this.#shrinkReserve(monitored, 0);
     }
   }
 
@@ -254,8 +253,12 @@ export class DiskSpaceMonitor {
     }
   }
 
+  #currentSpaces(): Promise<(DiskSpace | undefined)[]> {
+    return Promise.all(this.#disks.map(({ disk }) => disk.space().catch(() => undefined)));
+  }
+
   async #availableBytes(): Promise<number> {
-    const spaces = await Promise.all(this.#disks.map(({ disk }) => disk.space().catch(() => undefined)));
+    const spaces = await this.#currentSpaces();
     return Math.min(...spaces.map((space) => space?.availableBytes ?? Number.POSITIVE_INFINITY));
   }
 
@@ -306,7 +309,7 @@ export class DiskSpaceMonitor {
     if (targets.length === 0) return false;
 
     if (!this.usesReserve) {
-      this.#logger.error("disk has no free space; using the reserve", { error: reason, dirs: this.#dirs });
+      await this.#logShortage("disk has no free space; using the reserve", reason);
     }
 
     for (const [monitored, toBytes] of targets) {
@@ -319,13 +322,18 @@ export class DiskSpaceMonitor {
 
   async #becomeFull(reason: string): Promise<void> {
     this.#isFull = true;
-    this.#logger.error("disk is full; rejecting requests that add data", {
-      error: reason,
-      dirs: this.#dirs,
-    });
+    await this.#logShortage("disk is full; rejecting requests that add data", reason);
     for (const monitored of this.#disks) await this.#shrinkReserve(monitored, restartBytes(monitored.disk));
     for (const listener of this.#listeners) listener.onFull?.();
     this.#schedulePoll(reclaimPollIntervalMs);
+  }
+
+  /** A file system without a free inode returns the same error as one without a free block. */
+  async #logShortage(message: string, reason: string): Promise<void> {
+    const spaces = await this.#currentSpaces();
+    const lacksInodes = spaces.some((space) => space?.lacksInodes);
+    const error = lacksInodes ? `${reason}; ${noInodeText}` : reason;
+    this.#logger.error(message, { error, dirs: this.#dirs });
   }
 
   #schedulePoll(delayMs = this.#isFull ? fullPollIntervalMs : pollIntervalMs): void {
@@ -400,7 +408,12 @@ export class DiskSpaceMonitor {
     const availableBytes = space?.availableBytes ?? Number.POSITIVE_INFINITY;
     const freeBytes = Math.min(availableBytes, this.#spareBytes(monitored));
     const leftBytes = freeBytes + (reserved ?? 0) - disk.reserveBytes;
-    if (leftBytes >= disk.reserveBytes) return disk.createReserve(disk.reserveBytes, this.#signal);
+    if (leftBytes >= disk.reserveBytes) {
+      // A quota may allow less than is free.
+      const isCreated = await disk.createReserve(disk.reserveBytes, this.#signal);
+      if (isCreated) return true;
+      if (this.isWaiting) return false;
+    }
 
     // The disk has never had space for a reserve.
     if (reserved === undefined) return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
@@ -420,7 +433,7 @@ export class DiskSpaceMonitor {
     if (low.length === 0) return undefined;
 
     return low
-      .map(({ disk, space }) => `the disk of ${disk.dir} has only ${humanBytes(space!.availableBytes)} free`)
+      .map(({ disk, space }) => `the disk of ${disk.dir} has only ${humanBytes(shownBytes(space!))} free`)
       .join("; ");
   }
 
@@ -434,12 +447,12 @@ export class DiskSpaceMonitor {
         monitored.warnedMs = undefined;
       } else if (monitored.warnedMs === undefined || nowMs - monitored.warnedMs >= dayMs) {
         monitored.warnedMs = nowMs;
-        const { availableBytes, totalBytes } = monitored.space;
+        const availableBytes = shownBytes(monitored.space);
         this.#logger.warn("disk space is low", {
           dir: disk.dir,
           "available-bytes": availableBytes,
           available: humanBytes(availableBytes),
-          size: humanBytes(totalBytes),
+          size: humanBytes(monitored.space.totalBytes),
         });
       }
     }
@@ -467,8 +480,11 @@ const isReserveComplete = (disk: DataDisk, reserved = 0): boolean =>
 const neededToResume = (disk: DataDisk): number =>
   floorBytes(disk) + Math.min(resumeBytes, disk.reserveBytes);
 
-const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
-  availableBytes < Math.min(totalBytes * lowFraction, lowBytesMax);
+/** The free space as `df` shows it. A warning must come before other users' programs fail. */
+export const shownBytes = (space: DiskSpace): number => space.unprivilegedBytes ?? space.availableBytes;
+
+const isLow = (space: DiskSpace): boolean =>
+  shownBytes(space) < Math.min(space.totalBytes * lowFraction, lowBytesMax);
 
 /** Returns the free space that a member needs in order to accept writes at startup. */
 function neededToStart(disk: DataDisk, reserved: number | undefined): number {
@@ -477,4 +493,13 @@ function neededToStart(disk: DataDisk, reserved: number | undefined): number {
   // A released floor means that the disk was full before, so the remaining space may be all that is left
   // for deletions and compactions.
   return reserved >= floorBytes(disk) ? restartBytes(disk) : neededToResume(disk);
+}
+
+/** Asks for half of what a start releases, because the file system takes a part of that. */
+const probe = (disk: DataDisk): Error | undefined => disk.probe?.(Math.floor(restartBytes(disk) / 2));
+
+/** Describes why a start would lack space on `disk`; undefined if it would not. */
+function shortageOf(disk: DataDisk, space: DiskSpace | undefined, neededBytes: number): string | undefined {
+  if (space === undefined || space.availableBytes >= neededBytes) return probe(disk)?.message;
+  return `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
 }

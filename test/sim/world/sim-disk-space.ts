@@ -1,5 +1,6 @@
 /** The size of a member's disk, which it shares with another program. */
-import type { DataDisk, DiskSpace } from "../../../src/state/persistence/disk-space-monitor.ts";
+import type { DiskSpace } from "../../../src/lib/disk.ts";
+import type { DataDisk } from "../../../src/state/persistence/disk-space-monitor.ts";
 
 const mebibyte = 1024 * 1024;
 const totalBytes = 256 * mebibyte;

@@ -17,11 +17,14 @@ const fileSystemsByType = new Map<number, FileSystem>([
 
 /** Resolves to "other" outside Linux, and if `path` cannot be examined. Never rejects. */
 export async function fileSystemOf(path: string): Promise<FileSystem> {
+  const stats = await statfs(path).catch(() => undefined);
+  return stats === undefined ? "other" : fileSystemOfType(stats.type);
+}
+
+/** Names the `type` that `statfs` has returned. It is "other" outside Linux. */
+export function fileSystemOfType(type: number): FileSystem {
   if (process.platform !== "linux") return "other";
 
-  const stats = await statfs(path).catch(() => undefined);
-  if (stats === undefined) return "other";
-
   // Some runtimes return the type as a signed 32-bit integer.
-  return fileSystemsByType.get(stats.type >>> 0) ?? "other";
+  return fileSystemsByType.get(type >>> 0) ?? "other";
 }

@@ -28,17 +28,22 @@ export async function preallocate(
 ): Promise<void> {
   const file = await open(path, "w", 0o600);
   try {
-    if (!(await allocate(file.fd, bytes))) await fill(file, bytes, signal);
+    // fallocate's errno is unavailable. If one byte fits, a later failure means that the rest does not, and
+    // writing it would only fill the disk or the quota.
+    const canAllocate = await allocate(file.fd, 1);
+    if (canAllocate) {
+      const hasSpace = await allocate(file.fd, bytes);
+      if (!hasSpace) throw Object.assign(new Error(`cannot allocate ${path}`), { code: "ENOSPC" });
+    } else {
+      await fill(file, bytes, signal);
+    }
     await syncHandle(file);
   } finally {
     await file.close();
   }
 }
 
-/**
- * Returns false if fallocate is unsupported or the disk is full. The fallback to writing distinguishes the
- * two.
- */
+/** Returns false if fallocate is unsupported or the disk is full. */
 async function allocate(fd: number, bytes: number): Promise<boolean> {
   if (process.platform !== "linux") return false;
   const libc = await openLibc({

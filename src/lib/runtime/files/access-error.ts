@@ -7,6 +7,8 @@ export interface AccessFailure {
   readonly path: string;
   /** The result of `describeAccessError`. */
   readonly reason: string;
+  /** The system error. */
+  readonly cause: unknown;
 }
 
 /**
@@ -55,21 +57,21 @@ function statIfPossible(path: string): Stats | undefined {
  */
 export function diagnoseDatabaseAccess(database: string): AccessFailure | undefined {
   for (const path of [database, `${database}-wal`, `${database}-shm`]) {
-    const reason = accessError(path, () => accessSync(path, constants.R_OK | constants.W_OK));
-    if (reason !== undefined) return { path, reason };
+    const failure = failureOf(path, () => accessSync(path, constants.R_OK | constants.W_OK));
+    if (failure !== undefined) return failure;
   }
   // A file system that became read-only after an error can still report its files as writable, so attempt an
   // actual change.
   const dir = dirname(database);
-  const reason = accessError(dir, () => rmdirSync(mkdtempSync(join(dir, "writable-"))));
-  return reason === undefined ? undefined : { path: dir, reason };
+  return failureOf(dir, () => rmdirSync(mkdtempSync(join(dir, "writable-"))));
 }
 
-function accessError(path: string, attempt: () => void): string | undefined {
+function failureOf(path: string, attempt: () => void): AccessFailure | undefined {
   try {
     attempt();
     return undefined;
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "ENOENT" ? undefined : describeAccessError(error, path);
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    return { path, reason: describeAccessError(cause, path), cause };
   }
 }

@@ -82,6 +82,14 @@ export function isShmGrowthError(error: object): boolean {
   return errcode === 4874 || errno === 4874 || code === "SQLITE_IOERR_SHMSIZE";
 }
 
+const writeErrors: readonly unknown[] = [778, 1546, "SQLITE_IOERR_WRITE", "SQLITE_IOERR_TRUNCATE"];
+
+/** Whether a write or a truncation has failed with an errno that SQLite does not report, such as EDQUOT. */
+export function isWriteError(error: object): boolean {
+  const { code, errcode } = error as { code?: unknown; errcode?: unknown };
+  return writeErrors.includes(errcode ?? code);
+}
+
 /**
  * Failed reads. SQLite itself reports most of them as SQLITE_CORRUPT, so these codes are treated in the same
  * way.
