@@ -130,7 +130,7 @@ class Search {
     const snapshots = chain.snapshots.filter((file) => file.index <= index).reverse();
     const plan = { history, chain, snapshots, anchorIndex: index };
 
-    const { dir, quotaBytes } = await this.#staging.createPath();
+    const { dir, ...limits } = await this.#staging.createPath();
     const snapshot = await fetchSnapshot(this.#target, plan, dir, logger).catch((error: unknown) => {
       if (!(error instanceof CorruptSnapshotError)) throw error;
       this.#badFile ??= error;
@@ -138,7 +138,7 @@ class Search {
     });
     if (snapshot === undefined) return undefined;
 
-    const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, quotaBytes });
+    const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, ...limits });
     try {
       const replay = new Replay({ backend, clock: systemClock, logger });
       await replay.run(() =>

@@ -3,12 +3,13 @@
  */
 
 import { appendFile, rm } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { requireFreeSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import type { Copy } from "../../server/datadir/copy-space.ts";
 import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
-import { isOutOfSpace } from "../../storage/backend/space.ts";
+import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { receiveDatabase, type TemporaryDatabase } from "../../storage/bbolt/receive-database.ts";
@@ -17,17 +18,11 @@ import { confirmFile, type SnapshotFile } from "../read-files.ts";
 import { CorruptSnapshotError, readSnapshot } from "../read-snapshot.ts";
 import { type BackupTarget, BackupTargetError } from "../target.ts";
 
-/** Upper bound on the ratio of a snapshot's size to that of its database. */
-const paddingMax = 2;
-
 /**
- * Estimates the database of the plan's best snapshot from a listing. What the later entries add is unknown
+ * Estimates the bytes of the database of the plan's best snapshot from a listing. What the later entries add is unknown
  * until they are applied.
  */
-export async function snapshotSize(
-  target: BackupTarget,
-  { snapshots }: RestorePlan,
-): Promise<Pick<Copy, "bytes" | "bytesMin">> {
+export async function snapshotSize(target: BackupTarget, { snapshots }: RestorePlan): Promise<number> {
   let { name, bytes } = snapshots[0]!;
   try {
     if (bytes === 0) for await (const page of target.scan(name)) bytes ||= page[0]?.bytes ?? 0;
@@ -35,13 +30,14 @@ export async function snapshotSize(
     // The download reports it, or falls back.
     if (!(error instanceof BackupTargetError)) throw error;
   }
-  return { bytes, bytesMin: bytes / paddingMax };
+  return bytes;
 }
 
 /**
  * Creates a backend in `dir` from the plan's best readable snapshot, and returns that. If a snapshot is
  * corrupt, missing, unreadable or archived, falls back to an earlier one, from which more entries must be
  * replayed.
+ * @param keptBytes The free disk space to leave.
  * @throws the error of the best snapshot if none can be read.
  */
 export async function fetchSnapshot(
@@ -49,13 +45,14 @@ export async function fetchSnapshot(
   { snapshots }: RestorePlan,
   dir: string,
   logger: Logger,
+  keptBytes = spaceForCopy(0),
 ): Promise<SnapshotFile> {
   let failure: unknown;
   for (const snapshot of snapshots) {
     logger.info("restoring a backup", { from: target.location, snapshot: snapshot.name });
     try {
       // A full disk needs no confirmation by a second download.
-      const diskFull = await confirmFile(() => importSnapshot(target, snapshot, dir));
+      const diskFull = await confirmFile(() => importSnapshot(target, snapshot, dir, keptBytes));
       if (diskFull) throw diskFull;
       return snapshot;
     } catch (error) {
@@ -69,16 +66,21 @@ export async function fetchSnapshot(
 }
 
 /** Resolves with the error if the disk is full. */
-async function importSnapshot(target: BackupTarget, snapshot: SnapshotFile, dir: string): Promise<unknown> {
+async function importSnapshot(
+  target: BackupTarget,
+  snapshot: SnapshotFile,
+  dir: string,
+  keptBytes: number,
+): Promise<unknown> {
   await rm(dir, { recursive: true, force: true });
   const source = readSnapshot(target, snapshot.name);
   // Without `return`, so that the source stays open after an error.
   const chunks = { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) };
-  const createFile = async () => temporaryDatabase(`${dir}.db`);
+  const createFile = async () => temporaryDatabase(`${dir}.db`, keptBytes);
   try {
     return await receiveDatabase(chunks, { clock: systemClock, createFile }, async (open) => {
       const file = await open();
-      const { index } = await createBackendFromFile(dir, file, {}).finally(() => file.close());
+      const { index } = await createBackendFromFile(dir, file, { keptBytes }).finally(() => file.close());
       if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
     });
   } catch (error) {
@@ -92,10 +94,11 @@ async function importSnapshot(target: BackupTarget, snapshot: SnapshotFile, dir:
 }
 
 /** For a snapshot that cannot be streamed: one with hardly any keys, or with millions of leases. */
-function temporaryDatabase(path: string): TemporaryDatabase {
+function temporaryDatabase(path: string, keptBytes: number): TemporaryDatabase {
   const checksums = new BlockChecksums();
   return {
-    write(bytes) {
+    async write(bytes) {
+      await requireFreeSpace(dirname(path), bytes.length + keptBytes);
       checksums.add(bytes);
       return appendFile(path, bytes, { mode: 0o600 });
     },

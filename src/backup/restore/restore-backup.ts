@@ -31,6 +31,7 @@ import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { Backend, MetaChange } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
+import type { CopyLimits } from "../../storage/backend/space.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
 import { endOf, relatedHistories } from "../compare.ts";
 import {
@@ -85,6 +86,8 @@ interface BackupSource {
   readonly hasTrustRecord?: boolean | undefined;
   /** The data directory on the disk that receives the database. */
   readonly beside?: Inventory;
+  /** The free space to leave on that disk. Default: what a member needs for its WAL. */
+  readonly keptBytes?: number;
 }
 
 export type BackupRestoreOptions = BackupSource & NewMemberOptions;
@@ -180,22 +183,23 @@ export async function restoreStore(
     purpose: "restore the backup",
     dir,
     beside: source.beside,
-    ...(await snapshotSize(target, plan)),
+    bytes: await snapshotSize(target, plan),
+    keptBytes: source.keptBytes,
   };
-  return withSpaceFor(copy, (quotaBytes) =>
-    buildStore({ ...source, catalog, plan, quotaBytes }, dir, logger, newMembers),
+  return withSpaceFor(copy, (limits) =>
+    buildStore({ ...source, catalog, plan, limits }, dir, logger, newMembers),
   );
 }
 
 async function buildStore(
-  source: BackupSource & Pick<Restored, "catalog" | "plan"> & { readonly quotaBytes: number },
+  source: BackupSource & Pick<Restored, "catalog" | "plan"> & { readonly limits: CopyLimits },
   dir: string,
   logger: Logger,
   newMembers: (data: string) => readonly MetaChange[],
 ): Promise<Restored> {
-  const { target, goal, catalog, plan, quotaBytes } = source;
-  const snapshot = await fetchSnapshot(target, plan, dir, logger);
-  const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, quotaBytes });
+  const { target, goal, catalog, plan, limits } = source;
+  const snapshot = await fetchSnapshot(target, plan, dir, logger, limits.keptBytes);
+  const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, ...limits });
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members
     // anyway.

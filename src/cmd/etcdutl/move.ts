@@ -2,8 +2,7 @@
 
 import { exportToEtcd } from "../../server/datadir/etcd/export-etcd.ts";
 import { importEtcd } from "../../server/datadir/etcd/import-etcd.ts";
-import { checkDiskSpaceForImport } from "../../server/datadir/etcd/import-space.ts";
-import { databaseIn, isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
+import { isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
 import { memberDirOf } from "../../server/datadir/layout.ts";
 import { stageMember } from "../../server/datadir/staging.ts";
 import type { CommandCall } from "../flags/command.ts";
@@ -25,7 +24,6 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
     if (!(await isEtcdMember(member)))
       throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
-      await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
       await staged.prepareWal();
       await importEtcd({ member, wal: fromWal || walDirIn(member) }, staged, loggerTo(output));
     });

@@ -12,26 +12,35 @@ const MB = 1_000_000;
 const root = mkdtempSync(join(tmpdir(), "etclite-copy-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** A stopped member with a reserve of 1 MB, and a copy of 2 to 4 MB. */
+/** A stopped member with a reserve of 1 MB, and a copy of about 4 MB. */
 async function setUp(freeBytes: number) {
   const dataDir = mkdtempSync(join(root, "data-"));
   const [reserve, kept] = [join(storesDirOf(dataDir), names.reserve), join(dataDir, `${quarantinePrefix}1`)];
   for (const dir of [storesDirOf(dataDir), kept]) mkdirSync(dir, { recursive: true });
   writeFileSync(reserve, new Uint8Array(MB));
   const beside = await takeInventory({ dataDir, walDir: undefined });
-  const copy = { purpose: "copy", dir: join(dataDir, "new"), bytesMin: 2 * MB, bytes: 4 * MB, beside };
+  const copy = { purpose: "copy", dir: join(dataDir, "new"), bytes: 4 * MB, beside };
   const run = <T>(build: () => Promise<T>) => withSpaceFor(copy, build, async () => freeBytes);
   return { dataDir, kept, run, hasReserve: async () => existsSync(reserve) };
 }
 
 describe("the space for a new database", () => {
-  it("is refused before any work, with figures and a remedy", async () => {
-    const { dataDir, kept, run, hasReserve } = await setUp(MB);
-    await assert.rejects(run(assert.fail), {
-      message:
-        `not enough disk space to copy: about 5.0 MB are needed in ${dataDir}, and 2.0 MB are free there; ` +
-        `use a larger disk, or remove earlier quarantined data if it is not needed: rm -r ${kept}`,
-    });
+  it("is reported after an attempt, with figures and a remedy", async () => {
+    const { dataDir, kept, run } = await setUp(MB);
+    const full = new BackendIoError("store", "full", true);
+    await assert.rejects(
+      run(() => Promise.reject(full)),
+      {
+        message:
+          `not enough disk space to copy: about 5.0 MB are needed in ${dataDir}, and 2.0 MB are free there ` +
+          `(${full.message}); use a larger disk, or remove earlier quarantined data if it is not needed: rm -r ${kept}`,
+      },
+    );
+  });
+
+  it("is refused before any work only if not even an empty database fits", async () => {
+    const { run, hasReserve } = await setUp(0);
+    await assert.rejects(run(assert.fail), /1.0 MB are free there/);
     assert.ok(await hasReserve());
   });
 
@@ -47,7 +56,7 @@ describe("the space for a new database", () => {
       run(() => Promise.reject(new BackendIoError("store", "failed", isFull)));
     await assert.rejects(
       failing(true),
-      /the 20 MB that were free in .* did not suffice \(backend: failed in store\)/,
+      /the 20 MB that were free in .* did not suffice for an estimated 5.0 MB \(backend: failed in store\)/,
     );
     await assert.rejects(failing(false), BackendIoError);
   });

@@ -11,7 +11,7 @@ import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
-import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
+import { type CopyLimits, isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import { entriesOfKind, type Inventory } from "./inventory.ts";
 import { names, quarantinePrefix } from "./layout.ts";
 
@@ -51,24 +51,24 @@ export interface Copy {
   readonly purpose: string;
   /** Where the database is created. */
   readonly dir: string;
-  /** A lower bound of its size, so that nothing is refused that would fit. */
-  readonly bytesMin?: number;
   /** Its probable size, for the error message. */
   readonly bytes: number;
+  /** The free space to leave. Default: what a member needs for its WAL. */
+  readonly keptBytes?: number | undefined;
   /** The data directory of a stopped member on the same disk. */
   readonly beside?: Inventory | undefined;
 }
 
 /**
- * Runs `build`, which creates a database. Its argument is the backend's `quotaBytes`, which keeps the free
- * space inside the files from filling the disk. The stopped member's reserve is released if space is short; a
- * server creates it again.
- * @throws CopyTooLargeError with the figures and a remedy if the database does not fit, before `build` if
- * `bytesMin` shows that.
+ * Runs `build`, which creates a database within the given limits. It is attempted whatever the estimate,
+ * because the disk may compress it. The stopped member's reserve is released if space is short; a server
+ * creates it again.
+ * @throws CopyTooLargeError with the figures and a remedy if the database has not fitted. The caller removes
+ * what was written.
  */
 export async function withSpaceFor<T>(
-  { purpose, dir, bytesMin = 0, bytes, beside }: Copy,
-  build: (quotaBytes: number) => Promise<T>,
+  { purpose, dir, bytes, keptBytes = spaceForCopy(0), beside }: Copy,
+  build: (limits: CopyLimits) => Promise<T>,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<T> {
   const parent = await existingDir(dirname(dir));
@@ -76,7 +76,7 @@ export async function withSpaceFor<T>(
   const reservedBytes = reserve ? await sizeOrZero(reserve) : 0;
   const unreservedBytes = await freeBytes(parent);
   const free = unreservedBytes + reservedBytes;
-  const needed = spaceForCopy(Math.max(bytes, beside ? databaseBytes(beside) : 0));
+  const needed = Math.max(bytes, beside ? databaseBytes(beside) : 0) + keptBytes;
 
   const tooLarge = async (cause?: unknown) => {
     const where = beside?.dataDir ?? parent;
@@ -84,25 +84,24 @@ export async function withSpaceFor<T>(
     const figures =
       needed > free
         ? `about ${describeShortage(where, needed, free)}`
-        : `the ${humanBytes(free)} that were free in ${where} did not suffice`;
+        : `the ${humanBytes(free)} that were free in ${where} did not suffice for an estimated ${humanBytes(needed)}`;
     const reason = cause === undefined ? figures : `${figures} (${messageOf(cause)})`;
 
     const remedy = `use a larger disk, or ${await howToFreeSpace(beside)}`;
     return new CopyTooLargeError(`not enough disk space to ${purpose}: ${reason}; ${remedy}`, { cause });
   };
 
-  const mayFit = free >= spaceForCopy(bytesMin);
-  if (!mayFit) throw await tooLarge();
+  if (free < keptBytes) throw await tooLarge();
 
   const isTight = unreservedBytes < 2 * needed;
   if (reserve && isTight) await rm(reserve, { force: true });
 
   try {
-    const result = await build(Math.floor(0.8 * free));
+    const result = await build({ quotaBytes: Math.floor(0.8 * free), keptBytes });
 
     // A server could not run on a disk that the copy has filled.
     const bytesLeft = await freeBytes(parent);
-    if (bytesLeft >= spaceForCopy(0)) return result;
+    if (bytesLeft >= keptBytes) return result;
   } catch (error) {
     throw isOutOfSpace(error) ? await tooLarge(error) : error;
   }

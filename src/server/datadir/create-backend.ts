@@ -15,11 +15,12 @@ const warnBytesMin = 1024 * 1024;
 /**
  * Creates `dir` and imports `file`. The result is durable when this resolves. Warns through `logger` if the
  * data takes more of the quota than it did in etcd.
+ * @throws BackendIoError with `diskFull` set before it would leave less than `keptBytes` free.
  */
 export async function createBackendFromFile(
   dir: string,
   file: DatabaseFile,
-  options: ImportOptions,
+  { keptBytes, ...options }: ImportOptions & { readonly keptBytes?: number | undefined },
   logger?: Logger,
 ): Promise<Imported> {
   const backend = await openBackend({
@@ -28,6 +29,7 @@ export async function createBackendFromFile(
     // The backend is not used until it is complete, so one final sync is enough.
     sync: false,
     isBulkLoad: true,
+    keptBytes,
   });
   let imported: Imported;
   try {

@@ -53,10 +53,9 @@ it("the error for insufficient snapshot space names the data to remove", async (
   const config = configFromObject({ dataDir });
   const member = join(dataDir, "member");
   mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
-  writeFileSync(join(member, "snap", "etclite", "store", "store.db"), new Uint8Array(5_000_000));
-  await checkDiskSpaceForSnapshot(config, undefined, async () => 7_100_000);
+  await checkDiskSpaceForSnapshot(config, 5_000_000, async () => 7_100_000);
   await assert.rejects(
-    checkDiskSpaceForSnapshot(config, undefined, async () => 7_000_000),
+    checkDiskSpaceForSnapshot(config, 5_000_000, async () => 7_000_000),
     {
       message:
         "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 7.1 MB are needed in " +
@@ -71,14 +70,13 @@ it("the error for insufficient snapshot space names the data to remove", async (
   );
 });
 
-it("the space for a snapshot follows the database in use, also after the member has stopped for it", async () => {
+it("only a member that still serves needs space for the database in use", async () => {
   const config = configFromObject({ dataDir: join(root, "second") });
   const store = join(config.dataDir, "member", "snap", "etclite", "store.2");
   mkdirSync(store, { recursive: true });
   writeFileSync(join(store, "store.db"), new Uint8Array(5_000_000));
   const check = (inUseBytes?: number) => checkDiskSpaceForSnapshot(config, inUseBytes, async () => 4_000_000);
-  await assert.rejects(check(), /about 7.1 MB/);
+  await check();
   await assert.rejects(check(3_000_000), /about 5.1 MB/);
   await check(1_000_000);
-  await check();
 });

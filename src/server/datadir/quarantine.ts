@@ -11,7 +11,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
-import { databaseBytes, describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
+import { describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, type Inventory, type Movable, takeInventory } from "./inventory.ts";
 import {
@@ -147,29 +147,20 @@ export async function freeQuarantineName(dirs: readonly string[], now: Date): Pr
 }
 
 /**
- * The `inUseBytes` of each member's latest check, kept for the next check that has none. A member checks once
- * while it runs, and again after it has stopped. Its files include free space, so by their size the second
- * check could fail although the first has passed.
- */
-const measuredBytes = new WeakMap<Config, number>();
-
-/**
- * Checks that a copy of the current backend fits beside it. A disk that keeps corrupting data would otherwise
- * fill up. The reserve does not count as free, because the member creates it again before the copy arrives.
- * @param inUseBytes The size of the open database without its free space. Default: the size of its files.
+ * Checks that a new member fits beside the current data. The reserve does not count as free, because the
+ * member creates it again before the copy arrives.
+ * @param inUseBytes The size of the open database without its free space. Only a member that still serves
+ * passes it, because it cannot return once it has left its cluster. Any other attempts the copy.
  * @throws Error if there is not enough disk space. The message suggests what to remove.
  */
 export async function checkDiskSpaceForSnapshot(
   config: Config,
-  inUseBytes?: number,
+  inUseBytes = 0,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<void> {
   if (config.storageBackend === "memory") return;
   const found = await takeInventory(dirsOf(config));
-  const needed = spaceToRun(inUseBytes ?? measuredBytes.get(config) ?? databaseBytes(found));
-  if (inUseBytes === undefined) measuredBytes.delete(config);
-  else measuredBytes.set(config, inUseBytes);
-
+  const needed = spaceToRun(inUseBytes);
   const free = await freeBytes(found.stores);
   if (free >= needed) return;
   throw new Error(

@@ -3,6 +3,7 @@
  * etcd.
  */
 
+import { isNoSpaceError } from "../../lib/disk.ts";
 import { headroomBytesMin } from "./backend.ts";
 import { isStoreFull } from "./errors.ts";
 
@@ -16,7 +17,12 @@ export const spaceForCopy = (bytes: number): number => Math.ceil(bytes) + spareB
 export const spaceToRun = (bytes: number): number => spaceForCopy(bytes) + headroomBytesMin;
 
 /** Whether the backend or a system call has found the disk full. */
-export function isOutOfSpace(error: unknown): boolean {
-  const code = (error as { code?: unknown } | undefined)?.code;
-  return isStoreFull(error) || code === "ENOSPC" || code === "EDQUOT";
+export const isOutOfSpace = (error: unknown): boolean => isStoreFull(error) || isNoSpaceError(error);
+
+/** The options with which a backend is opened while it is being built. */
+export interface CopyLimits {
+  /** Keeps the free space inside the files from filling the disk. */
+  readonly quotaBytes: number;
+  /** The free disk space that the copy must leave. */
+  readonly keptBytes: number;
 }

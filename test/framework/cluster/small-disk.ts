@@ -1,13 +1,25 @@
-/** A small tmpfs, or ext4 on a loop device, for disk-full tests. Mounting it requires root on Linux. */
+/** A small tmpfs, or a loop device, for disk-full tests. Mounting it requires root on Linux. */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { open, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
+import { isNoSpaceError } from "../../../src/lib/disk.ts";
 import { mustExec } from "../exec.ts";
 
 /** The file that fills the disk. */
 const ballastName = "ballast";
 const chunk = Buffer.alloc(1024 * 1024);
+
+/** The command that formats a loop device of each type, and the options that mount it. */
+const formats = {
+  // Blocks reserved for root would hide a full disk from a server that runs as root.
+  ext4: { mkfs: ["mkfs.ext4", "-m", "0"], options: "loop" },
+  "ext4 with reserved blocks": { mkfs: ["mkfs.ext4", "-m", "25"], options: "loop" },
+  "ext4 with few inodes": { mkfs: ["mkfs.ext4", "-m", "0", "-N", "64"], options: "loop" },
+  btrfs: { mkfs: ["mkfs.btrfs"], options: "loop" },
+  "compressing btrfs": { mkfs: ["mkfs.btrfs", "--mixed"], options: "loop,compress-force=zstd:1" },
+} as const;
+export type DiskType = "tmpfs" | keyof typeof formats;
 
 export class SmallDisk {
   readonly #dir: string;
@@ -22,22 +34,23 @@ export class SmallDisk {
   }
 
   /**
-   * An ext4 disk is stored in the file `image`. Rejects with the output of `mount` if mounting is not
+   * A loop device is stored in the file `image`. Rejects with the output of `mount` if mounting is not
    * permitted.
    */
   static async mount(
     dir: string,
     sizeBytes: number,
-    type: "tmpfs" | "ext4" = "tmpfs",
+    type: DiskType = "tmpfs",
     image = `${dir}.img`,
   ): Promise<SmallDisk> {
     mkdirSync(dir, { recursive: true });
     if (type === "tmpfs") {
       await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
     } else {
-      // Without blocks reserved for root, which would hide a full disk from a server that runs as root.
-      await mustExec("mkfs.ext4", ["-q", "-m", "0", image, `${sizeBytes / 1024}k`]);
-      await mustExec("mount", ["-o", "loop", image, dir]);
+      const [mkfs, ...flags] = formats[type].mkfs;
+      await mustExec("truncate", ["--size", `${sizeBytes}`, image]);
+      await mustExec(mkfs, ["-q", ...flags, image]);
+      await mustExec("mount", ["-o", formats[type].options, image, dir]);
     }
     return new SmallDisk(dir, image);
   }
@@ -87,5 +100,5 @@ export class SmallDisk {
 }
 
 function isFull(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== "ENOSPC") throw error;
+  if (!isNoSpaceError(error)) throw error;
 }

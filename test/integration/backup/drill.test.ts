@@ -179,7 +179,7 @@ describe("utl drill", () => {
     assert.match(output, /into \/var\/tmp\/etclite-drill-|\/dev\/shm is in memory/);
   });
 
-  it("downloads nothing if the result may not fit", slow, async () => {
+  it("is attempted although the result may not fit", slow, async () => {
     const { site, temp, drill } = newSite();
     await site.write(["a"]);
     await using bucket = await bucketWith(site.backupTo);
@@ -190,10 +190,7 @@ describe("utl drill", () => {
             body: String(response.body).replace(/<Size>\d+/g, `<Size>${2 ** 50}`),
           })
         : undefined;
-    await assert.rejects(
-      drill(bucket.from),
-      /are needed in .* are free there\. Specify another with --temp-dir/,
-    );
+    assert.match(await drill(bucket.from), /the drill has passed/);
     assert.deepEqual(readdirSync(temp), []);
   });
 

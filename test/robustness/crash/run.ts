@@ -14,6 +14,7 @@ import { fullDiskTrials } from "./full-disk-trials.ts";
 import { killTrials } from "./kill-trials.ts";
 import { readOnlyTrials } from "./read-only-trials.ts";
 import { recoveryTrials } from "./recovery-trials.ts";
+import { spaceTrials } from "./space-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 import { syscallTrials } from "./syscall-trials.ts";
@@ -29,6 +30,7 @@ const groups = [
   "stall",
   "full",
   "budget",
+  "space",
   "read-only",
 ];
 const { options, binary, dir } = setUpSuite(
@@ -46,10 +48,11 @@ const { options, binary, dir } = setUpSuite(
     flag: { type: "string", multiple: true, default: [] },
   },
   `  --only REGEX    the groups that match, of ${groups.join()}
-                  (default: the first three; stall needs Linux and strace, and the last three need root on Linux, to mount disks)
+                  (default: the first three; stall needs Linux and strace, and the last four need root on Linux, to mount disks)
                   wal crashes the WAL alone; recovery tests the ways out of a lost or corrupt WAL or database;
                   syscalls fails the file system calls of ten operations, one at a time (needs Linux 5.19 and Go);
-                  stall, full and read-only are those disk failures; budget checks the disk space that a member needs
+                  stall, full and read-only are those disk failures; budget checks the disk space that a member needs;
+                  space uses disks whose free space misleads, and disks too small for a copy (needs btrfs-progs and Go)
   --run REGEX     only checks whose name matches
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
@@ -117,6 +120,7 @@ if (parts.includes("stall")) {
 if (parts.includes("full")) await fullDiskTrials(report, common);
 if (parts.includes("full")) await absenceTrials(report, common);
 if (parts.includes("budget")) await diskBudgetTrials(report, common);
+if (parts.includes("space")) await spaceTrials(report, common);
 if (parts.includes("read-only")) await readOnlyTrials(report, common);
 if (parts.includes("sweep")) {
   const step = Number(options["sweep-step"]);

@@ -6,10 +6,13 @@
  * the leader sends another. On a shared disk, syncing it would needlessly delay WAL syncs.
  */
 
+import { dirname } from "node:path";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Disk, DiskFile } from "../../../lib/disk.ts";
 import type { RaftIndex } from "../../../lib/ids.ts";
 import { exponentialBounds, type Histogram, type Metrics } from "../../../lib/metrics.ts";
+import { requireFreeSpace } from "../../../lib/runtime/disk/disk-space.ts";
+import { spaceForCopy } from "../../../storage/backend/space.ts";
 import { BlockChecksums } from "../../../storage/bbolt/block-checksums.ts";
 import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
 
@@ -99,11 +102,12 @@ export class SnapshotFile {
     this.#finish = finish;
   }
 
-  /** Resolves when the next chunk may be written. */
+  /** Resolves when the next chunk may be written. Rejects with ENOSPC before it takes the WAL's space. */
   async write(chunk: Uint8Array): Promise<void> {
     const at = this.#size;
     this.#size += chunk.length;
     this.#checksums.add(chunk);
+    await requireFreeSpace(dirname(this.#path), spaceForCopy(chunk.length));
     await this.#file.write(chunk, at);
   }
 

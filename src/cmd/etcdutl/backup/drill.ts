@@ -30,10 +30,11 @@ import { isWithin, resolveLinks } from "../../../lib/runtime/files/mounts.ts";
 import { isInMemory, withTemporaryDir } from "../../../lib/runtime/files/temporary-dir.ts";
 import { policyOf } from "../../../recovery/policy.ts";
 import { tokenDigest } from "../../../replication/raft/auto/protocol.ts";
-import { describeShortage, freeOnDisk } from "../../../server/datadir/copy-space.ts";
+import { CopyTooLargeError, freeOnDisk } from "../../../server/datadir/copy-space.ts";
 import { type DirReport, inspectDir } from "../../../server/datadir/offline/inspect.ts";
 import { lockStopped, storeOf } from "../../../server/datadir/offline/open-stopped.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
+import { headroomBytesMax } from "../../../storage/backend/sqlite/write/headroom.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
@@ -58,10 +59,10 @@ interface Verdict {
 }
 
 /**
- * The restore may share a disk with a running member, which must not run out of space. Its entries may also
- * enlarge the database.
+ * The restore may share a disk with a running member, whose need is unknown. It leaves half of the free
+ * space, or the most that a member keeps free for deletions.
  */
-const spacePerSnapshotByte = 2;
+const keptOf = (freeBytes: number): number => spaceToRun(Math.min(freeBytes / 2, headroomBytesMax));
 
 export async function drill({ flags, output }: CommandCall): Promise<number> {
   try {
@@ -128,12 +129,12 @@ async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catal
 }
 
 /**
- * Returns the directory in which the temporary one is created. @throws Error with the reason to reject each
- * candidate.
+ * Returns the directory in which the temporary one is created: the first that probably has enough space, or
+ * else the one with the most.
+ * @throws Error with the reason to reject each candidate.
  */
 async function chooseParent(given: string, { config, target }: Drill, plan: RestorePlan): Promise<string> {
-  const { bytes } = await snapshotSize(target, plan);
-  const neededBytes = spaceToRun(spacePerSnapshotByte * bytes);
+  const bytes = await snapshotSize(target, plan);
   const reserved = [directoryOf(target.location), config?.dataDir ?? "", config?.walDir ?? ""].filter(
     Boolean,
   );
@@ -145,22 +146,30 @@ async function chooseParent(given: string, { config, target }: Drill, plan: Rest
       if (isInside) return `${dir} is inside ${other}, which a drill must not change`;
     }
     if (given === "" && (await isInMemory(dir))) return `${dir} is in memory`;
-
-    const freeBytes = await freeOnDisk(dir);
-    return freeBytes < neededBytes ? describeShortage(dir, neededBytes, freeBytes) : undefined;
+    return undefined;
   };
 
   const reasons: string[] = [];
+  let largest: { readonly dir: string; readonly freeBytes: number } | undefined;
   for (const dir of new Set(given === "" ? [tmpdir(), "/var/tmp"] : [given])) {
     // Under `sudo -u`, TMPDIR may be in a directory of another user.
     const reason = await reasonToReject(dir).catch(messageOf);
-    if (reason === undefined) return dir;
-    reasons.push(reason);
+    if (reason !== undefined) {
+      reasons.push(reason);
+      continue;
+    }
+
+    // The entries after the snapshot may enlarge the database.
+    const freeBytes = await freeOnDisk(dir);
+    if (freeBytes >= spaceToRun(2 * bytes)) return dir;
+    if (largest === undefined || freeBytes > largest.freeBytes) largest = { dir, freeBytes };
   }
+  if (largest !== undefined) return largest.dir;
+
   throw new Error(`no directory for the drill: ${reasons.join("; ")}. Specify another with --temp-dir`);
 }
 
-function restoreInto(
+async function restoreInto(
   dataDir: string,
   { metered, catalog, goal, timeline }: Drill & { readonly metered: MeteredTarget },
   logger: Logger,
@@ -169,7 +178,11 @@ function restoreInto(
   // No server starts on the result, so the member is arbitrary.
   const initialCluster = new Map([["drill", ["http://localhost:2380"]]]);
   const member = { dataDir, walDir: undefined, name: "drill", initialCluster, initialClusterToken: "drill" };
-  return restoreBackup({ ...source, ...member }, logger);
+  const keptBytes = keptOf(await freeOnDisk(dataDir));
+  return restoreBackup({ ...source, ...member, keptBytes }, logger).catch((error: unknown) => {
+    if (error instanceof CopyTooLargeError) error.message += ". Specify another directory with --temp-dir";
+    throw error;
+  });
 }
 
 async function inspect(dataDir: string): Promise<DirReport> {

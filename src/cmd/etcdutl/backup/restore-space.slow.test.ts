@@ -52,15 +52,11 @@ describe("the disk space of a restore", () => {
     assert.deepEqual([snapshot.revision, revision], [1, 21]);
   });
 
-  it("is checked before the download", { timeout: 60_000 }, async () => {
+  it("is not predicted from the size of the snapshot", { timeout: 60_000 }, async () => {
     const { target, restore, latest } = await setUp();
-    const [list, read] = [target.list.bind(target), target.read.bind(target)];
+    const list = target.list.bind(target);
     target.list = async (prefix) =>
       (await list(prefix)).map(({ name }) => ({ name, bytes: prefix === latest ? 2 ** 60 : 0 }));
-    target.read = (name) => (name === latest ? assert.fail("downloaded") : read(name));
-    await assert.rejects(
-      restore(),
-      /not enough disk space to restore the backup: about .* are free there; use a larger disk/,
-    );
+    assert.equal((await restore()).revision, 21);
   });
 });

@@ -3,12 +3,12 @@
 import { createHash } from "node:crypto";
 import { type FileHandle, link, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import { humanBytes } from "../../../lib/human-bytes.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
+import { requireFreeSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { syncHandle } from "../../../lib/runtime/disk/drive-cache.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import { finishAsync, isPause } from "../../../lib/steps.ts";
-import { freeOnDisk } from "../../../server/datadir/copy-space.ts";
+import { withSpaceFor } from "../../../server/datadir/copy-space.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
 import type { BucketSource } from "../../../storage/bbolt/database-source.ts";
 import { planDatabase } from "../../../storage/bbolt/plan-database.ts";
@@ -48,26 +48,31 @@ async function rejectExisting(path: string): Promise<void> {
 
 async function fill(file: FileHandle, part: string, buckets: readonly BucketSource[]): Promise<number> {
   const plan = await finishAsync(planDatabase(buckets));
-  const free = await freeOnDisk(dirname(part));
-  if (free < spaceToRun(plan.bytes)) {
-    throw new Error(
-      `not enough disk space in ${dirname(part)}: ${humanBytes(spaceToRun(plan.bytes))} are needed, ` +
-        `and ${humanBytes(free)} are free`,
-    );
-  }
+  const copy = { purpose: "write the snapshot", dir: part, bytes: plan.bytes, keptBytes: spaceToRun(0) };
+  await withSpaceFor(copy, ({ keptBytes }) => write(file, part, writeDatabase(buckets, plan), keptBytes));
+  return plan.bytes + hashBytes;
+}
+
+/** Appends `chunks` and their hash, and leaves `keptBytes` of the disk free. */
+async function write(
+  file: FileHandle,
+  part: string,
+  chunks: ReturnType<typeof writeDatabase>,
+  keptBytes: number,
+): Promise<void> {
   const writeFailed = (error: unknown) => Promise.reject(goFileError("write", part, error));
   const hash = createHash("sha256");
-  for (const chunk of writeDatabase(buckets, plan)) {
+  for (const chunk of chunks) {
     if (isPause(chunk)) {
       await chunk;
     } else {
+      await requireFreeSpace(dirname(part), chunk.length + keptBytes);
       hash.update(chunk);
       await file.writeFile(chunk).catch(writeFailed);
     }
   }
   await file.writeFile(hash.digest()).catch(writeFailed);
   await syncHandle(file).catch(writeFailed);
-  return plan.bytes + hashBytes;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** A base is an intact database that a member's own WAL continues. See DESIGN.md. */
 
 import type { Backend } from "../../../storage/backend/backend.ts";
+import type { CopyLimits } from "../../../storage/backend/space.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
 import type { WalSurvey } from "./survey-wal.ts";
 
@@ -15,8 +16,8 @@ export interface WantedBase {
 export interface Staging {
   /** Returns an empty backend for a bulk load. */
   createBackend(): Promise<Backend>;
-  /** Returns the path for a backend that the caller creates itself, and the `quotaBytes` to open it with. */
-  createPath(): Promise<{ readonly dir: string; readonly quotaBytes: number }>;
+  /** Returns the path for a backend that the caller creates itself, and the limits to open it with. */
+  createPath(): Promise<{ readonly dir: string } & CopyLimits>;
 }
 
 export interface BaseSource {

@@ -9,6 +9,7 @@ import { DiskSpaceMonitor } from "../../../state/persistence/disk-space-monitor.
 import { SnapshotSpace } from "./snapshot-space.ts";
 
 const MB = 1e6;
+const noSpace = Object.assign(new Error("write"), { code: "ENOSPC" });
 
 function member(availableBytes: number) {
   const [clock, free, node] = [
@@ -31,8 +32,10 @@ function member(availableBytes: number) {
   return { clock, free, node, diskSpace, space };
 }
 
-it("a member frees what it does not need before it rejects a snapshot", async () => {
+it("a member rejects a snapshot only after an attempt, and frees what it does not need first", async () => {
   const { free, diskSpace, space } = member(20 * MB);
+  assert.equal(await space.admit(25 * MB), true);
+  space.failed(noSpace);
   assert.equal(await space.admit(25 * MB), false);
   assert.match(space.problem!, /26 MB are needed and 20 MB are free/);
   diskSpace.subscribe({ reclaim: async () => Boolean(Object.assign(free, { availableBytes: 30 * MB })) });
@@ -43,6 +46,7 @@ it("a member frees what it does not need before it rejects a snapshot", async ()
 it("a member that catches up from the log no longer reports a rejected snapshot", async () => {
   const { node, space } = member(20 * MB);
   await space.admit(25 * MB);
+  space.failed(noSpace);
   space.tick();
   assert.notEqual(space.problem, undefined);
   node.commitIndex = 6 as RaftIndex;
@@ -56,7 +60,7 @@ it("a snapshot that filled the disk is tried again after longer and longer delay
   for (let minute = 0; minute < 20; minute++, await clock.advance(60_000)) {
     if (!(await space.admit(25 * MB))) continue;
     triedAtMinutes.push(minute);
-    space.failed(Object.assign(new Error("write"), { code: "ENOSPC" }));
+    space.failed(noSpace);
   }
   assert.deepEqual(triedAtMinutes, [0, 1, 3, 7, 15]);
   free.availableBytes = 40 * MB;

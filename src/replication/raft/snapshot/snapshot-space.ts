@@ -1,5 +1,6 @@
 /**
- * Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred.
+ * Reports that a leader's snapshot has not fitted beside the current store, and spaces out further attempts.
+ * The first is made whatever the estimate, because the disk may compress the data.
  */
 
 import { messageOf } from "../../../lib/caught.ts";
@@ -9,25 +10,21 @@ import { isOutOfSpace, spaceForCopy } from "../../../storage/backend/space.ts";
 import type { RaftEnvironment } from "../options.ts";
 
 const logIntervalMs = 10 * 60_000;
-/**
- * How long a failed attempt overrides the estimate. The time doubles with each failure, because each costs a
- * transfer.
- */
-const distrustMsMin = 60_000;
-const distrustMsMax = 6 * 3_600_000;
+/** The delay after a failed attempt. It doubles with each, because each costs a transfer and wears the disk. */
+const delayMsMin = 60_000;
+const delayMsMax = 6 * 3_600_000;
 
 export interface SnapshotSpaceOptions
   extends Pick<RaftEnvironment, "clock" | "logger" | "metrics" | "diskSpace"> {
   readonly node: Pick<RawNode, "commitIndex">;
 }
 
-/** Follows a snapshot that has run out of space although its estimate fitted. */
-interface Distrust {
-  /** How much too low the estimate was at least, if the disk was really full. */
+/** An attempt that has run out of space. */
+interface Failure {
+  /** The free space per estimated byte from which another attempt need not wait. */
   readonly factor: number;
-  readonly untilMs: number;
-  readonly forMs: number;
-  /** Describes the failure, since the real need is unknown. */
+  readonly retryAtMs: number;
+  readonly delayMs: number;
   readonly reason: string;
 }
 
@@ -37,7 +34,7 @@ export class SnapshotSpace {
   #logAtMs = 0;
   /** The snapshot that was admitted last. */
   #attempt = { bytes: 1, freeBytes: 0 };
-  #distrust: Distrust | undefined;
+  #failure: Failure | undefined;
 
   constructor(options: SnapshotSpaceOptions) {
     this.#options = options;
@@ -49,23 +46,23 @@ export class SnapshotSpace {
   }
 
   /**
-   * Resolves to whether a snapshot that needs about `bytes` fits, if necessary after freeing unneeded space.
-   * Never rejects.
+   * Resolves to whether a snapshot of about `bytes` should be attempted now. Frees unneeded space first if
+   * that may be necessary. Never rejects.
    */
   async admit(bytes: number): Promise<boolean> {
     const { diskSpace, clock } = this.#options;
-    const isDistrusted = this.#distrust !== undefined && clock.monotonicMs() < this.#distrust.untilMs;
-    const distrust = isDistrusted ? this.#distrust : undefined;
-    const neededBytes = spaceForCopy(bytes * (distrust?.factor ?? 1));
+    const isDelayed = this.#failure !== undefined && clock.monotonicMs() < this.#failure.retryAtMs;
+    const requiredBytes = spaceForCopy(isDelayed ? bytes * this.#failure!.factor : 0);
+
     await diskSpace.measure();
-    if (diskSpace.freeBytes.store < neededBytes) {
+    if (diskSpace.freeBytes.store < this.#neededBytes(bytes)) {
       const hasReclaimed = await diskSpace.reclaim();
       if (hasReclaimed) await diskSpace.measure();
     }
 
     const freeBytes = diskSpace.freeBytes.store;
-    if (freeBytes < neededBytes) {
-      this.#report(neededBytes, freeBytes, distrust?.reason);
+    if (freeBytes < requiredBytes) {
+      this.#report(bytes, freeBytes);
       return false;
     }
     this.#attempt = { bytes: Math.max(bytes, 1), freeBytes };
@@ -77,16 +74,22 @@ export class SnapshotSpace {
   failed(error: unknown): void {
     const { bytes, freeBytes } = this.#attempt;
     if (!isOutOfSpace(error) || !Number.isFinite(freeBytes)) return;
-    const forMs = Math.min(2 * (this.#distrust?.forMs ?? distrustMsMin / 2), distrustMsMax);
+
+    const delayMs = Math.min(2 * (this.#failure?.delayMs ?? delayMsMin / 2), delayMsMax);
     const factor = (1.1 * freeBytes) / bytes;
     const reason = `an attempt has failed with ${humanBytes(freeBytes)} free (${messageOf(error)})`;
-    this.#distrust = { factor, forMs, untilMs: this.#options.clock.monotonicMs() + forMs, reason };
-    this.#report(spaceForCopy(bytes * factor), freeBytes, reason);
+    this.#failure = { factor, delayMs, retryAtMs: this.#options.clock.monotonicMs() + delayMs, reason };
+    this.#report(bytes, freeBytes);
+  }
+
+  /** The estimate, raised if a failed attempt has shown it to be too low. */
+  #neededBytes(bytes: number): number {
+    return spaceForCopy(bytes * Math.max(1, this.#failure?.factor ?? 1));
   }
 
   /** Call when a snapshot has been installed. */
   installed(): void {
-    this.#distrust = undefined;
+    this.#failure = undefined;
     this.#logAtMs = 0;
   }
 
@@ -100,9 +103,12 @@ export class SnapshotSpace {
     this.#options.metrics.snapshotMissingBytes.set(0);
   }
 
-  #report(neededBytes: number, freeBytes: number, reason?: string): void {
+  #report(bytes: number, freeBytes: number): void {
     const { clock, logger, metrics, node } = this.#options;
-    const figures = `${humanBytes(neededBytes)} are needed and ${humanBytes(freeBytes)} are free`;
+    const neededBytes = this.#neededBytes(bytes);
+    // If the estimate fits, the need is unknown: the disk may have a quota, other users or a fault.
+    const reason = spaceForCopy(bytes) <= freeBytes ? this.#failure?.reason : undefined;
+    const figures = `about ${humanBytes(neededBytes)} are needed and ${humanBytes(freeBytes)} are free`;
     const message =
       `not enough disk space for the leader's snapshot: ${reason ?? figures}; ` +
       "free disk space, or compact and defragment the leader";

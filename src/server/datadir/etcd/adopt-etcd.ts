@@ -30,7 +30,6 @@ import {
 } from "../etcd-guard-file.ts";
 import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
-import { checkDiskSpaceForImport } from "./import-space.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;
@@ -101,7 +100,6 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
   const { from, stores, log } = takeover;
   const database = databaseIn(from.member);
   const store = join(stores, names.database);
-  await checkDiskSpaceForImport({ database, store, log });
 
   let preserved: string;
   try {

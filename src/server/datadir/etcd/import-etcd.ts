@@ -26,10 +26,12 @@ import { memberBuckets } from "../../../state/snapshot/etcd-buckets.ts";
 import { checkStorageVersion, readPosition } from "../../../state/snapshot/file-position.ts";
 import { readFileRow } from "../../../state/snapshot/file-rows.ts";
 import type { Imported, ImportOptions } from "../../../state/snapshot/import-database.ts";
+import { spaceToRun } from "../../../storage/backend/space.ts";
 import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
 import { readBuckets } from "../../../storage/bbolt/read-rows.ts";
 import { type EtcdLog, readEtcdLog } from "../../../storage/etcd-wal/read-log.ts";
 import { latestSnapshot } from "../../../storage/etcd-wal/snapshot-file.ts";
+import { CopyTooLargeError, withSpaceFor } from "../copy-space.ts";
 import { createBackendFromFile } from "../create-backend.ts";
 import { createWal } from "../create-wal.ts";
 import { databaseIn, snapDirIn } from "../etcd-guard-file.ts";
@@ -69,9 +71,12 @@ export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
   }
 }
 
+/** etcd's files stay on the disk, so the member must be able to accept writes beside them. */
+const copy = { purpose: "copy etcd's data", keptBytes: spaceToRun(0) };
+
 /**
  * Imports etcd's data without modifying it. The result is durable when this resolves.
- * @throws Error if etcd's directory is in use, incomplete or inconsistent.
+ * @throws Error if etcd's directory is in use, incomplete or inconsistent; CopyTooLargeError.
  */
 export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
   const databasePath = databaseIn(from.member);
@@ -89,19 +94,23 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   const { file, confState, options, log } = await openSource(from, databasePath, logger);
   try {
     await checkClusterVersion({ file, options, confState, log });
-    const imported = await createBackendFromFile(to.store, file, options, logger);
+    const imported = await withSpaceFor({ ...copy, dir: to.store, bytes: file.bytes }, ({ keptBytes }) =>
+      createBackendFromFile(to.store, file, { ...options, keptBytes }, logger),
+    );
     if (imported.index === 0 && imported.versions > 0)
       throw new Error(`${file.path} has keys but no consistent index`);
 
     const entries = entriesAfter(imported, log, from.wal);
     const { nodeId, clusterId } = decodeLogMetadata(log.metadata);
     if (imported.index > 0) checkSameMember(nodeId, confState, log);
-    await createWal(to.log, {
+    const contents = {
       metadata: log.metadata,
       snapshot: imported.index === 0 ? undefined : { index: imported.index, term: imported.term, confState },
       entries,
       hardState: hardStateOf(imported, log),
-    });
+    };
+    const logBytes = entries.reduce((bytes, { data }) => bytes + data.length, 0);
+    await withSpaceFor({ ...copy, dir: to.log, bytes: logBytes }, () => createWal(to.log, contents));
 
     if (imported.ignoredBuckets.length > 0)
       logger.warn("ignored unknown buckets", { buckets: imported.ignoredBuckets });
@@ -117,6 +126,10 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
     logger.warn(
       "member/snap/db is no longer the database, and a copy of it is not a backup: use `etcdctl snapshot save`",
     );
+  } catch (error) {
+    if (error instanceof CopyTooLargeError)
+      error.message += ". Nothing was changed: etcd can still use its data";
+    throw error;
   } finally {
     await file.close();
   }

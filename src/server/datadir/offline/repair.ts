@@ -9,6 +9,7 @@ import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import type { Staging } from "../../../replication/raft/base/base-source.ts";
 import { BackendCorruptError, fromNewDatabase } from "../../../storage/backend/errors.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
+import type { CopyLimits } from "../../../storage/backend/space.ts";
 import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/corruption-journal.ts";
 import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
 import { openWal } from "../../../storage/wal/open.ts";
@@ -79,8 +80,8 @@ export async function withRepairSite<T>(
 const remove = (dir: string): Promise<void> => rm(dir, { recursive: true, force: true });
 
 async function stage<T>(found: Inventory, dir: string, build: (staging: Staging) => Promise<T>): Promise<T> {
-  const buildWithin = async (quotaBytes: number) => {
-    const createPath = () => remove(dir).then(() => ({ dir, quotaBytes }));
+  const buildWithin = async (limits: CopyLimits) => {
+    const createPath = () => remove(dir).then(() => ({ dir, ...limits }));
     const createBackend = async () =>
       openBackend({ kind: "sqlite", ...(await createPath()), sync: false, isBulkLoad: true });
 

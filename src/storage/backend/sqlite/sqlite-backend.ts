@@ -82,6 +82,11 @@ export interface SqliteBackendOptions {
    * Default: no limit.
    */
   readonly backlogBytes?: number | undefined;
+  /**
+   * A write that would leave less free disk space fails as if the disk were full. Default: 1 MiB until a bulk
+   * load ends, and otherwise no limit.
+   */
+  readonly keptBytes?: number | undefined;
   /** False disables fsync (`--unsafe-no-fsync`). Default true. */
   readonly sync?: boolean;
   /** Maximum file size. A write that exceeds it fails as if the disk were full. Default: no limit. */
@@ -155,6 +160,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
         cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
         walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
         quotaBytes: options.quotaBytes,
+        keptBytes: options.keptBytes,
         backlogBytes: options.backlogBytes,
         sync: options.sync ?? true,
         pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),

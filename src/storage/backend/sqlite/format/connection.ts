@@ -12,9 +12,9 @@ import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { BackendCorruptError, BackendFormatError, BackendIoError } from "../../errors.ts";
+import { BackendCorruptError, BackendFormatError, BackendIoError, isStoreFull } from "../../errors.ts";
 import { suspendAccessTime } from "../page-cache/access-time.ts";
-import { isDiskFull, noSharedMemory } from "./failures.ts";
+import { noSharedMemory, toBackendError } from "./failures.ts";
 import { insertBlockTotals } from "./free-blocks.ts";
 import { applicationId, schema, schemaVersion } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
@@ -135,7 +135,7 @@ function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean
   try {
     if (hasSpaceForCheckpoint(db, file) && pragmaValue(db, "wal_checkpoint(TRUNCATE)") === 0) return true;
   } catch (error) {
-    if (!isDiskFull(error)) throw error;
+    if (!isStoreFull(toBackendError(error, file))) throw error;
   }
   if (sync) syncWal(file);
   return false;

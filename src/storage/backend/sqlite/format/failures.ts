@@ -1,14 +1,16 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
+import { isNoSpaceError } from "../../../../lib/disk.ts";
+import { errnoMessage } from "../../../../lib/errno-message.ts";
+import { probeSpace } from "../../../../lib/runtime/disk/disk-space.ts";
 import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
-import { isShmGrowthError, SqliteCode, sqliteCodeOf } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
 import {
-  BackendClosedError,
-  BackendCopyError,
-  BackendCorruptError,
-  BackendIoError,
-  isStoreFull,
-} from "../../errors.ts";
+  isShmGrowthError,
+  isWriteError,
+  SqliteCode,
+  sqliteCodeOf,
+} from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
+import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../../errors.ts";
 
 /** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
@@ -16,9 +18,8 @@ const unsupported = /^(unsupported file format|.*malformed database schema)/;
 const fullText = "no space left on the disk";
 const shmGrowthText = "cannot extend the -shm file (the disk is full or has failed)";
 
-/** Whether a write found the disk full. This excludes a failed fsync, after which data may be lost. */
-export const isDiskFull = (error: unknown): boolean =>
-  sqliteCodeOf(error) === SqliteCode.full || isStoreFull(error);
+/** More than one write of SQLite, so that the probe does not fit into a remainder of the quota. */
+const probeBytes = 1024 * 1024;
 
 /** Whether `error`, from SQLite or from the backend, reports corruption or a failed read. */
 export const isCorrupt = (error: unknown): boolean =>
@@ -26,6 +27,7 @@ export const isCorrupt = (error: unknown): boolean =>
 
 /**
  * Converts an error of SQLite or of a system call to a backend error. Other errors are returned unchanged.
+ * A failed fsync never counts as a full disk, because data may be lost after it.
  */
 export function toBackendError(error: unknown, file: string): Error {
   if (!(error instanceof Error)) return new Error(String(error));
@@ -45,23 +47,31 @@ export function toBackendError(error: unknown, file: string): Error {
       return new BackendIoError(
         accessError?.path ?? file,
         accessError?.reason ?? error.message,
-        false,
+        isNoSpaceError(accessError?.cause),
         error,
       );
     }
     case SqliteCode.shmMap:
       return noSharedMemory(file, error);
-    case SqliteCode.ioError: {
-      // SQLite reports a file system that has become read-only like this. The diagnosis writes, so it could
-      // block the event loop.
-      const reason = isMainThread() || file === "" ? undefined : diagnoseDatabaseAccess(file)?.reason;
-      return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
-    }
+    case SqliteCode.ioError:
+      return fromIoError(error, file);
     case SqliteCode.busy:
       return new BackendIoError(file, error.message, false, error);
     default:
       return fromUncodedError(error, file);
   }
+}
+
+/** SQLite reports a used-up quota, and a file system that has become read-only, as plain I/O errors. */
+function fromIoError(error: Error, file: string): BackendIoError {
+  // The diagnosis writes, so it could block the event loop.
+  if (isMainThread() || file === "") return new BackendIoError(file, error.message, false, error);
+
+  const shortage = isWriteError(error) ? probeSpace(`${file}.tmp`, probeBytes) : undefined;
+  if (shortage !== undefined) return new BackendIoError(file, errnoMessage(shortage), true, error);
+
+  const reason = diagnoseDatabaseAccess(file)?.reason;
+  return new BackendIoError(file, reason ? `${error.message} (${reason})` : error.message, false, error);
 }
 
 /** Converts an error that has none of the result codes above. */

@@ -211,21 +211,6 @@ export class StemWriter {
 /** Whether the row's stored key differs from its key. */
 const hasLongKey = ({ keyAt, keyEnd }: Row): boolean => keyEnd - keyAt > plainKeyBytesMax;
 
-/**
- * Estimates the length of a key's stored form, and of the tail that it adds to a store that has the key
- * `earlier`.
- */
-export function estimateStoredKey(
-  key: Uint8Array,
-  earlier: Uint8Array,
-): { storedBytes: number; tailBytes: number } {
-  if (key.length <= plainKeyBytesMax) return { storedBytes: key.length, tailBytes: 0 };
-
-  const common = commonLength(key, earlier);
-  const tailStart = common < plainKeyBytesMax ? plainKeyBytesMax : common + literalBytes;
-  return { storedBytes: plainKeyBytesMax + levelBytes, tailBytes: Math.max(0, key.length - tailStart) };
-}
-
 function codeOf(common: number, isAbove: boolean): Uint8Array {
   const code = isAbove ? ~common : common;
   return Uint8Array.of(code >> 24, code >> 16, code >> 8, code);

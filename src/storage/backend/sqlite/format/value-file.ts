@@ -10,6 +10,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Arena, unclearedBytes } from "../../../../lib/arena.ts";
 import { binaryKeyAt, fromBinaryKey } from "../../../../lib/binary-key.ts";
+import { isNoSpaceError } from "../../../../lib/disk.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import { claimOf } from "../../../../lib/runtime/disk/dir-claim.ts";
 import { noteGarbage } from "../../../../lib/runtime/memory/memory-pressure.ts";
@@ -74,7 +75,7 @@ export function openValueFile(path: string, flags: string | number): number {
 export function toValueFileError(error: unknown, path: string): Error {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === "ENOENT") return new BackendCorruptError(path, "offset 0", "the file is missing", error);
-  const isFull = code === "ENOSPC" || code === "EDQUOT";
+  const isFull = isNoSpaceError(error);
   return new BackendIoError(path, isFull ? "no space left on the disk" : message, isFull, error);
 }
 

@@ -21,7 +21,7 @@ const rowBytes = 32;
  */
 const milestoneCopies = 7;
 /** Enough for a million keys. */
-const headroomBytesMax = 256 * 1024 * 1024;
+export const headroomBytesMax = 256 * 1024 * 1024;
 
 type LatestVersion = Pick<RecordFields, "version" | "chain">;
 

@@ -4,8 +4,9 @@ import { statSync } from "node:fs";
 import type { Priority, WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../../backend.ts";
-import { BackendIoError } from "../../errors.ts";
+import { BackendIoError, isStoreFull } from "../../errors.ts";
 import { expandedBytesOf } from "../../range-tombstone.ts";
+import { spaceForCopy } from "../../space.ts";
 import {
   availableBytes,
   type ConnectionOptions,
@@ -15,7 +16,7 @@ import {
   pragmaValue,
   syncWal,
 } from "../format/connection.ts";
-import { isCorrupt, isDiskFull, toBackendError } from "../format/failures.ts";
+import { isCorrupt, toBackendError } from "../format/failures.ts";
 import { KeyCollector } from "../format/known-keys.ts";
 import { MemtableReader } from "../format/memtable-buffer.ts";
 import { MetaWriter } from "../format/meta-writer.ts";
@@ -31,6 +32,7 @@ import { Headroom } from "./headroom.ts";
 import { PageFile } from "./page-file.ts";
 import { RowRebuilder } from "./rebuild-rows.ts";
 import { repackWindows } from "./repack.ts";
+import { SpaceGuard } from "./space-guard.ts";
 import { ValueWriter } from "./value-writer.ts";
 import { WalWriteBack } from "./wal-write-back.ts";
 
@@ -41,6 +43,8 @@ export interface WriterOptions extends ConnectionOptions {
   readonly quotaBytes?: number | undefined;
   /** @see SqliteBackendOptions.backlogBytes */
   readonly backlogBytes?: number | undefined;
+  /** @see SqliteBackendOptions.keptBytes */
+  readonly keptBytes?: number | undefined;
   /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
   /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
@@ -110,6 +114,7 @@ export class SqliteWriter {
   #slackBias = 0;
   #defragmentation: Generator<void> | undefined;
   #bulkLoad: BulkLoadSyncer | undefined;
+  #spaceGuard: SpaceGuard | undefined;
   #state: State;
   #durable: State;
   #bytesWritten = 0;
@@ -174,6 +179,8 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options, () => values.sync());
+      const keptBytes = options.keptBytes ?? (options.isBulkLoad ? spaceForCopy(0) : undefined);
+      if (keptBytes !== undefined) this.#spaceGuard = new SpaceGuard(db, file, keptBytes);
       this.#pages = new PageFile(file, this.#pageSize, writeBack);
       this.#walWriteBack = writeBack && new WalWriteBack(driver, file, this.#pageSize, writeBack);
       this.#estimateSlack();
@@ -222,9 +229,14 @@ export class SqliteWriter {
     try {
       // A key is stored in up to three tables.
       const pageBytes = 3 * (memtable.size - memtable.largeValueBytes) + expandedBytes;
-      this.#fitQuota(pageBytes, memtable.largeValueBlocks * blockBytes);
+      const valueBytes = memtable.largeValueBlocks * blockBytes;
+      this.#fitQuota(pageBytes, valueBytes);
       this.#transaction(() => {
-        return this.#memtables.apply(memtable, this.#state, () => this.#bulkLoad?.sync());
+        this.#spaceGuard?.measure(valueBytes);
+        return this.#memtables.apply(memtable, this.#state, () => {
+          this.#bulkLoad?.sync();
+          this.#spaceGuard?.measure();
+        });
       });
     } catch (error) {
       this.#failedWrite = { appliedIndex, error };
@@ -302,7 +314,7 @@ export class SqliteWriter {
       });
     } catch (error) {
       if (!this.#canContinueAfter(error)) throw error;
-      if (isDiskFull(error)) return false;
+      if (isStoreFull(error)) return false;
       count = 0;
     } finally {
       pragmaValue(this.#db, `synchronous = ${synchronous}`);
@@ -502,12 +514,13 @@ export class SqliteWriter {
         if (mode === "RESTART") this.#writeSeal("transaction");
       }
       this.#isCheckpointOwed = false;
-    } catch (error) {
+    } catch (cause) {
+      const error = toBackendError(cause, this.file);
       // If the database could not grow or a read failed, the WAL is intact for the next checkpoint.
-      if (isDiskFull(error)) return;
+      if (isStoreFull(error)) return;
       if (isCorrupt(error)) this.#isCheckpointOwed = true;
       else this.fail(error);
-      throw toBackendError(error, this.file);
+      throw error;
     }
   }
 
@@ -646,8 +659,9 @@ export class SqliteWriter {
   #writeSeal(occasion: SealOccasion): void {
     try {
       this.#seal.write(this.#state, occasion);
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
+    } catch (cause) {
+      const error = toBackendError(cause, this.file);
+      if (!isStoreFull(error)) throw error;
     }
   }
 
@@ -664,15 +678,20 @@ export class SqliteWriter {
     });
     this.#bulkLoad = undefined;
     this.#durable = this.#state;
+
+    if (this.#options.keptBytes !== undefined) return;
+    this.#spaceGuard?.end();
+    this.#spaceGuard = undefined;
   }
 
   #movePages(pages: number): void {
     this.#throwIfFailed();
     try {
       this.#db.exec(`PRAGMA incremental_vacuum(${pages})`);
-    } catch (error) {
+    } catch (cause) {
+      const error = toBackendError(cause, this.file);
       // SQLite has rolled back the statement, which held no acknowledged data, so writes can continue.
-      if (this.#canContinueAfter(error)) throw toBackendError(error, this.file);
+      if (this.#canContinueAfter(error)) throw error;
       this.fail(error);
       throw this.#fatalError;
     }
@@ -714,19 +733,20 @@ export class SqliteWriter {
       this.#seal.commit();
       this.#values.commit();
       this.#state = next;
-    } catch (error) {
+    } catch (cause) {
+      const error = toBackendError(cause, this.file);
       this.#rollBack();
       if (!this.#canContinueAfter(error) || !this.#canRetry) {
         this.fail(error);
         throw this.#fatalError;
       }
       this.#compactor.resetRound();
-      if (isDiskFull(error)) {
+      if (isStoreFull(error)) {
         this.#guard(() => this.#values.recoverFromFullDisk());
         // A checkpoint may free space, because the WAL can hold several versions of the same page.
         this.checkpoint();
       }
-      throw toBackendError(error, this.file);
+      throw error;
     }
   }
 
@@ -735,7 +755,7 @@ export class SqliteWriter {
    * database unchanged, so other transactions may still succeed.
    */
   #canContinueAfter(error: unknown): boolean {
-    return isDiskFull(error) || isCorrupt(error);
+    return isStoreFull(error) || isCorrupt(error);
   }
 
   /**

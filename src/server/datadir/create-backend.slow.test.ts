@@ -3,13 +3,12 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
-import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
-import { HistoryBuilder } from "../../../storage/backend/testing/history-builder.ts";
-import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
-import { createBackendFromFile } from "../create-backend.ts";
-import { createEtcdDir } from "../testing/etcd-dir.ts";
-import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
+import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import { createBackendFromFile } from "./create-backend.ts";
+import { createEtcdDir } from "./testing/etcd-dir.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-space-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -41,19 +40,18 @@ async function databaseOf({
   return join(dir, "member", "snap", "db");
 }
 
-describe("the disk space estimate for an import", () => {
+describe("an import", () => {
   for (const shape of shapes) {
-    const name = `is at least the actual backend size and at most 40% more: ${shape.key}-byte keys, ${shape.value}-byte values`;
+    const name = `warns only if it outgrows etcd's file: ${shape.key}-byte keys, ${shape.value}-byte values`;
     it(name, { timeout: 60_000 }, async () => {
       const path = await databaseOf(shape);
       const file = await DatabaseFile.open(nodeDisk, path);
-      const expected = await storeBytes(file);
       const dir = join(root, `store-${shape.key}-${shape.value}`);
       const logger = recordingLogger();
       await createBackendFromFile(dir, file, {}, logger);
       const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
-      const sizes = JSON.stringify({ key: shape.key, expected, taken, database: file.bytes });
-      assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
+      const sizes = JSON.stringify({ key: shape.key, taken, database: file.bytes });
+      assert.ok(taken <= 5 * file.bytes, sizes);
       const outgrowsEtcd = shape.key >= 100 && shape.key <= 300;
       assert.equal(logger.lines.length, outgrowsEtcd ? 1 : 0, `warnings for ${sizes}`);
       await file.close();
@@ -61,22 +59,12 @@ describe("the disk space estimate for an import", () => {
     });
   }
 
-  it("names the disk that has too little space", async () => {
-    const database = join(await createEtcdDir(join(root, "small")), "member", "snap", "db");
-    const [store, log] = [join(root, "small", "store"), join(root, "logs", "log")];
-    const where = join(root, "small");
-    const wanted = { database, store, log };
-    const rejected = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 2_000_000 : 1e9));
-    await assert.rejects(rejected, {
-      message:
-        `not enough disk space to copy etcd's data: about 2.1 MB are needed in ${where}, and 2.0 MB are free there. ` +
-        "Nothing was changed: etcd can still use its data",
-    });
+  it("fails as on a full disk before it takes the space that it must leave", async () => {
+    const file = await DatabaseFile.open(nodeDisk, await databaseOf({ count: 10, key: 10, value: 10 }));
+    const created = createBackendFromFile(join(root, "short"), file, { keptBytes: Number.MAX_SAFE_INTEGER });
     await assert.rejects(
-      checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),
-      new RegExp(`are needed in ${root}, and 0 B`),
+      created.finally(() => file.close()),
+      { diskFull: true },
     );
-    await checkDiskSpaceForImport(wanted, async () => 3_000_000);
-    await checkDiskSpaceForImport(wanted);
   });
 });
