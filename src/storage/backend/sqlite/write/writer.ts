@@ -178,10 +178,10 @@ export class SqliteWriter {
       this.#commit = db.prepare("COMMIT");
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
-      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options, () => values.sync());
       const keptBytes = options.keptBytes ?? (options.isBulkLoad ? spaceForCopy(0) : undefined);
       if (keptBytes !== undefined) this.#spaceGuard = new SpaceGuard(db, file, keptBytes);
       this.#pages = new PageFile(file, this.#pageSize, writeBack);
+      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(sync ? this.#pages : undefined, values);
       this.#walWriteBack = writeBack && new WalWriteBack(driver, file, this.#pageSize, writeBack);
       this.#estimateSlack();
     } catch (error) {
@@ -636,7 +636,6 @@ export class SqliteWriter {
       this.checkpoint();
       if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
     } finally {
-      this.#bulkLoad?.close();
       this.#values.close();
       this.#prefetcher.close();
       this.#db.close();
@@ -674,7 +673,6 @@ export class SqliteWriter {
       enableWal(this.#db, this.file, this.#options.sync);
       // Enabling the WAL changed the header.
       bulkLoad.sync();
-      bulkLoad.close();
     });
     this.#bulkLoad = undefined;
     this.#durable = this.#state;
