@@ -6,9 +6,8 @@
 import { isatty } from "node:tty";
 import { progressBar } from "../../lib/progress-bar.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
-import { takeInventory } from "../../server/datadir/inventory.ts";
 import { type DirReport, inspectDir } from "../../server/datadir/offline/inspect.ts";
-import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
+import { lockStopped, takeInventoryOfStopped } from "../../server/datadir/offline/open-stopped.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { describeStart, type StartDescription } from "./describe-start.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
@@ -25,7 +24,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, flags.durationMs("timeout")).catch(
       async (error) => {
         if (error instanceof DirInUseError) throw error;
-        const start = await describeStart(await takeInventory(dirs), config);
+        const start = await describeStart(await takeInventoryOfStopped(dirs), config);
         output.out(format === "json" ? `${JSON.stringify({ start })}\n` : `${startLine(start)}\n`);
         throw error;
       },

@@ -52,8 +52,6 @@ interface Database {
   readonly bytes: number;
   /** False if SQLite's file is missing or empty. */
   readonly hasFile: boolean;
-  /** The path of SQLite's -wal file, if it belongs to a database file that has been replaced since. */
-  readonly leftoverWal: string | undefined;
 }
 
 export interface Inventory extends DataPaths, WalBinding {
@@ -65,10 +63,6 @@ export interface Inventory extends DataPaths, WalBinding {
   readonly operations: readonly Operation[];
   /** The complete databases. There are two for a short time after a leader's snapshot has arrived. */
   readonly databases: readonly Database[];
-  /**
-   * Set if one of two databases is a copy, and the other is not. No snapshot installation leaves such a pair.
-   */
-  readonly mixedDatabases?: { readonly copy: string; readonly original: string } | undefined;
   readonly hasWal: boolean;
   /** Whether the WAL's directory is inside `member`, so that it cannot be another member's. */
   readonly isWalInside: boolean;
@@ -81,6 +75,16 @@ export interface Inventory extends DataPaths, WalBinding {
   readonly guard: "missing" | "alone" | "present";
 }
 
+/** Adds what only the contents of the databases show. */
+export interface LockedInventory extends Inventory {
+  /** The path of a -wal file that belongs to a database file which has been replaced since. */
+  readonly leftoverWal?: string | undefined;
+  /**
+   * Set if one of two databases is a copy, and the other is not. No snapshot installation leaves such a pair.
+   */
+  readonly mixedDatabases?: { readonly copy: string; readonly original: string } | undefined;
+}
+
 export const hasEntry = ({ entries }: Pick<Inventory, "entries">, name: string): boolean =>
   entries.some((entry) => entry.name === name);
 
@@ -88,7 +92,7 @@ export const entriesOfKind = ({ entries }: Inventory, ...kinds: readonly EntryKi
   kinds.flatMap((kind) => entries.filter((entry) => entry.kind === kind));
 
 /**
- * A missing directory counts as empty.
+ * A missing directory counts as empty. It opens no database, so a server may be running.
  * @throws the system's error if one cannot be read, or UnknownFormatError.
  */
 export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<Inventory> {
@@ -128,7 +132,6 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     ...binding,
     entries,
     databases,
-    mixedDatabases: await findMixedDatabases(complete),
     etcd,
     guard,
     operations,
@@ -136,6 +139,19 @@ export async function takeInventory({ dataDir, walDir }: MemberDirs): Promise<In
     isWalInside: walPathInMember({ dataDir, walDir }) !== undefined,
     hasRun: record.value?.hasRun === true || hasServerFile,
     isCache: has(join(paths.stores, names.sharedLogMarker)),
+  };
+}
+
+/**
+ * Like `takeInventory`, but also opens the databases, which takes their locks. The caller must hold the lock
+ * on `member`, and must not have opened them.
+ */
+export async function takeLockedInventory(dirs: MemberDirs): Promise<LockedInventory> {
+  const found = await takeInventory(dirs);
+  return {
+    ...found,
+    leftoverWal: await findLeftoverWal(found.databases),
+    mixedDatabases: await findMixedDatabases(found.databases.map(({ dir }) => dir)),
   };
 }
 
@@ -189,17 +205,23 @@ async function describeDatabase(dir: string): Promise<Database> {
 
   const at = files.indexOf(databaseFileName);
   const hasFile = at >= 0 && stats[at]?.size !== 0;
+  return { dir, bytes, hasFile };
+}
 
-  const file = join(dir, databaseFileName);
-  const isLeftover = hasFile && (await hasLeftoverWal(file));
-  return { dir, bytes, hasFile, leftoverWal: isLeftover ? `${file}-wal` : undefined };
+async function findLeftoverWal(databases: readonly Database[]): Promise<string | undefined> {
+  for (const { dir, hasFile } of databases) {
+    const file = join(dir, databaseFileName);
+    const isLeftover = hasFile && (await hasLeftoverWal(file));
+    if (isLeftover) return `${file}-wal`;
+  }
+  return undefined;
 }
 
 /**
  * Pass only complete databases. Where inode numbers change with a mount, the one that a crash has left
  * incomplete would pass for a copy.
  */
-async function findMixedDatabases(complete: readonly string[]): Promise<Inventory["mixedDatabases"]> {
+async function findMixedDatabases(complete: readonly string[]): Promise<LockedInventory["mixedDatabases"]> {
   if (complete.length < 2) return undefined;
 
   const origins = await Promise.all(complete.map((dir) => originOf(join(dir, databaseFileName))));

@@ -28,7 +28,7 @@ import { ensureAccessibleDir, ensureDataDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
-import { type Inventory, takeInventory } from "./inventory.ts";
+import { type Inventory, takeLockedInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names, storesDirIn } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
@@ -303,7 +303,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     await reviewForcedMarker(storesDirIn(member), config, logger);
 
     for (;;) {
-      const found = await takeInventory(dirs);
+      const found = await takeLockedInventory(dirs);
       const step = planStart(found, config);
 
       if (walLock === undefined && needsWalLock(step, found)) {

@@ -8,7 +8,7 @@ import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { databaseIn, walDirIn } from "./etcd-guard-file.ts";
-import { entriesOfKind, hasEntry, type Inventory, type Movable } from "./inventory.ts";
+import { entriesOfKind, hasEntry, type LockedInventory, type Movable } from "./inventory.ts";
 import { names, type Operation, stagingDirOf } from "./layout.ts";
 
 export type StartSettings = Pick<
@@ -29,7 +29,7 @@ export type StartStep =
 
 const refuse = (error: Error): StartStep => ({ action: "refuse", error });
 
-export function planStart(found: Inventory, settings: StartSettings): StartStep {
+export function planStart(found: LockedInventory, settings: StartSettings): StartStep {
   if (found.operations.includes("automatic restore")) return { action: "discard restore" };
 
   const unsuitable = incompleteError(found) ?? logKindError(found, settings);
@@ -40,7 +40,7 @@ export function planStart(found: Inventory, settings: StartSettings): StartStep 
 }
 
 /** Returns undefined if nothing that etcd has written needs a step. */
-function planForEtcdData({ etcd, databases, hasWal, member }: Inventory): StartStep | undefined {
+function planForEtcdData({ etcd, databases, hasWal, member }: LockedInventory): StartStep | undefined {
   if (etcd === "data" || etcd === "converting") return { action: "convert" };
 
   const isConverted = databases.length > 0 || hasWal;
@@ -51,7 +51,7 @@ function planForEtcdData({ etcd, databases, hasWal, member }: Inventory): StartS
   return undefined;
 }
 
-function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
+function planForOwnData(found: LockedInventory, settings: StartSettings): StartStep {
   const { databases } = found;
 
   // A flag that stays in a configuration file must not remove the members that have joined since.
@@ -72,7 +72,7 @@ function planForOwnData(found: Inventory, settings: StartSettings): StartStep {
     return { action: "set aside", entries, reason };
   }
 
-  const leftover = databases.find(({ leftoverWal }) => leftoverWal !== undefined)?.leftoverWal;
+  const leftover = found.leftoverWal;
   if (leftover !== undefined) {
     const reason = `${leftover} is left over from a database that has been replaced by a copy`;
     return { action: "set aside", entries: [{ path: leftover, quarantineIn: found.stores }], reason };
@@ -108,7 +108,7 @@ export function walUserOf({ name, initialClusterToken, dataDir }: StartSettings)
 
 /** Set if a restore, import or export into the data directory is running, has failed or was interrupted. */
 export function incompleteError(
-  { dataDir, operations }: Pick<Inventory, "dataDir" | "operations">,
+  { dataDir, operations }: Pick<LockedInventory, "dataDir" | "operations">,
   except?: Operation,
 ): Error | undefined {
   const operation = operations.find((name) => name !== except);
@@ -121,7 +121,7 @@ export function incompleteError(
 
 /** Set unless the data directory suits the kind of log that the flags select. */
 export function logKindError(
-  found: Inventory,
+  found: LockedInventory,
   { sharedLog, forceNewCluster }: StartSettings,
 ): Error | undefined {
   const { dataDir, isCache, etcd } = found;
@@ -148,7 +148,11 @@ export function logKindError(
  * Set if the WAL directory is missing or belongs to another data directory. wal-binding.ts explains the IDs
  * and `user`.
  */
-export function bindingError(found: Inventory, user?: string, acceptsMissingWal = false): Error | undefined {
+export function bindingError(
+  found: LockedInventory,
+  user?: string,
+  acceptsMissingWal = false,
+): Error | undefined {
   const { stores, log, storeId, walId, isBound } = found;
   if (!found.hasWal) {
     // Deleting `member/snap/db` and the segments resets an etcd member. That must not pass for a loss of the

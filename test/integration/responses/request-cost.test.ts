@@ -31,7 +31,7 @@ class RowCounter {
   rows = 0;
 
   readonly wrap = (driver: SqliteDriver): SqliteDriver => ({
-    name: driver.name,
+    ...driver,
     open: (file, options) => {
       const db = driver.open(file, options);
       return {

@@ -65,7 +65,8 @@ export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise
   if (!existsSync(path)) createLockFile(dir, path);
   let database: SqliteDatabase | undefined;
   try {
-    database = driver.open(path, { readOnly: false });
+    // SQLite's usual way upgrades a read lock, which SMB rejects.
+    database = driver.open(path, { readOnly: false, isExclusive: true });
     // Create no journal file, and do not wait for the lock.
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
   } catch (error) {

@@ -31,6 +31,7 @@ export async function openDriver(): Promise<SqliteDriver> {
   const Database = loadAddon();
   return {
     name: "better-sqlite3",
+    canBeExclusive: false,
     open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
       const db = new Database(ignoresWal ? immutableUri(file) : file, { readonly: readOnly });
       return {

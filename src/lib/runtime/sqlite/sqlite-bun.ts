@@ -1,8 +1,17 @@
 /** The bun:sqlite driver. */
-import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
+import {
+  exclusiveUri,
+  immutableUri,
+  type OpenOptions,
+  type SqliteDatabase,
+  type SqliteDriver,
+  type SqliteStatement,
+} from "./sqlite.ts";
 
 /** SQLITE_OPEN_READONLY and SQLITE_OPEN_URI. */
 const readOnlyUriFlags = 0x01 | 0x40;
+/** SQLITE_OPEN_READWRITE and SQLITE_OPEN_URI. */
+const readWriteUriFlags = 0x02 | 0x40;
 
 /**
  * In a compiled binary, Bun responds to a failed read-only open by loading the file into memory. That copy
@@ -12,12 +21,18 @@ const uriOf = (file: string): string => `file:${encodeURIComponent(file)}`;
 
 export async function openDriver(): Promise<SqliteDriver> {
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
+  const canBeExclusive = process.platform === "linux";
+  const connect = (file: string, { readOnly, ignoresWal, isExclusive }: OpenOptions) => {
+    if (readOnly) return new Database(ignoresWal ? immutableUri(file) : uriOf(file), readOnlyUriFlags);
+    if (isExclusive && canBeExclusive) return new Database(exclusiveUri(file), readWriteUriFlags);
+    return new Database(file, { readwrite: true, create: true });
+  };
+
   return {
     name: "bun:sqlite",
-    open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
-      const db = readOnly
-        ? new Database(ignoresWal ? immutableUri(file) : uriOf(file), readOnlyUriFlags)
-        : new Database(file, { readwrite: true, create: true });
+    canBeExclusive,
+    open: (file, options): SqliteDatabase => {
+      const db = connect(file, options);
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,

@@ -4,7 +4,13 @@
  * Deno's `iterate` treats an SQLite error (such as a corrupt page) as the end of the rows, so on Deno all
  * rows are fetched at once.
  */
-import { immutableUri, type SqliteDatabase, type SqliteDriver, type SqliteStatement } from "./sqlite.ts";
+import {
+  exclusiveUri,
+  immutableUri,
+  type SqliteDatabase,
+  type SqliteDriver,
+  type SqliteStatement,
+} from "./sqlite.ts";
 
 export async function openDriver(): Promise<SqliteDriver> {
   const { DatabaseSync } = withoutWarning(() => process.getBuiltinModule("node:sqlite"));
@@ -12,10 +18,14 @@ export async function openDriver(): Promise<SqliteDriver> {
   const empty = probe.prepare("SELECT x'' AS value").get()!["value"]!;
   const bindsEmptyAsNull = probe.prepare("SELECT ? AS value").get(empty)!["value"] === null;
   probe.close();
+
+  const canBeExclusive = process.platform === "linux" && acceptsUris();
   return {
     name: "node:sqlite",
-    open: (file, { readOnly, ignoresWal }): SqliteDatabase => {
-      const db = new DatabaseSync(ignoresWal ? immutableUri(file) : file, { readOnly });
+    canBeExclusive,
+    open: (file, { readOnly, ignoresWal, isExclusive }): SqliteDatabase => {
+      const name = isExclusive && canBeExclusive ? exclusiveUri(file) : file;
+      const db = new DatabaseSync(ignoresWal ? immutableUri(file) : name, { readOnly });
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => {
@@ -28,6 +38,21 @@ export async function openDriver(): Promise<SqliteDriver> {
       };
     },
   };
+}
+
+interface DenoPermissions {
+  querySync(request: { name: string }): { state: string; partial: boolean };
+}
+
+/** Deno takes a URI for a relative path unless it has every permission. An attempt could prompt the user. */
+function acceptsUris(): boolean {
+  const { Deno } = globalThis as { Deno?: { permissions: DenoPermissions } };
+  if (Deno === undefined) return true;
+
+  return ["read", "write", "net", "env", "sys", "run", "ffi", "import"].every((name) => {
+    const { state, partial } = Deno.permissions.querySync({ name });
+    return state === "granted" && !partial;
+  });
 }
 
 const emptyBlob = new Uint8Array(new ArrayBuffer(1), 0, 0);

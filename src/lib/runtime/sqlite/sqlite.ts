@@ -33,14 +33,31 @@ export interface SqliteDatabase {
   close(): void;
 }
 
+export interface OpenOptions {
+  readonly readOnly: boolean;
+  /**
+   * A read-only connection takes no locks, and reads the database file alone. better-sqlite3 cannot do that,
+   * and throws.
+   */
+  readonly ignoresWal?: boolean;
+  /**
+   * The first read of a read-write connection locks out other processes, until this process has closed its
+   * last connection. The WAL's index is then on the heap instead of in a -shm file. The file must exist.
+   * Ignored unless the driver `canBeExclusive`.
+   */
+  readonly isExclusive?: boolean;
+}
+
 export interface SqliteDriver {
   readonly name: SqliteDriverName;
-  /**
-   * Opens `file`, creating it if necessary unless `readOnly` is set. With `ignoresWal`, a read-only
-   * connection takes no locks, and reads the database file alone. better-sqlite3 cannot do that, and throws.
-   */
-  open(file: string, options: { readonly readOnly: boolean; readonly ignoresWal?: boolean }): SqliteDatabase;
+  /** True on Linux if the driver accepts URIs, which better-sqlite3 and Deno without `-A` do not. */
+  readonly canBeExclusive: boolean;
+  /** Opens `file`, creating it if necessary unless `readOnly` is set. */
+  open(file: string, options: OpenOptions): SqliteDatabase;
 }
+
+/** The name under which SQLite opens `file` for `isExclusive`. @see https://sqlite.org/vfs.html */
+export const exclusiveUri = (file: string): string => `${pathToFileURL(file).href}?vfs=unix-excl&mode=rw`;
 
 /** The name under which SQLite opens `file` without its -wal file. @see https://sqlite.org/uri.html */
 export const immutableUri = (file: string): string => `${pathToFileURL(file).href}?immutable=1`;

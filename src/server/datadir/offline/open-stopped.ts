@@ -7,8 +7,8 @@ import { exists } from "../../../lib/runtime/files/exists.ts";
 import type { Backend } from "../../../storage/backend/backend.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { isEtcdMember } from "../etcd-guard-file.ts";
-import { hasEntry, type Inventory, takeInventory } from "../inventory.ts";
-import { memberDirOf, names } from "../layout.ts";
+import { hasEntry, type LockedInventory, takeInventory, takeLockedInventory } from "../inventory.ts";
+import { type MemberDirs, memberDirOf, names } from "../layout.ts";
 import { bindingError, incompleteError } from "../plan-start.ts";
 import { claimDirs, lockWalDir } from "../wal-binding.ts";
 
@@ -28,6 +28,7 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
   const dir = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
+    rejectLeftoverWal(await takeLockedInventory({ dataDir, walDir: undefined }));
     const backend = await openBackend({ kind: "sqlite", dir });
     return {
       backend,
@@ -45,7 +46,7 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
 export interface LockedDataDir extends DirLock {
   /** The directory of the database. */
   readonly store: string;
-  readonly found: Inventory;
+  readonly found: LockedInventory;
 }
 
 /**
@@ -64,7 +65,9 @@ export async function lockStopped(
   const store = await storeOf(dataDir, mayLackDatabase);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
-    const found = await takeInventory({ dataDir, walDir });
+    const found = await takeLockedInventory({ dataDir, walDir });
+    rejectLeftoverWal(found);
+
     const walLock = (await exists(found.log))
       ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs)
       : undefined;
@@ -82,6 +85,22 @@ export async function lockStopped(
     lock.release();
     throw error;
   }
+}
+
+function rejectLeftoverWal({ leftoverWal }: LockedInventory): void {
+  if (leftoverWal === undefined) return;
+  throw new Error(
+    `${leftoverWal} is left over from a database that has been replaced by a copy: move it away, or start the server once`,
+  );
+}
+
+/** Like `takeLockedInventory`, but takes the lock itself, and opens no database if it cannot. */
+export async function takeInventoryOfStopped(dirs: MemberDirs): Promise<LockedInventory> {
+  const found = await takeInventory(dirs);
+  if (found.databases.length === 0) return found;
+
+  const lock = await lockDir(found.member).catch(() => undefined);
+  return lock ? takeLockedInventory(dirs).finally(lock.release) : found;
 }
 
 /**
@@ -103,12 +122,6 @@ export async function storeOf(dataDir: string, mayLackDatabase = false): Promise
   if (isInstalling || hasEntry(found, names.repaired)) {
     const what = isInstalling ? "a leader's snapshot" : "a repaired database";
     throw new Error(`${what} is being installed in ${stores}: start the server once, so that it is finished`);
-  }
-  const leftover = databases[0]?.leftoverWal;
-  if (leftover !== undefined) {
-    throw new Error(
-      `${leftover} is left over from a database that has been replaced by a copy: move it away, or start the server once`,
-    );
   }
   const dir = databases[0]?.dir ?? join(stores, names.database);
   if (await exists(join(dir, "store.db"))) return dir;

@@ -96,7 +96,7 @@ it("fails early while a reader blocks checkpoints", async () => {
   await compactAll(store, history);
   const reader = openReader(await sqliteDriver(), store.file, 1e6);
   reader.exec("BEGIN; SELECT count(*) FROM state");
-  await assert.rejects(store.defragment(), /close the other process that reads the database/);
+  await assert.rejects(store.defragment(), /close the other connection to the database/);
   assert.ok(sizeOf(dir, "store.db-wal") < 300_000);
   reader.close();
   await store.defragment();

@@ -1,10 +1,27 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { Revision } from "../../../lib/ids.ts";
+import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
+import { openLocally } from "../testing/local-client.ts";
+import { queryInAnotherProcess, withoutExclusiveLock } from "../testing/sharing.ts";
+import { checkStore } from "./check/check.ts";
+import { originOf } from "./check/leftover-wal.ts";
+import { openReader } from "./format/connection.ts";
+import { fileName } from "./format/schema.ts";
 import { openSqliteBackend } from "./sqlite-backend.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-lock-"));
@@ -36,6 +53,19 @@ function putMany(history: HistoryBuilder): HistoryBuilder {
   return history;
 }
 
+/** Returns the files that a crash leaves, with one key that is only in the -wal file. */
+async function crashedStore(): Promise<{ dir: string; file: string }> {
+  const [store, dir] = [await openLocally(newDir()), newDir()];
+  const file = join(dir, fileName);
+  await store.write(new HistoryBuilder().put("key").memtable());
+  for (const suffix of ["", "-wal"]) copyFileSync(store.file + suffix, file + suffix);
+  await store.close();
+  return { dir, file };
+}
+
+const contentsOf = (dir: string) =>
+  readdirSync(dir).map((name) => [name, readFileSync(join(dir, name), "hex")]);
+
 describe("the lock on the database", options, () => {
   for (const isBulkLoad of [false, true]) {
     it(`outlasts every operation${isBulkLoad ? " after a bulk load" : ""}`, async (t) => {
@@ -51,12 +81,74 @@ describe("the lock on the database", options, () => {
         defragment: () => store.defragment(true),
         dropCaches: () => store.dropCaches(),
         releaseMemory: () => store.releaseMemory(),
+        probe: () => originOf(store.file),
         read: () => store.history({ revision: 0 as Revision, sub: 0 }, 1_000, 1e7),
       };
       for (const [name, run] of Object.entries(operations)) {
         await run();
-        assert.ok(lockOn(store.file), `after ${name}`);
+        assert.equal(lockOn(store.file), "WRITE", `after ${name}`);
       }
+      assert.match(queryInAnotherProcess(store.file), /database is locked/);
+      assert.ok(!existsSync(`${store.file}-shm`));
+    });
+
+    it(`is shared where it cannot be exclusive${isBulkLoad ? ", after a bulk load" : ""}`, async (t) => {
+      const store = await openLocally(newDir(), { isBulkLoad, sync: true }, withoutExclusiveLock);
+      t.after(() => store.close());
+      await store.write({ ...putMany(new HistoryBuilder()).memtable(), isImport: isBulkLoad });
+      await store.sync();
+
+      assert.equal(queryInAnotherProcess(store.file), "read");
+      assert.equal(lockOn(store.file), "READ");
+      assert.ok(existsSync(`${store.file}-wal`));
+    });
+  }
+
+  for (const isEmpty of [false, true]) {
+    it(`is held after the recovery of ${isEmpty ? "an empty database" : "a copy"}`, async (t) => {
+      const { dir, file } = await crashedStore();
+      if (isEmpty) writeFileSync(file, "");
+      const store = await openSqliteBackend({ dir });
+      t.after(() => store.close());
+      assert.equal(lockOn(file), "WRITE");
+    });
+  }
+});
+
+describe("a reader changes no file", options, () => {
+  it("if it cannot recover any frame, as after one bad read", async () => {
+    const { dir, file } = await crashedStore();
+    writeFileSync(`${file}-wal`, readFileSync(`${file}-wal`).fill(0, 0, 4));
+    const before = contentsOf(dir);
+    await checkStore(dir);
+    assert.deepEqual(contentsOf(dir), before);
+  });
+
+  for (const failing of ["open", "read"]) {
+    it(`if it fails to ${failing}, as without a free descriptor`, async () => {
+      const driver = await sqliteDriver();
+      let hasFailed = false;
+      const failOnce = (step: string) => {
+        if (step !== failing || hasFailed) return;
+        hasFailed = true;
+        throw new Error("no descriptor");
+      };
+      const open: SqliteDriver["open"] = (file, options) => {
+        if (!options.readOnly) return driver.open(file, options);
+
+        failOnce("open");
+        const db = driver.open(file, options);
+        const prepare: typeof db.prepare = (sql) => {
+          if (sql.includes("schema_version")) failOnce("read");
+          return db.prepare(sql);
+        };
+        return { ...db, prepare };
+      };
+
+      const { dir, file } = await crashedStore();
+      const before = contentsOf(dir);
+      assert.throws(() => openReader({ ...driver, open }, file, 0), /no descriptor/);
+      assert.deepEqual(contentsOf(dir), before);
     });
   }
 });

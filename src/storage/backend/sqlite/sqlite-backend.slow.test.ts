@@ -133,7 +133,7 @@ for (const driver of drivers.filter((name) => name === preferred || name !== "no
 it("fails a write that the read connection cannot see", async () => {
   let reader: SqliteDatabase | undefined;
   const store = await openLocally(mkdtempSync(join(tempDir, "stale-")), {}, (driver) => ({
-    name: driver.name,
+    ...driver,
     open: (file, options) => {
       const db = driver.open(file, options);
       if (!options.readOnly) return db;

@@ -141,7 +141,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       "SQLite checkpoint is blocked by a reader; the -wal file grows until the reader finishes",
       {
         path: file,
-        remedy: "stop the other process that has the database open, and use a snapshot for backups",
+        remedy: "close any other connection to the database, and use a snapshot for backups",
       },
     );
   };

@@ -56,7 +56,10 @@ export async function openLocally(
   };
   const writer = new SqliteWriter(driver, file, { ...defaults, ...options });
   try {
-    return new SqliteBackend(file, openReader(driver, file, 1e6), new LocalClient(writer), readerOptions);
+    return new SqliteBackend(file, openReader(driver, file, 1e6), new LocalClient(writer), {
+      ...readerOptions,
+      isBulkLoad: options.isBulkLoad ?? false,
+    });
   } catch (error) {
     writer.close();
     throw toBackendError(error, file);

@@ -163,10 +163,11 @@ async function errorTypeIfCopied(
   driver: SqliteDriverName | undefined,
   walBytes: number | undefined,
 ): Promise<typeof BackendCorruptError | undefined> {
-  requireDiskSpace(file);
+  const sqlite = await sqliteDriver(driver);
+  requireDiskSpace(sqlite, file);
   let db: SqliteDatabase | undefined;
   try {
-    db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    db = openReader(sqlite, file, cacheBytes);
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
     return sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError;
   } catch (error) {

@@ -365,7 +365,7 @@ describe("a full disk", () => {
     mkdirSync(dir);
     let file: SqliteDatabase | undefined;
     const store = await openLocally(dir, { pageSize, pagesMax: 60 }, (driver) => ({
-      name: driver.name,
+      ...driver,
       open: (path, options) => {
         const db = driver.open(path, options);
         if (!options.readOnly) file = db;
@@ -434,7 +434,7 @@ describe("a full disk", () => {
 /** Wraps a driver so that incremental vacuums fail with a full disk while `isFull` returns true. */
 function failingVacuums(driver: SqliteDriver, isFull: () => boolean): SqliteDriver {
   return {
-    name: driver.name,
+    ...driver,
     open: (file, options) => {
       const db = driver.open(file, options);
       return {

@@ -44,6 +44,7 @@ describe("a -wal file", { skip: driver.name === "better-sqlite3" && "cannot igno
 
     writeFileSync(file, closedFile);
     assert.equal(await hasLeftoverWal(file), true);
+    assert.ok(readFileSync(file).equals(closedFile), "the -wal file was applied");
   });
 
   it("is left over beside another closed database", async () => {

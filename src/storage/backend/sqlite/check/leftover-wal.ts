@@ -26,7 +26,7 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
   if (closedState === undefined) return false;
 
   const isLeftover = async () => {
-    requireDiskSpace(file);
+    requireDiskSpace(driver, file);
     return readOnce(openReader(driver, file, 0), (db) => {
       // The seal of another format proves nothing. Opening the database reports this error again.
       rejectUnknownFormat(db, file);
@@ -42,7 +42,7 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
 export async function originOf(file: string): Promise<FileOrigin | undefined> {
   const driver = await sqliteDriver();
   const readOrigin = async () => {
-    requireDiskSpace(file);
+    requireDiskSpace(driver, file);
     return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
   };
   return confirmRead(readOrigin).catch(() => undefined);

@@ -1,5 +1,5 @@
 /**
- * Opens the read-write and read-only connections.
+ * Opens the read-write and read-only connections. See "Connections" in ../../DESIGN.md.
  *
  * No other code in the process may open and close the database file or the -shm file: closing any descriptor
  * of a file releases all of the process's POSIX locks on it, including SQLite's.
@@ -45,8 +45,8 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   // SQLite copies the database file's permissions to the -wal and -shm files. No locks are held yet, so
   // closing is safe.
   if (isNew) closeSync(openSync(file, "a", 0o600));
-  requireDiskSpace(file);
-  const db = driver.open(file, { readOnly: false });
+  requireDiskSpace(driver, file);
+  const db = driver.open(file, { readOnly: false, isExclusive: true });
   try {
     const pragma = (text: string) => pragmaValue(db, text);
     pragma(`busy_timeout = ${options.busyTimeoutMs ?? 10_000}`);
@@ -91,10 +91,12 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
 const sharedBytesMin = 128 * 1024;
 
 /**
- * Checks that the disk has space for the database's -shm file, unless that file already exists.
+ * Checks that the disk has space for the database's -shm file, unless it exists or the driver needs none.
  * @throws BackendIoError with `diskFull` set if it does not.
  */
-export function requireDiskSpace(file: string): void {
+export function requireDiskSpace(driver: SqliteDriver, file: string): void {
+  if (driver.canBeExclusive) return;
+
   const shmExists = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
   const freeBytes = shmExists ? undefined : availableBytes(file);
   if (freeBytes !== undefined && freeBytes < sharedBytesMin) {
@@ -154,8 +156,18 @@ export function syncWal(file: string): void {
   }
 }
 
-/** Switches the database to WAL mode. */
+/**
+ * Keeps the connection's lock between transactions, until `enableWal`. Otherwise the end of a read-only
+ * connection's read would unlock the file for the entire process.
+ */
+export function retainLock(db: SqliteDatabase): void {
+  pragmaValue(db, "locking_mode = EXCLUSIVE");
+  pragmaValue(db, "schema_version");
+}
+
+/** Switches the database to WAL mode, in which every connection keeps a lock from its first read. */
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
+  pragmaValue(db, "locking_mode = NORMAL");
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") throw noSharedMemory(file);
 
   // The switch has deleted a rollback journal, and the next statement creates the -wal file. If the journal
@@ -173,11 +185,17 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
   suspendAccessTime(`${file}-wal`);
 }
 
-/** Opens a read-only connection. */
+/**
+ * Opens a read-only connection, which shares the lock and the WAL's index with the process's other
+ * connections. It never applies or deletes the -wal file, and no connection that closes before it does.
+ * @throws SQLite's error, such as SQLITE_BUSY if another process has kept the database for 10 s.
+ */
 export function openReader(driver: SqliteDriver, file: string, cacheBytes: number): SqliteDatabase {
   const db = driver.open(file, { readOnly: true });
   try {
     pragmaValue(db, "busy_timeout = 10000");
+    if (driver.canBeExclusive) lockFor(db, driver.open(file, { readOnly: false, isExclusive: true }));
+
     pragmaValue(db, `cache_size = ${-Math.ceil(cacheBytes / 1024)}`);
     pragmaValue(db, "cell_size_check = ON");
     pragmaValue(db, "query_only = ON");
@@ -186,6 +204,28 @@ export function openReader(driver: SqliteDriver, file: string, cacheBytes: numbe
   } catch (error) {
     db.close();
     throw error;
+  }
+}
+
+/**
+ * Takes the process's lock for `reader`, which only a read-write connection can, and closes `locker`. Unless
+ * the reader then has a lock of its own, that close would apply the -wal file and delete it.
+ */
+function lockFor(reader: SqliteDatabase, locker: SqliteDatabase): void {
+  try {
+    pragmaValue(locker, "busy_timeout = 10000");
+    pragmaValue(locker, "schema_version");
+    pragmaValue(reader, "schema_version");
+  } catch (error) {
+    try {
+      pragmaValue(reader, "busy_timeout = 0");
+      retainLock(reader);
+    } catch {
+      // This read fails too, but only after it has taken the lock, which needs no descriptor and no I/O.
+    }
+    throw error;
+  } finally {
+    locker.close();
   }
 }
 

@@ -56,7 +56,12 @@ export function toBackendError(error: unknown, file: string): Error {
     case SqliteCode.ioError:
       return fromIoError(error, file);
     case SqliteCode.busy:
-      return new BackendIoError(file, error.message, false, error);
+      return new BackendIoError(
+        file,
+        `${error.message} (close the other program that has it open)`,
+        false,
+        error,
+      );
     default:
       return fromUncodedError(error, file);
   }

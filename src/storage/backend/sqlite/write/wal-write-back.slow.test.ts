@@ -26,11 +26,13 @@ import {
   suspendWriteBack,
   WriteBack,
 } from "../../../../lib/runtime/disk/write-back.ts";
+import type { SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { eventually } from "../../../../lib/testing/eventually.ts";
 import type { Backend } from "../../backend.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";
+import { queryInAnotherProcess, withoutExclusiveLock } from "../../testing/sharing.ts";
 import { checkStore } from "../check/check.ts";
 import { pragmaValue } from "../format/connection.ts";
 import { fileName } from "../format/schema.ts";
@@ -47,7 +49,7 @@ const skip = process.platform !== "linux" && "write-back is used only on Linux";
 /** A store whose calls of sync_file_range go to `onChunk`, with the name of the file. */
 async function openStore(
   onChunk: (name: string, fd: number, offset: number, bytes: number) => number,
-  { isBulkLoad = false } = {},
+  { isBulkLoad = false, wrap = (driver: SqliteDriver) => driver } = {},
 ) {
   const dir = mkdtempSync(join(root, "store-"));
   const syncFileRange: SyncFileRange = (fd, offset, bytes, flags) => {
@@ -56,7 +58,7 @@ async function openStore(
     return onChunk(name, fd, offset, bytes);
   };
   const options = { sync: true, isBulkLoad, busyTimeoutMs: 1, writeBack: new WriteBack(syncFileRange) };
-  return { dir, store: await openLocally(dir, options) };
+  return { dir, store: await openLocally(dir, options, wrap) };
 }
 
 /** Takes every chunk for instant, so that a busy host does not change their number. */
@@ -131,13 +133,13 @@ describe("paced write-back", { skip }, () => {
     await assertComplete(dir);
   });
 
-  it("finds a checkpoint's pages in several blocks of the -shm file", async () => {
+  it("finds a checkpoint's pages among thousands of frames", async () => {
     const copy = new WrittenCopy();
     const { store } = await openStore((name, ...chunk) => (name === fileName ? copy.add(...chunk) : 0));
     const history = new HistoryBuilder();
     for (let round = 0; round < 3; round++) putAll(history, 1500);
     await store.write(history.compactTo(2).memtable());
-    assert.ok(statSync(`${store.file}-shm`).size > 32 * 1024);
+    assert.ok(statSync(`${store.file}-wal`).size > 4096 * pageBytes);
 
     await store.compact(2 as Revision);
     assert.ok(copy.dirtyPages() <= 2, `${copy.dirtyPages()} pages`);
@@ -278,32 +280,46 @@ describe("paced write-back", { skip }, () => {
     await assertComplete(dir);
   });
 
-  for (const hasOtherConnection of [false, true]) {
-    const closer = hasOtherConnection ? "another connection closes last" : "the writer closes";
-    it(`loses nothing if the disk fails a checkpoint's write, ${closer}, and the power fails`, async () => {
-      // The kernel takes the pages for clean, so after a power failure they have what the disk had: here,
-      // nothing.
-      const failOnce = (name: string, fd: number, offset: number, bytes: number) => {
-        // The start of the file also has clean pages, which a failed write does not lose.
-        if (name !== fileName || offset < 32 * pageBytes || hasFailed) return 0;
-        hasFailed = true;
-        writeSync(fd, new Uint8Array(bytes), 0, Math.min(bytes, fstatSync(fd).size - offset), offset);
-        return -1;
-      };
-      let hasFailed = false;
-      const { dir, store } = await openStore(failOnce);
-      const other = hasOtherConnection
-        ? (await sqliteDriver()).open(store.file, { readOnly: false })
-        : undefined;
-      other?.exec("SELECT count(*) FROM state");
+  it("loses nothing if the disk fails a checkpoint's write, the writer closes last, and the power fails", async () => {
+    // The kernel takes the pages for clean, so after a power failure they have what the disk had: here,
+    // nothing.
+    const failOnce = (name: string, fd: number, offset: number, bytes: number) => {
+      // The start of the file also has clean pages, which a failed write does not lose.
+      if (name !== fileName || offset < 32 * pageBytes || hasFailed) return 0;
+      hasFailed = true;
+      writeSync(fd, new Uint8Array(bytes), 0, Math.min(bytes, fstatSync(fd).size - offset), offset);
+      return -1;
+    };
+    let hasFailed = false;
 
-      await assert.rejects(writeAndCheckpoint(store), failedWriteBack);
-      await assert.rejects(store.sync(), failedWriteBack);
-      await store.close();
-      other?.close();
-      await assertComplete(dir);
+    let closeReader: (() => void) | undefined;
+    const closingEarly = (driver: SqliteDriver): SqliteDriver => ({
+      ...driver,
+      open(file, options) {
+        const db = driver.open(file, options);
+        if (!options.readOnly || closeReader !== undefined) return db;
+        closeReader = db.close;
+        return { ...db, close() {} };
+      },
     });
-  }
+    const { dir, store } = await openStore(failOnce, { wrap: closingEarly });
+
+    await assert.rejects(writeAndCheckpoint(store), failedWriteBack);
+    await assert.rejects(store.sync(), failedWriteBack);
+    assert.match(queryInAnotherProcess(store.file), /database is locked/);
+    closeReader!();
+    await store.close();
+    await assertComplete(dir);
+  });
+
+  it("leaves a checkpoint's syncs to SQLite if other processes can share the database", async () => {
+    const { dir, store } = await openStore((name) => (name === fileName ? -1 : 0), {
+      wrap: withoutExclusiveLock,
+    });
+    await writeAndCheckpoint(store);
+    await store.close();
+    await assertComplete(dir);
+  });
 
   const valueBytesFor = { [`${fileName}-wal`]: 1000, [valueFileOf(fileName)]: 3000 };
   for (const [failing, valueBytes] of Object.entries(valueBytesFor)) {
@@ -441,7 +457,7 @@ describe("paced write-back", { skip }, () => {
     const file = join(root, "missing", fileName);
     const wal = new WalWriteBack(await sqliteDriver(), file, pageBytes, new WriteBack(() => 0));
     wal.writeFrames();
-    assert.equal(wal.isLarge, false);
+    assert.equal(wal.needsPacing, false);
 
     const called: string[] = [];
     const step = (name: string) => () => void called.push(name);

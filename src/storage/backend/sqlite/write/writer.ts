@@ -14,6 +14,7 @@ import {
   hasSpaceForCheckpoint,
   openWriter,
   pragmaValue,
+  retainLock,
   syncWal,
 } from "../format/connection.ts";
 import { isCorrupt, toBackendError } from "../format/failures.ts";
@@ -184,6 +185,7 @@ export class SqliteWriter {
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(sync ? this.#pages : undefined, values);
       this.#walWriteBack = writeBack && new WalWriteBack(driver, file, this.#pageSize, writeBack);
       this.#estimateSlack();
+      if (options.isBulkLoad && driver.canBeExclusive) retainLock(db);
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
@@ -199,7 +201,7 @@ export class SqliteWriter {
     return this.#durable;
   }
 
-  /** Whether a reader in another process blocked the last checkpoint. */
+  /** Whether another program's reader blocked the last checkpoint. */
   get isCheckpointBlocked(): boolean {
     return this.#isCheckpointBlocked;
   }
@@ -425,9 +427,11 @@ export class SqliteWriter {
     this.checkpoint();
     this.#throwIfFailed();
     if (this.#walBytes() === 0) return;
-    const reason =
-      "cannot checkpoint: free some disk space, or close the other process that reads the database";
-    throw new BackendIoError(this.file, reason, !hasSpaceForCheckpoint(this.#db, this.file));
+
+    const remedy = this.#isCheckpointBlocked
+      ? "close the other connection to the database"
+      : "free some disk space";
+    throw new BackendIoError(this.file, `cannot checkpoint: ${remedy}`, !this.#isCheckpointBlocked);
   }
 
   /**
@@ -506,7 +510,6 @@ export class SqliteWriter {
     try {
       this.#prepareCheckpoint(occasion);
       if (this.#runCheckpoint(mode)) {
-        this.#walWriteBack?.reset();
         this.#durable = this.#state;
         this.#idleWalBytes = 0;
         this.#seal.onCheckpoint();
@@ -534,7 +537,7 @@ export class SqliteWriter {
     const commit = () => this.#writeSeal(occasion);
     const wal = this.#bulkLoad === undefined ? this.#walWriteBack : undefined;
     wal?.writeFrames();
-    if (!wal?.isLarge) {
+    if (!wal?.needsPacing) {
       commit();
       return;
     }
@@ -639,8 +642,8 @@ export class SqliteWriter {
       this.#values.close();
       this.#prefetcher.close();
       this.#db.close();
-      this.#pages.close();
       this.#walWriteBack?.close();
+      this.#pages.close();
     }
   }
 

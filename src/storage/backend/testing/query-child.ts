@@ -1,0 +1,12 @@
+/** Queries the database in the first argument through a read-write connection, and prints the outcome. */
+import { messageOf } from "../../../lib/caught.ts";
+import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+
+try {
+  const db = (await sqliteDriver()).open(process.argv[2]!, { readOnly: false });
+  db.exec("PRAGMA busy_timeout = 0; SELECT count(*) FROM state");
+  db.close();
+  process.stdout.write("read");
+} catch (error) {
+  process.stdout.write(messageOf(error));
+}
