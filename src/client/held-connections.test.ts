@@ -3,7 +3,6 @@ import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { eventually } from "../lib/testing/eventually.ts";
-import { FakeClock } from "../lib/testing/fake-clock.ts";
 import {
   clientPreface,
   ErrorCode,
@@ -18,12 +17,10 @@ import { TestServer } from "../transport/testing/test-server.ts";
 import { Client } from "./client.ts";
 import { status } from "./methods/maintenance.ts";
 
-const requestTimeoutMs = 7_000;
 const bytesMax = 4 * 1024 * 1024;
 
 async function startHeld(scheme: string) {
   const test = await TestServer.start();
-  const clock = new FakeClock();
   let isHeld = true;
   let notify = () => {};
   const hold = {
@@ -32,7 +29,7 @@ async function startHeld(scheme: string) {
       notify = listener;
     },
   };
-  const held = new HeldSockets({ hold, requestTimeoutMs, bytesMax, clock });
+  const held = new HeldSockets({ hold, bytesMax });
   const { cert, key } = testCertificates.server1;
   const [listener] = await test.server.listenAll([`${scheme}://127.0.0.1:0`], { held, tls: { cert, key } });
   const port = listener!.port!;
@@ -40,7 +37,6 @@ async function startHeld(scheme: string) {
   return {
     test,
     port,
-    clock,
     untilHeld: (count: number) => eventually(`${count} are held`, () => listener!.undecided.size === count),
     /** Connects and sends `bytes`. */
     send(bytes: string | Uint8Array): Socket {
@@ -124,32 +120,17 @@ describe("a hold", () => {
   });
 
   for (const [protocol, request] of Object.entries(requests)) {
-    it(`closes a connection whose ${protocol} request has timed out`, async () => {
-      const { test, clock, send, untilRead, untilHeld } = await startHeld("http");
-      send(request);
+    it(`serves an ${protocol} request whose client still waits`, async () => {
+      const { test, send, untilRead, untilHeld, release } = await startHeld("http");
+      const client = send(request);
       await untilRead(request.length);
-      await clock.advance(requestTimeoutMs);
+
+      release();
       await untilHeld(0);
+      assert.equal(test.server.counters.connectionsAccepted, 1);
+      client.destroy();
       await test.stop();
     });
-
-    for (const [ageMs, served] of [
-      [requestTimeoutMs - 1, 1],
-      [requestTimeoutMs, 0],
-    ] as const) {
-      it(`serves ${served} ${protocol} request of ${ageMs} ms after a pause of the process`, async () => {
-        const { test, clock, send, untilRead, untilHeld, release } = await startHeld("http");
-        const client = send(request);
-        await untilRead(request.length);
-        clock.pause(ageMs);
-
-        release();
-        await untilHeld(0);
-        assert.equal(test.server.counters.connectionsAccepted, served);
-        client.destroy();
-        await test.stop();
-      });
-    }
   }
 
   it("closes a connection whose client cancels a call", async () => {
@@ -168,10 +149,9 @@ describe("a hold", () => {
   };
   for (const [name, greeting] of Object.entries(greetings)) {
     it(`keeps a connection that has sent only ${name}`, async () => {
-      const { test, clock, send, untilRead } = await startHeld("https");
+      const { test, send, untilRead } = await startHeld("https");
       const client = send(greeting);
       await untilRead(greeting.length);
-      await clock.advance(1_000 * requestTimeoutMs);
 
       client.write("I");
       await untilRead(greeting.length + 1);

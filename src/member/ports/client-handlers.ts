@@ -117,10 +117,8 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     records,
     held: new HeldSockets({
       hold: holdOf(server),
-      requestTimeoutMs: requestTimeoutMs(server.settings),
       // A held connection has no identity, and few others exist while the member holds them.
       bytesMax: memoryBudgetOf(config).anonymousBytes,
-      clock: systemClock,
     }),
   };
   return { served, health };

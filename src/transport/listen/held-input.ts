@@ -1,16 +1,12 @@
-import { clientPreface, frameHeaderBytes, frameHeaders, frameRstStream } from "../http2/protocol.ts";
+import { clientPreface, frameHeaderBytes, frameRstStream } from "../http2/protocol.ts";
 import { operatorMark } from "./operator-mark.ts";
 import { recognize } from "./sniff.ts";
 
 /** The operator's mark is in the TLS hello, whose record is at most this long, or follows the preface. */
 const markedBytesMax = 16 * 1024;
 
-/**
- * What a held client has sent. It is examined only as far as needed to tell whether it includes a request.
- */
+/** What a held client has sent. It is examined only for the operator's mark and for a canceled call. */
 export class HeldInput {
-  /** Whether a request has started. A TLS client cannot send one before the handshake. */
-  hasRequest = false;
   /**
    * Whether the client has reset an HTTP/2 stream. The server would start that call before it saw the reset.
    */
@@ -43,16 +39,13 @@ export class HeldInput {
     const start = this.bytes.subarray(0, markedBytesMax);
     this.isOperator = start.includes(operatorMark);
 
-    const protocol = recognize(start);
-    if (protocol === "http2") this.#examineFrames();
-    else if (protocol !== "tls") this.hasRequest = !clientPreface.subarray(0, start.length).equals(start);
+    if (recognize(start) === "http2") this.#examineFrames();
   }
 
   #examineFrames(): void {
     while (this.#frameAt + frameHeaderBytes <= this.#length) {
       const payloadBytes = this.#buffer.readUIntBE(this.#frameAt, 3);
       const type = this.#buffer[this.#frameAt + 3];
-      if (type === frameHeaders) this.hasRequest = true;
       if (type === frameRstStream) this.hasCancellation = true;
       this.#frameAt += frameHeaderBytes + payloadBytes;
     }

@@ -1,5 +1,4 @@
 import type { Socket } from "node:net";
-import type { Clock, Timer } from "../../lib/clock.ts";
 import { HeldInput } from "./held-input.ts";
 
 /** Makes new connections wait without a response, so that clients with other endpoints use those. */
@@ -12,17 +11,12 @@ export interface Hold {
 
 export interface HeldSocketsOptions {
   readonly hold: Hold;
-  /** A connection is closed when its first request has waited for this long. */
-  readonly requestTimeoutMs: number;
   /** The memory for the input of all held connections. */
   readonly bytesMax: number;
-  readonly clock: Pick<Clock, "after" | "monotonicMs">;
 }
 
 interface HeldConnection {
   readonly input: HeldInput;
-  /** Set once a request has started. */
-  expiry?: { readonly atMs: number; readonly timer: Timer };
   /** Removes the listeners from the socket. */
   readonly detach: () => void;
   readonly serve: (first: Buffer) => void;
@@ -31,7 +25,8 @@ interface HeldConnection {
 /**
  * The connections that wait for a hold to end, which can take hours. A write that its client has abandoned
  * must not be executed then, because it could overwrite a later one. The client's close arrives behind its
- * request, so all input is read. A client that has sent no request can wait without a limit.
+ * request, so all input is read. A client that vanishes without closing cannot be told from one that still
+ * waits, so its write is executed late, as on etcd.
  */
 export class HeldSockets {
   readonly #options: HeldSocketsOptions;
@@ -61,33 +56,23 @@ export class HeldSockets {
   }
 
   #onData(socket: Socket, connection: HeldConnection, chunk: Buffer): void {
-    const { clock, requestTimeoutMs, bytesMax } = this.#options;
+    const { bytesMax } = this.#options;
     const { input } = connection;
     this.#heldBytes -= input.memoryBytes;
     input.append(chunk);
     this.#heldBytes += input.memoryBytes;
-
-    if (input.hasRequest) {
-      connection.expiry ??= {
-        atMs: clock.monotonicMs() + requestTimeoutMs,
-        timer: clock.after(requestTimeoutMs, () => this.#close(socket)),
-      };
-    }
 
     this.#review(socket, connection);
     while (this.#heldBytes > bytesMax) this.#closeLargest();
   }
 
   /** Closes or releases a connection, unless it must continue to wait. */
-  #review(socket: Socket, { input, expiry, serve }: HeldConnection): void {
-    const { clock, hold } = this.#options;
-    // After a pause of this process, the hold can end before the timer fires.
-    const hasExpired = expiry !== undefined && clock.monotonicMs() >= expiry.atMs;
-    if (hasExpired || input.hasCancellation) {
+  #review(socket: Socket, { input, serve }: HeldConnection): void {
+    if (input.hasCancellation) {
       this.#close(socket);
       return;
     }
-    if (hold.applies(input.isOperator)) return;
+    if (this.#options.hold.applies(input.isOperator)) return;
 
     this.#remove(socket);
     socket.pause();
@@ -111,10 +96,9 @@ export class HeldSockets {
   }
 
   #remove(socket: Socket): void {
-    const { input, expiry, detach } = this.#connections.get(socket)!;
+    const { input, detach } = this.#connections.get(socket)!;
     this.#connections.delete(socket);
     this.#heldBytes -= input.memoryBytes;
-    expiry?.timer.cancel();
     detach();
   }
 }
