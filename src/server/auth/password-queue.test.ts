@@ -40,13 +40,16 @@ function setUp({ threadsMax = 1, cost = 10 } = {}) {
   const clock = new FakeClock();
   const logger = recordingLogger();
   const threads: HeldThread[] = [];
+  const system = { threadsMax: Number.POSITIVE_INFINITY };
   const startThread = () => {
+    if (threads.length >= system.threadsMax) throw new Error("EAGAIN");
+
     const thread = new HeldThread();
     threads.push(thread);
     return thread;
   };
   const queue = new PasswordQueue({ startThread, threadsMax, cost, clock, logger });
-  return { clock, logger, threads, queue };
+  return { clock, logger, threads, queue, system };
 }
 
 const tooMany = { message: "etcdserver: too many requests" };
@@ -63,6 +66,28 @@ describe("PasswordQueue", () => {
     await threads[0]!.finish();
     assert.deepEqual([await right, await wrong], [true, false]);
     assert.equal(threads.length, 1);
+  });
+
+  it("logs and fails a login for which no thread can start, and serves the next", async () => {
+    const { queue, threads, logger, system } = setUp();
+    system.threadsMax = 0;
+    await assert.rejects(queue.matches("a", "a"), { message: "password check failed" });
+    assert.match(JSON.stringify(logger.lines), /failed to start a thread.*EAGAIN/);
+    assert.deepEqual([queue.waiting, queue.callers], [0, 0]);
+
+    system.threadsMax = 1;
+    const login = queue.matches("a", "a");
+    await threads[0]!.finish();
+    assert.equal(await login, true);
+  });
+
+  it("leaves a login to the running thread if no further one can start", async () => {
+    const { queue, threads, system } = setUp({ threadsMax: 2 });
+    system.threadsMax = 1;
+    const logins = Promise.all([queue.matches("a", "a"), queue.matches("b", "b")]);
+    await threads[0]!.finish();
+    await threads[0]!.finish();
+    assert.deepEqual(await logins, [true, true]);
   });
 
   it("uses bcrypt's default cost if the configured one is out of range", async () => {

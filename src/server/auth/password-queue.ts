@@ -155,10 +155,30 @@ export class PasswordQueue implements PasswordHasher {
 
   #next(): void {
     while (this.#waiting.size > 0 && this.#busy.size < this.#options.threadsMax) {
-      const thread = this.#idle.pop() ?? this.#options.startThread();
+      const thread = this.#idle.pop() ?? this.#startThread();
+      // A running thread takes the job when it has finished its own.
+      if (thread === undefined && this.#busy.size > 0) return;
+
       const job = this.#waiting.take()!;
+      if (thread === undefined) {
+        this.#complete(job, checkFailed());
+        continue;
+      }
+
       this.#busy.add(thread);
       void this.#work(thread, job);
+    }
+  }
+
+  /** Logs the error and returns undefined if the system denies a thread, as under a limit on processes. */
+  #startThread(): PasswordThread | undefined {
+    try {
+      return this.#options.startThread();
+    } catch (error) {
+      this.#options.logger.warn("failed to start a thread to hash or verify passwords", {
+        error: String(error),
+      });
+      return undefined;
     }
   }
 
@@ -173,7 +193,7 @@ export class PasswordQueue implements PasswordHasher {
     } catch (error) {
       thread.end();
       if (!this.#closed) logger.warn("failed to hash or verify password", { error: String(error) });
-      result = this.#closed ? errors.stopped() : new EtcdError(GrpcCode.internal, "password check failed");
+      result = this.#closed ? errors.stopped() : checkFailed();
     }
     timeout.cancel();
     this.#busy.delete(thread);
@@ -221,6 +241,8 @@ function usableCost(cost: number, logger: Logger): number {
   });
   return bcryptCosts.default;
 }
+
+const checkFailed = (): EtcdError => new EtcdError(GrpcCode.internal, "password check failed");
 
 /** The message is that of Go's bcrypt. etcd has no gRPC mapping for it, so the code is Unknown. */
 const passwordTooLong = (): EtcdError =>
