@@ -207,7 +207,10 @@ describe("utl check", () => {
     const busy = await utl("check", "--data-dir", dir, "--timeout", "60ms");
     lock.release();
     assert.equal(busy.status, 1);
-    assert.match(busy.err, /^Error: the directory .* is in use by another server: stop that server first\n$/);
+    assert.match(
+      busy.err,
+      /^Error: the directory .* is in use by another server, or its file system has no locks: stop that server first\n$/,
+    );
     const none = await utl("check", "--data-dir", join(root, "none"));
     assert.deepEqual(
       [none.status, none.out],
@@ -254,7 +257,7 @@ describe("utl defrag", () => {
     assert.equal(busy.status, 1);
     assert.match(
       busy.err,
-      /^Error: Failed to defragment etcd data\[.*\] \(the directory .* in use by another server: stop that server first\)$/m,
+      /^Error: Failed to defragment etcd data\[.*\] \(the directory .* in use by another server, or its file system has no locks: stop that server first\)$/m,
     );
     assert.match((await utl("defrag")).err, /^Error: required flag\(s\) "data-dir" not set\nUsage:/);
     const etcd = join(root, "etcd");

@@ -69,6 +69,11 @@ describe("lockDir", () => {
     (await lockDir(dir)).release();
   });
 
+  it("names a file system without locks as a cause only if no holder is known", () => {
+    assert.match(new DirInUseError("data").message, /another server, or its file system has no locks: /);
+    assert.doesNotMatch(new DirInUseError("data", process.pid + 1).message, /no locks/);
+  });
+
   it("leaves only an empty lock file", async () => {
     const dir = createDir("one-file");
     const lock = await lockDir(dir);

@@ -49,7 +49,10 @@ function holderAndRemedy(pid: number | undefined, explanation: string | undefine
   if (pid === process.pid) return ` in this process: ${explanation ?? "close that server first"}`;
 
   const remedy = explanation ?? "stop that server first";
-  return pid === undefined ? `: ${remedy}` : `: ${remedy} (process ${pid})`;
+  if (pid !== undefined) return `: ${remedy} (process ${pid})`;
+
+  // SQLite reports ENOLCK as it does a lock that is held.
+  return `, or its file system has no locks: ${remedy}`;
 }
 
 /**
