@@ -4,7 +4,7 @@ import { dirname, extname } from "node:path";
 import { ConfigError } from "../../config/config.ts";
 import { createCallQueue } from "../../lib/call-queue.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { requireDisks } from "../../lib/runtime/files/mounts.ts";
+import { createMountCheck, requireDisks } from "../../lib/runtime/files/mounts.ts";
 import { type LogOutput, type LogOutputOptions, openLogOutput } from "../../lib/runtime/logs/log-output.ts";
 import type { LogRotation } from "../../lib/runtime/logs/rotating-file.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
@@ -65,7 +65,13 @@ async function openFiles(options: AuditFilesOptions): Promise<AuditFiles> {
   if (isStream) return streamOf(await openOutput(path, { onDropped: onDroppedChanges }));
 
   await requireDisks([dirname(path)]);
-  const changes = await openOutput(path, { onDropped: onDroppedChanges, rotation });
+  // Each write opens its file. It would create one below the mount point of a detached disk, which hides
+  // those records when it returns.
+  const changes = await openOutput(path, {
+    onDropped: onDroppedChanges,
+    beforeWrite: await createMountCheck(path),
+    rotation,
+  });
   try {
     const found = await stat(path);
     if (!found.isFile()) return streamOf(changes);
@@ -75,6 +81,7 @@ async function openFiles(options: AuditFilesOptions): Promise<AuditFiles> {
     const shortText = found.size < markerBytesMax ? await readFile(path, "utf8").catch(() => "") : "";
     const denials = await openOutput(denialPathOf(path), {
       onDropped: onDroppedDenials,
+      beforeWrite: await createMountCheck(denialPathOf(path)),
       rotation: {
         ...rotation,
         maxBytes: Math.min(rotation.maxBytes, denialFileBytesMax),

@@ -4,7 +4,7 @@
  * missing, and nothing is detected.
  */
 
-import { readdir, readFile, readlink, realpath } from "node:fs/promises";
+import { readdir, readFile, readlink, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { replaceFile } from "../../disk.ts";
 import { nodeDisk } from "../disk/disk.ts";
@@ -119,6 +119,33 @@ export async function requireDisks(dirs: readonly string[]): Promise<void> {
 export async function mountPointsOf(dir: string, tables = systemTables()): Promise<string[]> {
   const [path, mounts] = await Promise.all([resolveLinks(dir), readMounts(tables)]);
   return pointsOn(path, mounts);
+}
+
+/**
+ * Notes the mount point of the disk that holds the file at `path`, whether or not a table declares it.
+ * Resolves with a check that rejects while `path` leads below that mount point instead. The check costs one
+ * `stat` unless the file has been replaced.
+ */
+export async function createMountCheck(path: string, tables = systemTables()): Promise<() => Promise<void>> {
+  const absolute = resolve(path);
+  const point = (await mountPointsOf(absolute, tables)).at(-1);
+  let checkedFile: string | undefined;
+
+  return async () => {
+    if (point === undefined) return;
+
+    const found = await stat(absolute).catch(() => undefined);
+    const file = found && `${found.dev}:${found.ino}`;
+    if (file !== undefined && file === checkedFile) return;
+
+    const [real, mounts] = await Promise.all([resolveLinks(absolute), readMounts(tables)]);
+    // An unreadable table, as without a free descriptor, is no evidence of a missing disk.
+    if (mounts.length === 0) return;
+
+    const isDetached = isWithin(real, point) && !hasDisk(point, mounts);
+    if (isDetached) throw new Error(`the disk of ${absolute} is no longer mounted at ${point}`);
+    checkedFile = file;
+  };
 }
 
 function pointsOn(path: string, mounts: readonly Mount[]): string[] {

@@ -26,6 +26,8 @@ const batchGrowth = 1.125;
 export interface LogOutputOptions {
   /** Called with the number of dropped lines once their output has caught up. It may itself log. */
   readonly onDropped?: (lines: number) => void;
+  /** Precedes each write, except that of `flushSync`. If it rejects, the write's lines are dropped. */
+  readonly beforeWrite?: () => Promise<void>;
   /** Applies to the outputs that are regular files. */
   readonly rotation?: LogRotation | undefined;
   /**
@@ -237,6 +239,7 @@ class FileQueue {
   async #write(lines: readonly string[]): Promise<void> {
     this.#writingLines = lines.length;
     try {
+      if (this.#options.beforeWrite !== undefined) await this.#options.beforeWrite();
       await this.#file.append(this.#encode(lines));
       this.#hasFailed = false;
     } catch {
