@@ -19,7 +19,7 @@ import { status } from "./methods/maintenance.ts";
 
 const bytesMax = 4 * 1024 * 1024;
 
-async function startHeld(scheme: string) {
+async function startHeld(scheme: string, limit = () => bytesMax) {
   const test = await TestServer.start();
   let isHeld = true;
   let notify = () => {};
@@ -29,7 +29,7 @@ async function startHeld(scheme: string) {
       notify = listener;
     },
   };
-  const held = new HeldSockets({ hold, bytesMax });
+  const held = new HeldSockets({ hold, bytesMax: limit });
   const { cert, key } = testCertificates.server1;
   const [listener] = await test.server.listenAll([`${scheme}://127.0.0.1:0`], { held, tls: { cert, key } });
   const port = listener!.port!;
@@ -173,6 +173,24 @@ describe("a hold", () => {
     release();
     await eventually("the small request is served", () => received.startsWith("HTTP/1.1"));
     client.destroy();
+    await test.stop();
+  });
+
+  it("keeps the input that it held before its limit was lowered", async () => {
+    let limitBytes = bytesMax;
+    const { test, send, untilRead, untilHeld, release } = await startHeld("http", () => limitBytes);
+    const large = post(100_000);
+    const earlier = send(large);
+    await untilRead(large.length);
+
+    limitBytes = 10_000;
+    const later = send(preface);
+    await untilRead(preface.length);
+
+    release();
+    await untilHeld(0);
+    assert.equal(test.server.counters.connectionsAccepted, 2);
+    for (const client of [earlier, later]) client.destroy();
     await test.stop();
   });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "./from-object.ts";
-import { memoryBudget } from "./memory-budget.ts";
+import { followMemoryBudget, memoryBudget } from "./memory-budget.ts";
 import { loadInvalid, loadValid, loadYaml } from "./testing/load.ts";
 
 const MiB = 1024 * 1024;
@@ -62,6 +62,19 @@ describe("memoryBudget", () => {
       budgets.map(({ mayCompile }) => mayCompile),
       [false, false, true],
     );
+  });
+
+  it("follows the system's memory, unless --memory-limit is set", () => {
+    let systemBytes = 128 * MiB;
+    const following = followMemoryBudget({ memoryLimitBytes: 0 }, () => systemBytes);
+    const fixed = followMemoryBudget({ memoryLimitBytes: 200 * MiB }, () => systemBytes);
+    const first = fixed();
+    for (const limitMiB of [1024, 64]) {
+      systemBytes = limitMiB * MiB;
+      assert.deepEqual(following(), memoryBudget({ memoryLimitBytes: 0 }, systemBytes));
+      assert.equal(following(), following());
+      assert.equal(fixed(), first);
+    }
   });
 
   it("uses the budgets of the smallest limit in a smaller cgroup", () => {

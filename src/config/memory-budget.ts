@@ -87,6 +87,21 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
   };
 }
 
+/**
+ * Returns a function that gives the budget for the current `systemBytes`. It is cheap enough for every
+ * request, and returns the same object until the limit changes.
+ */
+export function followMemoryBudget(settings: MemorySettings, systemBytes: () => number): () => MemoryBudget {
+  let budget = memoryBudget(settings, systemBytes());
+  if (settings.memoryLimitBytes > 0) return () => budget;
+
+  return () => {
+    const limitBytes = systemBytes();
+    if (limitBytes !== budget.limitBytes) budget = memoryBudget(settings, limitBytes);
+    return budget;
+  };
+}
+
 /** Returns the smallest limit at which a member can process requests of `maxRequestBytes`. */
 export function memoryLimitBytesMin(maxRequestBytes: number): number {
   return Math.max(limitBytesMin, runtimeBytesMin + copiesPerWrite * maxRequestBytes);

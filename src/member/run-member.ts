@@ -6,14 +6,16 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { disableJit } from "../lib/runtime/memory/jit.ts";
+import { disableJit, enableJit } from "../lib/runtime/memory/jit.ts";
 import { collectUnderPressure, processMemory } from "../lib/runtime/memory/memory-pressure.ts";
 import { MemoryReclaimer } from "../lib/runtime/memory/memory-reclaimer.ts";
+import { refreshSystemMemory } from "../lib/runtime/memory/system-memory.ts";
 import { holdProcess } from "../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { RunningMember } from "./member.ts";
 import { probePorts } from "./ports/listen.ts";
 import { memoryBudgetOf } from "./settings.ts";
+import { announceMemoryLimit } from "./startup/announce-start.ts";
 import { waitForDisks } from "./startup/wait-for-disks.ts";
 import { superviseMember } from "./supervise-member.ts";
 
@@ -37,13 +39,29 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
   if (signal.aborted) return;
 
   await probePorts(config);
-  const budget = memoryBudgetOf(config);
-  if (!budget.mayCompile) disableJit();
   let serving: RunningMember | undefined;
-  const reclaimer =
-    processMemory && new MemoryReclaimer(processMemory, systemClock, () => serving?.server.releaseMemory());
+  const releaseMemory = () => serving?.server.releaseMemory();
+
+  const memory = memoryBudgetOf(config);
+  const initialBudget = memory();
+  if (!initialBudget.mayCompile) disableJit();
+
+  const readBudget = () => {
+    const previous = memory();
+    const system = refreshSystemMemory();
+    const budget = memory();
+    if (budget === previous) return budget;
+
+    announceMemoryLimit(config, system, logger);
+    if (budget.mayCompile) enableJit();
+    else disableJit();
+    // This resizes the caches. It must wait, because a poll can run in the middle of a request.
+    systemClock.nextIteration(releaseMemory);
+    return budget;
+  };
+  const reclaimer = processMemory && new MemoryReclaimer(processMemory, systemClock, releaseMemory);
   const pressure =
-    processMemory && collectUnderPressure(budget, processMemory, systemClock, () => reclaimer?.poll());
+    processMemory && collectUnderPressure(readBudget, processMemory, systemClock, () => reclaimer?.poll());
 
   const releaseProcess = holdProcess();
   const running = superviseMember({
@@ -56,6 +74,10 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
     onServing(member, isReady) {
       serving = member;
       if (!isReady) return;
+
+      // The limit may have changed after the member had opened its database.
+      if (memory() !== initialBudget) releaseMemory();
+
       // Tools that launch etcd wait for one of these log lines. Most use the first; Testcontainers for Node
       // uses the second.
       logger.info("ready to serve client requests");

@@ -1,14 +1,17 @@
 /** Derives the server's settings from the configuration. */
 
 import type { Config } from "../config/config.ts";
-import { type MemoryBudget, memoryBudget } from "../config/memory-budget.ts";
+import { followMemoryBudget, type MemoryBudget } from "../config/memory-budget.ts";
 import { systemMemory } from "../lib/runtime/memory/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 
 const MiB = 1024 * 1024;
 
-export const memoryBudgetOf = (config: Config): MemoryBudget => memoryBudget(config, systemMemory().bytes);
+/** Returns a function that gives the current budget, which follows the cgroup's limit. */
+export function memoryBudgetOf(config: Config): () => MemoryBudget {
+  return followMemoryBudget(config, () => systemMemory().bytes);
+}
 
 export function settingsOf(config: Config): RaftServerSettings {
   const memory = memoryBudgetOf(config);
@@ -25,19 +28,19 @@ export function settingsOf(config: Config): RaftServerSettings {
     storeLimits: {
       memtableBytes: MiB,
       // The largest size at which a sealed and an active memtable do not pace proposals.
-      busyMemtableBytes: Math.min(8 * MiB, memory.overlayBytes / 4),
+      busyMemtableBytes: () => Math.min(8 * MiB, memory().overlayBytes / 4),
       memtableDelayMs: 5000,
       // Pending writes are already durable in the WAL. With a shared log, the store is the only local copy.
       ...(config.sharedLog === "" && { memtableDelayMsMax: 60_000 }),
-      overlayBytesMax: memory.overlayBytes,
+      overlayBytesMax: () => memory().overlayBytes,
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,
     logBytesMax: 64 * MiB,
-    cacheBytes: memory.hotCacheBytes,
-    rowCacheBytes: memory.rowCacheBytes,
-    prevKvBytesMax: memory.responseBytes,
-    heldResponseBytesMax: memory.heldResponseBytes,
-    proposalBytesMax: memory.proposalBytes,
+    cacheBytes: () => memory().hotCacheBytes,
+    rowCacheBytes: () => memory().rowCacheBytes,
+    prevKvBytesMax: () => memory().responseBytes,
+    heldResponseBytesMax: () => memory().heldResponseBytes,
+    proposalBytesMax: () => memory().proposalBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,

@@ -1,5 +1,6 @@
 /** Options of the Raft core, with etcd's defaults. */
 import { assert } from "../lib/assert.ts";
+import { type ByteLimit, currentBytes, scaledLimit } from "../lib/byte-limit.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 
 /** Receives diagnostic messages. Logging has no effect on behavior. */
@@ -36,11 +37,11 @@ export interface RaftConfig {
   /** Maximum unacknowledged append messages per follower. Default 512. */
   readonly maxInflightMessages?: number;
   /** Maximum unacknowledged bytes of entries per follower. Unlimited by default. */
-  readonly maxInflightBytes?: number;
+  readonly maxInflightBytes?: ByteLimit;
   /** Maximum bytes of committed entries passed to the state machine but not yet applied. Default 1 MiB. */
   readonly maxApplyingBytes?: number;
   /** Maximum bytes of uncommitted entries before the leader rejects proposals. Unlimited by default. */
-  readonly maxUncommittedBytes?: number;
+  readonly maxUncommittedBytes?: ByteLimit;
   /** Maximum reads waiting for the leader's first commit or for quorum confirmation. Default 100,000. */
   readonly maxPendingReads?: number;
   /**
@@ -57,12 +58,12 @@ export interface RaftConfig {
    * Maximum bytes of entries in memory. Above it, applied entries are evicted even if a follower needs them;
    * that follower is then served from the durable log or a snapshot. Default 64 MiB.
    */
-  readonly maxLogBytes?: number;
+  readonly maxLogBytes?: ByteLimit;
   /**
    * Replaces `maxLogBytes` while a follower recovers from a snapshot. The entries written in the meantime
    * must be retained, or it would need another snapshot. Default: eight times `maxLogBytes`.
    */
-  readonly maxCatchUpBytes?: number;
+  readonly maxCatchUpBytes?: ByteLimit;
   readonly logger?: RaftLogger;
 }
 
@@ -95,7 +96,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     readsDurableLog: config.readsDurableLog ?? false,
     keepEntries: config.keepEntries ?? defaultKeepEntries,
     maxLogBytes,
-    maxCatchUpBytes: config.maxCatchUpBytes ?? 8 * maxLogBytes,
+    maxCatchUpBytes: config.maxCatchUpBytes ?? scaledLimit(maxLogBytes, 8),
     logger: config.logger ?? silent,
   };
   assert(resolved.id !== noMember, "raft: member ID must not be 0");
@@ -103,7 +104,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   assert(resolved.electionTicks > resolved.heartbeatTicks, "raft: electionTicks must exceed heartbeatTicks");
   assert(resolved.maxInflightMessages > 0, "raft: maxInflightMessages must be positive");
   assert(
-    resolved.maxInflightBytes >= resolved.maxMessageBytes,
+    currentBytes(resolved.maxInflightBytes) >= resolved.maxMessageBytes,
     "raft: maxInflightBytes must be at least maxMessageBytes",
   );
   return resolved;

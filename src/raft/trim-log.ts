@@ -1,4 +1,6 @@
 /** Retention of log entries in memory. */
+
+import { currentBytes } from "../lib/byte-limit.ts";
 import { catchUpFloor } from "./leader/catch-up.ts";
 import type { Raft } from "./raft.ts";
 import type { Progress } from "./tracker/progress.ts";
@@ -26,8 +28,8 @@ export function trimLog(raft: Raft, keepBytes: number): void {
   }
   log.compact(Math.min(needed, log.applied - kept));
   evictAbove(raft, keepBytes, needed);
-  evictAbove(raft, config.maxLogBytes, caughtUp);
-  evictAbove(raft, config.maxCatchUpBytes, limit);
+  evictAbove(raft, currentBytes(config.maxLogBytes), caughtUp);
+  evictAbove(raft, currentBytes(config.maxCatchUpBytes), limit);
 }
 
 /**
@@ -58,7 +60,7 @@ function isActive({ recentActive, wasActive, state }: Progress): boolean {
  */
 function updateCatchingUp({ log, config }: Raft, progress: Progress): boolean {
   const missingFraction = (log.last - progress.match) / (log.last - log.first + 1);
-  if (progress.state === "replicate" && missingFraction * log.bytes < config.maxLogBytes / 2) {
+  if (progress.state === "replicate" && missingFraction * log.bytes < currentBytes(config.maxLogBytes) / 2) {
     progress.isCatchingUp = false;
   }
   return progress.isCatchingUp;

@@ -9,6 +9,7 @@ import { Proposals } from "../state/apply/proposal.ts";
 import { put } from "../state/requests/kv/put.ts";
 import type { ProposedRequest } from "../state/requests/request-kind.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
+import { ProposalWindow } from "./proposal-window.ts";
 
 function setUp(wasPaused = false) {
   const proposals = new Proposals(1n as MemberId, 0n);
@@ -44,4 +45,17 @@ it("does not submit a rejected proposal after a lost one was queued in front of 
   queue.requeue([lost]);
   queue.flush();
   assert.deepEqual(submitted, [lost]);
+});
+
+it("sizes a leader's window by the current limit", () => {
+  const { proposals, request } = setUp();
+  const entries = Array.from({ length: 10 }, () => proposals.entry(request, 0, () => {}));
+  let entriesMax = 4;
+  const window = new ProposalWindow(proposals, () => entriesMax * entries[0]!.data.length);
+  window.reset();
+
+  for (const count of [8, 2]) {
+    entriesMax = count;
+    assert.equal(window.nextBatchLength(entries, 0), count);
+  }
 });

@@ -5,6 +5,7 @@
 
 import { errors } from "../codec/errors/table.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
+import type { ByteLimit } from "../lib/byte-limit.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Term } from "../lib/ids.ts";
 import { isAbandoned } from "../state/apply/proposal.ts";
@@ -18,7 +19,7 @@ export interface ProposalQueueOptions {
   readonly machine: Pick<StateMachine, "proposals" | "admit">;
   readonly clock: Pick<Clock, "after">;
   /** The size of the proposal window. */
-  readonly proposalBytesMax?: number | undefined;
+  readonly proposalBytesMax?: ByteLimit | undefined;
   /** Passes a batch to the log. Returns false if the log cannot take it now. */
   readonly submit: (batch: Entry[]) => boolean;
   /** Whether this member may have been paused, so that its new requests have waited in their sockets. */

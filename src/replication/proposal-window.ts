@@ -8,6 +8,7 @@
  * wait, and restarts after a timeout.
  */
 import type { Entry } from "../codec/raftpb/entry.ts";
+import { type ByteLimit, currentBytes } from "../lib/byte-limit.ts";
 import { Proposal, type Proposals } from "../state/apply/proposal.ts";
 
 /** Maximum size of one batch, which a follower sends as one MsgProp. A larger entry is a batch by itself. */
@@ -28,15 +29,16 @@ export class ProposalWindow {
    */
   #batches: { readonly suffix: number; readonly bytes: number }[] = [];
   #bytes = 0;
-  readonly #bytesMax: number;
-  #initialBytes: number;
-  #limitBytes: number;
+  readonly #bytesMax: ByteLimit;
+  /** What the link to the leader may carry, at first and now. A leader has no such limit. */
+  #initialBytes = Number.POSITIVE_INFINITY;
+  #linkBytes = Number.POSITIVE_INFINITY;
   #timeouts = 0;
   /** Whether the last batch was denied. */
   #isLimiting = false;
 
-  constructor(proposals: Pick<Proposals, "has" | "timeouts">, bytesMax = windowBytesMax) {
-    this.#limitBytes = this.#initialBytes = this.#bytesMax = bytesMax;
+  constructor(proposals: Pick<Proposals, "has" | "timeouts">, bytesMax: ByteLimit = windowBytesMax) {
+    this.#bytesMax = bytesMax;
     this.#proposals = proposals;
   }
 
@@ -52,10 +54,10 @@ export class ProposalWindow {
   restartAfterTimeout(): boolean {
     if (this.#timeouts === this.#proposals.timeouts) return false;
     this.#timeouts = this.#proposals.timeouts;
-    this.#limitBytes = this.#initialBytes;
+    this.#linkBytes = this.#initialBytes;
     const wasLimiting = this.#isLimiting;
     this.#isLimiting = false;
-    return wasLimiting && this.#initialBytes < this.#bytesMax;
+    return wasLimiting && this.#initialBytes < currentBytes(this.#bytesMax);
   }
 
   /** Returns how many of `entries`, from index `start`, form the next batch; 0 while the window is full. */
@@ -86,10 +88,15 @@ export class ProposalWindow {
    * time out.
    */
   reset(isForwarding = false): void {
-    this.#limitBytes = this.#initialBytes = isForwarding ? forwardedBytesMin : this.#bytesMax;
+    this.#initialBytes = isForwarding ? forwardedBytesMin : Number.POSITIVE_INFINITY;
+    this.#linkBytes = this.#initialBytes;
     this.#batches = [];
     this.#bytes = 0;
     this.#isLimiting = false;
+  }
+
+  get #limitBytes(): number {
+    return Math.min(this.#linkBytes, currentBytes(this.#bytesMax));
   }
 
   get #isFull(): boolean {
@@ -103,7 +110,8 @@ export class ProposalWindow {
     const last = this.#batches.findLastIndex(isComplete);
     for (const { bytes } of this.#batches.splice(0, last + 1)) {
       this.#bytes -= bytes;
-      if (this.#isLimiting) this.#limitBytes = Math.min(this.#limitBytes + bytes, this.#bytesMax);
+      const mayGrow = this.#isLimiting && this.#linkBytes < currentBytes(this.#bytesMax);
+      if (mayGrow) this.#linkBytes += bytes;
     }
   }
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer, testSettings } from "../../test/framework/test-server.ts";
+import { currentBytes } from "../lib/byte-limit.ts";
 import type { SealedMemtable } from "../storage/backend/backend.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { noPeers } from "./peers.ts";
@@ -40,7 +41,7 @@ describe("a slow store", () => {
     backend.hold();
     const { overlayBytesMax } = testSettings.storeLimits;
     const puts: Promise<unknown>[] = [];
-    for (let i = 0; i * 900 < 3 * overlayBytesMax; i++) {
+    for (let i = 0; i * 900 < 3 * currentBytes(overlayBytesMax); i++) {
       puts.push(test.put(`key${i}`, "v".repeat(900)));
       // Applied together, the puts would count as one large entry.
       await test.pass(1);

@@ -1,5 +1,6 @@
 /** The server's settings and dependencies, and the values derived from the settings. */
 
+import { type ByteLimit, currentBytes } from "../lib/byte-limit.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Timing } from "../replication/log.ts";
 import type { StateMachineOptions, StateMachineSettings } from "../state/state-machine.ts";
@@ -17,7 +18,7 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   /** A read fails if it would have to keep more rows than this in memory. Default: no limit. */
-  readonly heldResponseBytesMax?: number;
+  readonly heldResponseBytesMax?: ByteLimit;
   /** 0 selects etcd's default; a negative value disables the quota. */
   readonly quotaBackendBytes: number;
 
@@ -77,3 +78,8 @@ const defaultQuotaBytes = 2 * 1024 ** 3;
 /** Returns the backend quota in bytes; negative if it is disabled. */
 export const quotaBytes = ({ quotaBackendBytes }: EtcdServerSettings): number =>
   quotaBackendBytes === 0 ? defaultQuotaBytes : quotaBackendBytes;
+
+/** Returns the current limit of a response that is built in memory, or Infinity if there is none. */
+export function heldResponseBytesMax(settings: Pick<EtcdServerSettings, "heldResponseBytesMax">): number {
+  return currentBytes(settings.heldResponseBytesMax ?? Number.POSITIVE_INFINITY);
+}

@@ -8,6 +8,7 @@ import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import type { EtcdError } from "../codec/errors/etcd-error.ts";
 import { errors } from "../codec/errors/table.ts";
 import type { ConfState, Entry } from "../codec/raftpb/entry.ts";
+import type { ByteLimit } from "../lib/byte-limit.ts";
 import type { Clock } from "../lib/clock.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { LeaseId, RaftIndex, Term } from "../lib/ids.ts";
@@ -42,11 +43,11 @@ import { WatchDriver } from "./watch-driver.ts";
 
 export interface StateMachineSettings extends PersistentStoreSettings {
   /** Size limit of the store's cache of hot values. */
-  readonly cacheBytes: number;
+  readonly cacheBytes: ByteLimit;
   /** Size limit of the store's row cache for large ranges. */
-  readonly rowCacheBytes: number;
+  readonly rowCacheBytes: ByteLimit;
   /** See `CacheLimits`. */
-  readonly prevKvBytesMax?: number;
+  readonly prevKvBytesMax?: ByteLimit;
   /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
 }

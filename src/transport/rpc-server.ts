@@ -138,7 +138,7 @@ export class RpcServer implements AdmittingServer {
     this.#authenticator = options.authenticator;
     this.sendBudget = this.admission.responses;
 
-    const connectionLimits = createConnectionLimits(options, this.admission.requests.maxBytes);
+    const connectionLimits = createConnectionLimits(options, this.admission);
     this.#grpc = new GrpcService({
       routes: options.routes,
       maxReceiveBytes: limits.maxReceiveBytes,
@@ -432,12 +432,17 @@ function createFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimi
   return { ...defaultFetchLimits, maxBodyBytes, maxMessageBytes, ...fetchLimits };
 }
 
-function createConnectionLimits(options: RpcServerOptions, requestBytes: number): ConnectionLimits {
+/** The limits that derive from the request budget follow it. */
+function createConnectionLimits(options: RpcServerOptions, { requests }: Admission): ConnectionLimits {
   const merged = { ...defaultConnectionLimits, ...options.connectionLimits };
   return {
     ...merged,
     maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
-    maxShortStreams: Math.min(merged.maxShortStreams, Math.floor(requestBytes / budgetBytesPerStream)),
-    streamWindowBytes: Math.min(merged.streamWindowBytes, streamWindowBytesMax(requestBytes)),
+    get maxShortStreams() {
+      return Math.min(merged.maxShortStreams, Math.floor(requests.maxBytes / budgetBytesPerStream));
+    },
+    get streamWindowBytes() {
+      return Math.min(merged.streamWindowBytes, streamWindowBytesMax(requests.maxBytes));
+    },
   };
 }

@@ -1,10 +1,12 @@
 /** All limits on peer traffic. The values are etcd's where etcd has an equivalent. */
+
+import type { ByteLimit } from "../../lib/byte-limit.ts";
 import { defaultHttp1Limits, type Http1Limits } from "../../transport/http1/limits.ts";
 
 export interface PeerLimits {
   /** Maximum messages and bytes queued per stream. Further messages are dropped and reported to Raft. */
   readonly streamMessages: number;
-  readonly streamBytes: number;
+  readonly streamBytes: ByteLimit;
   /**
    * Maximum messages (other than proposals and appends) queued in a peer's pipeline, and maximum concurrent
    * POSTs.

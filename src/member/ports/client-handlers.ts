@@ -107,6 +107,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     console: config.enableConsole,
     controlUrl: faults?.controlUrl,
   };
+  const memory = memoryBudgetOf(config);
   const served: ClientHandlers = {
     routes,
     checkOrigin: createGrpcOriginCheck(http),
@@ -118,7 +119,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     held: new HeldSockets({
       hold: holdOf(server),
       // A held connection has no identity, and few others exist while the member holds them.
-      bytesMax: memoryBudgetOf(config).anonymousBytes,
+      bytesMax: () => memory().anonymousBytes,
     }),
   };
   return { served, health };
@@ -169,11 +170,12 @@ function holdOf({ availability, caughtUp }: EtcdServer): Hold {
 }
 
 function registerMemoryMetrics(metrics: Metrics, config: Config): void {
+  const memory = memoryBudgetOf(config);
   metrics.observed(
     "gauge",
     "etclite_memory_limit_bytes",
     "The limit from which caches and buffers are sized: --memory-limit, the cgroup's limit or the host's memory.",
-    () => memoryBudgetOf(config).limitBytes,
+    () => memory().limitBytes,
   );
   metrics.observed(
     "gauge",

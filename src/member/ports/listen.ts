@@ -146,11 +146,14 @@ function admissionOf(config: Config): Admission {
   const files = openFilesMax();
   const memory = memoryBudgetOf(config);
   return new Admission({
-    memory: { limitBytes: memory.limitBytes, measure: memoryGauge() },
+    memory: { limitBytes: () => memory().limitBytes, measure: memoryGauge() },
     connectionsMax: connectionsMaxFor(files, peerConnectionsMaxFor(files)),
-    requestBytes: memory.requestBytes,
-    anonymousBytes: memory.anonymousBytes,
-    send: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
+    requestBytes: () => memory().requestBytes,
+    anonymousBytes: () => memory().anonymousBytes,
+    send: {
+      serverBytes: () => memory().responseBytes,
+      connectionBytes: () => memory().connectionResponseBytes,
+    },
   });
 }
 

@@ -84,6 +84,7 @@ export class PeerPort {
   /** Creates the transport once the member and cluster IDs are known. */
   connect(ids: { readonly localId: MemberId; readonly clusterId: ClusterId }): PeerTransport {
     const { config, metrics } = this.#options;
+    const memory = memoryBudgetOf(config);
     this.#transport = new PeerTransport({
       ...ids,
       ...dialSettingsOf(this.#options),
@@ -93,7 +94,7 @@ export class PeerPort {
       limits: {
         // A message must fit at least one entry of the maximum request size.
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
-        streamBytes: 4 * Math.max(memoryBudgetOf(config).proposalBytes, config.maxRequestBytes),
+        streamBytes: () => 4 * Math.max(memory().proposalBytes, config.maxRequestBytes),
         streamTimeoutMs: config.raftReadTimeoutMs,
         linkHeartbeatMs: config.raftReadTimeoutMs / 3,
         streamStallTimeoutMs: config.raftWriteTimeoutMs,
@@ -121,7 +122,7 @@ export class PeerPort {
       backupPosition,
     });
     const allowsHost = peerHostCheck(config, () => server.cluster.members());
-    const { requestBytes, anonymousBytes } = memoryBudgetOf(config);
+    const memory = memoryBudgetOf(config);
     this.#port = new PeerServer({
       routes,
       clock: systemClock,
@@ -129,8 +130,8 @@ export class PeerPort {
       allowsHost,
       // A peer posts up to four messages at once while it has no stream.
       admission: {
-        requestBytes: Math.max(requestBytes / 2, 5 * config.maxRequestBytes),
-        anonymousBytes: anonymousBytes / 2,
+        requestBytes: () => Math.max(memory().requestBytes / 2, 5 * config.maxRequestBytes),
+        anonymousBytes: () => memory().anonymousBytes / 2,
       },
       isFromMember: (exchange) => isFromMember(exchange, transport.local),
     });

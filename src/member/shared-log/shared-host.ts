@@ -147,7 +147,8 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
 
     // If the marker stays, the next start repeats a request that has no further effect.
     const onRecovered = () => void mark(marker).catch(() => {});
-    const historyBytesMax = 2 * memoryBudgetOf(config).raftLogBytes;
+    const memory = memoryBudgetOf(config);
+    const historyBytesMax = () => 2 * memory().raftLogBytes;
     const shared = { ...found, prepared, lostPosition, onRecovered, historyBytesMax, randomBelow: randomInt };
     return { data, createServer: (serverOptions) => createSharedServer({ ...serverOptions, ...shared }) };
   } catch (error) {

@@ -4,6 +4,7 @@ import { ConfChangeType, type ConfChangeV2, leavesJoint } from "../../codec/conf
 import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
+import { currentBytes } from "../../lib/byte-limit.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import { isFenced } from "../fence.ts";
@@ -37,7 +38,11 @@ export function appendProposals(raft: Raft, entries: readonly Entry[]): Proposal
   // A batch of any size is accepted if nothing is uncommitted; otherwise an entry above the limit could never
   // be written. Empty entries are always accepted.
   const { uncommittedBytes } = raft;
-  if (uncommittedBytes > 0 && bytes > 0 && uncommittedBytes + bytes > raft.config.maxUncommittedBytes) {
+  if (
+    uncommittedBytes > 0 &&
+    bytes > 0 &&
+    uncommittedBytes + bytes > currentBytes(raft.config.maxUncommittedBytes)
+  ) {
     return "too many uncommitted bytes";
   }
   let index = log.last as number;

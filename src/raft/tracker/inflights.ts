@@ -3,12 +3,13 @@
  * pipelining (dissertation 10.2.1) cannot overwhelm a slow follower.
  */
 import { assert } from "../../lib/assert.ts";
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 
 export interface InflightLimits {
   /** Maximum unacknowledged messages per follower. */
   readonly maxMessages: number;
   /** Soft limit: the message that crosses it is still sent. Infinity disables it. */
-  readonly maxBytes: number;
+  readonly maxBytes: ByteLimit;
 }
 
 /** The window with which a follower starts to catch up: two seconds at 256 kbit/s. */
@@ -47,7 +48,7 @@ export class Inflights {
 
   get full(): boolean {
     const { maxMessages, maxBytes } = this.#limits;
-    return this.#count >= maxMessages || this.#bytes >= Math.min(maxBytes, this.rampBytes);
+    return this.#count >= maxMessages || this.#bytes >= Math.min(currentBytes(maxBytes), this.rampBytes);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** The settings and dependencies of a `RaftReplicatedLog`. */
 
 import type { Message } from "../../codec/raftpb/message.ts";
+import type { ByteLimit } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -25,7 +26,7 @@ export interface RaftSettings extends Timing {
   /** WAL growth that triggers a snapshot record before `snapshotCount` is reached. */
   readonly logBytesMax: number;
   /** Maximum size of this member's proposed but unapplied entries; at least 1 MiB. Default: 32 MiB. */
-  readonly proposalBytesMax?: number | undefined;
+  readonly proposalBytesMax?: ByteLimit | undefined;
   /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
   readonly maxWals: number;
   /** `--backup-backlog-bytes`: the maximum size of the WAL that `ReplicatedLog.retain` keeps. Default: 0. */

@@ -6,6 +6,7 @@
 
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
@@ -30,7 +31,7 @@ export interface RaftLoopOptions {
   readonly tickMs: number;
   readonly electionTicks: number;
   /** The size of the proposal window, and the limit of the committed entries that wait to be applied. */
-  readonly proposalBytesMax?: number | undefined;
+  readonly proposalBytesMax?: ByteLimit | undefined;
   readonly machine: StateMachine;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
   readonly onSoftState: (state: SoftState) => void;
@@ -165,7 +166,7 @@ export class RaftLoop {
     const { node, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
     const mustWait = message.type === MessageType.prop && (this.#forwarded.length > 0 || isLogFull());
     // The followers' windows make them wait before this limit, unless they have more memory.
-    if (mustWait && this.#forwardedBytes < node.confState.voters.length * proposalBytesMax) {
+    if (mustWait && this.#forwardedBytes < node.confState.voters.length * currentBytes(proposalBytesMax)) {
       this.#forwarded.push(message);
       this.#forwardedBytes += bytesOf(message);
     } else this.#step(message);
@@ -294,7 +295,8 @@ export class RaftLoop {
    */
   #throttleAppends(): void {
     const { node, pauseAppends, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
-    const backlogBytesMax = this.#areAppendsPaused ? proposalBytesMax / 2 : proposalBytesMax;
+    const windowBytes = currentBytes(proposalBytesMax);
+    const backlogBytesMax = this.#areAppendsPaused ? windowBytes / 2 : windowBytes;
     const shouldPause = this.#isStoreFull || node.backlogBytes > backlogBytesMax || isLogFull();
     if (shouldPause === this.#areAppendsPaused) return;
     this.#areAppendsPaused = shouldPause;

@@ -7,6 +7,7 @@
 
 import type { Entry, LogPosition } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { Followers, HeartbeatKind } from "./followers.ts";
 import { type LogRead, type LogRecord, silenceFactor } from "./log-store.ts";
@@ -40,9 +41,9 @@ export interface LogNodeConfig extends OutageConfig {
   readonly lostTerm: Term;
   /** An idle member checks the store at this interval. */
   readonly idleTicks: number;
-  readonly historyBytesMax: number;
+  readonly historyBytesMax: ByteLimit;
   /** A leader drops forwarded proposals while this many bytes wait to be appended. */
-  readonly queueBytesMax: number;
+  readonly queueBytesMax: ByteLimit;
   /** Returns a random integer from 0 up to, but excluding, `limit`. */
   readonly randomBelow: (limit: number) => number;
 }
@@ -327,7 +328,7 @@ export class LogNode {
       else if (joiner === this.config.id && !this.#hasJoined) this.#ownTerms = [term];
       return;
     }
-    if (!this.acceptsProposalOf(term) || this.#queueBytes >= this.config.queueBytesMax) return;
+    if (!this.acceptsProposalOf(term) || this.#queueBytes >= currentBytes(this.config.queueBytesMax)) return;
     if (joiner !== noMember) {
       // A late copy from a process that has exited would take the ID back from its successor.
       if (index <= (this.#joinIndexes.get(joiner) ?? -1)) return;

@@ -1,5 +1,6 @@
 /** The latest records that a member has seen, from which it can repair a log that has lost them. */
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogRecord } from "./log-store.ts";
 
@@ -7,13 +8,13 @@ import type { LogRecord } from "./log-store.ts";
 const overheadBytes = 256;
 
 export class RecordHistory {
-  readonly #bytesMax: number;
+  readonly #bytesMax: ByteLimit;
   /** Consecutive records, each by the index that precedes it. */
   readonly #records = new Map<RaftIndex, { readonly record: LogRecord; readonly previousTerm: Term }>();
   #oldest = 0 as RaftIndex;
   #bytes = 0;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: ByteLimit) {
     this.#bytesMax = bytesMax;
   }
 
@@ -22,7 +23,7 @@ export class RecordHistory {
     if (this.#records.size === 0) this.#oldest = previous.index;
     this.#records.set(previous.index, { record, previousTerm: previous.term });
     this.#bytes += record.data.length + overheadBytes;
-    while (this.#bytes > this.#bytesMax) {
+    while (this.#bytes > currentBytes(this.#bytesMax)) {
       const { data, lastIndex } = this.#records.get(this.#oldest)!.record;
       this.#records.delete(this.#oldest);
       this.#bytes -= data.length + overheadBytes;

@@ -25,6 +25,7 @@ import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
+import type { ByteLimit } from "../../lib/byte-limit.ts";
 import { toError } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
@@ -70,7 +71,7 @@ interface SharedLogSettings extends Timing {
   /** The log grows by at least this much between two snapshots. */
   readonly logBytesMax: number;
   /** Maximum size of this member's proposed but unapplied entries. */
-  readonly proposalBytesMax?: number | undefined;
+  readonly proposalBytesMax?: ByteLimit | undefined;
 }
 
 export type SharedPeers = PeerSetOptions["peers"] & { send(messages: readonly Message[]): void };

@@ -3,7 +3,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { memoryBudget } from "../../config/memory-budget.ts";
+import { followMemoryBudget } from "../../config/memory-budget.ts";
 import { isNoSpaceError, writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
@@ -202,17 +202,17 @@ async function openLocked(
 }
 
 function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
-  const systemBytes = systemMemory().bytes;
-  const { readerCacheBytes, writerCacheBytes, overlayBytes } = memoryBudget(config, systemBytes);
+  const systemBytes = () => systemMemory().bytes;
+  const memory = followMemoryBudget(config, systemBytes);
   return openBackendPair(dir, (storeDir, isBulkLoad) =>
     openBackend({
       kind: "sqlite",
       dir: storeDir,
-      cacheBytes: readerCacheBytes,
-      writerCacheBytes,
-      backlogBytes: overlayBytes / 8,
+      cacheBytes: () => memory().readerCacheBytes,
+      writerCacheBytes: () => memory().writerCacheBytes,
+      backlogBytes: () => memory().overlayBytes / 8,
       clock: systemClock,
-      warmBytesMax: systemBytes / 2,
+      warmBytesMax: () => systemBytes() / 2,
       // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
       walBytesMax: reserveBytes / 2,
       quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,

@@ -5,6 +5,7 @@
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import { type ByteLimit, currentBytes, scaledLimit } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 
 const MiB = 1024 * 1024;
@@ -18,7 +19,7 @@ export interface LargeWriteLimits {
    * The size of the proposal window. Large writes use half of it, which leaves capacity for small ones.
    * Default: 32 MiB.
    */
-  readonly proposalBytesMax?: number | undefined;
+  readonly proposalBytesMax?: ByteLimit | undefined;
 }
 
 /** The call on whose behalf a request is proposed. */
@@ -38,7 +39,7 @@ export interface LargeWrite {
 
 export class LargeWrites {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #proposedBytesMax: number;
+  readonly #proposedBytesMax: ByteLimit;
   /**
    * In arrival order, with the time of arrival. They keep their reservations, so flow control blocks further
    * senders.
@@ -49,7 +50,7 @@ export class LargeWrites {
   #isAdmitting = false;
 
   constructor(clock: Pick<Clock, "monotonicMs">, limits: LargeWriteLimits = {}) {
-    this.#proposedBytesMax = (limits.proposalBytesMax ?? 32 * MiB) / 2;
+    this.#proposedBytesMax = scaledLimit(limits.proposalBytesMax ?? 32 * MiB, 1 / 2);
     this.#clock = clock;
   }
 
@@ -59,7 +60,7 @@ export class LargeWrites {
   }
 
   add(write: LargeWrite): void {
-    if (this.#waiting.size === 0 && this.#proposedBytes < this.#proposedBytesMax) {
+    if (this.#waiting.size === 0 && this.#proposedBytes < currentBytes(this.#proposedBytesMax)) {
       this.#propose(write);
       return;
     }
@@ -112,7 +113,7 @@ export class LargeWrites {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
     for (const write of this.#waiting.keys()) {
-      if (this.#proposedBytes >= this.#proposedBytesMax) break;
+      if (this.#proposedBytes >= currentBytes(this.#proposedBytesMax)) break;
       this.#remove(write);
       this.#propose(write);
     }

@@ -19,6 +19,7 @@ import type {
   TxnResponse,
 } from "../../codec/kv.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { currentBytes } from "../../lib/byte-limit.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type {
@@ -364,7 +365,7 @@ export class MvccStore {
   }
 
   applyDeleteRange(request: DeleteRangeRequest, index: RaftIndex, term: Term): Steps<DeleteRangeResponse> {
-    const limit = new PrevKvLimit(this.#layers.prevKvBytesMax);
+    const limit = new PrevKvLimit(currentBytes(this.#layers.prevKvBytesMax));
     return this.#write(index, term, () => writeDeleteRange(this.#layers, request, limit));
   }
 

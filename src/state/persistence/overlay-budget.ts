@@ -1,4 +1,5 @@
 /** The overlay's size limit, and the two things that wait for it: new proposals, and committed entries. */
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 
 /**
  * Committed entries wait above this multiple of the overlay's limit. The entries that are in flight when it
@@ -8,7 +9,7 @@ const applyLimitFactor = 2;
 
 /** Every `overlayBytes` is the current size of the store's overlay. */
 export class OverlayBudget {
-  readonly #bytesMax: number;
+  readonly #bytesMax: ByteLimit;
   #isFull = false;
   /**
    * Overlay bytes added by a single large entry, such as a deletion of all keys. They do not count against
@@ -20,7 +21,7 @@ export class OverlayBudget {
   /** Set while committed entries wait for the backend. */
   #applyWait: PromiseWithResolvers<void> | undefined;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: ByteLimit) {
     this.#bytesMax = bytesMax;
   }
 
@@ -31,14 +32,15 @@ export class OverlayBudget {
 
   /** How much the overlay may still grow. Negative above the limit. */
   capacityBytes(overlayBytes: number): number {
-    return this.#bytesMax + this.#largeBytes - overlayBytes;
+    return currentBytes(this.#bytesMax) + this.#largeBytes - overlayBytes;
   }
 
   /** Call after entries are applied. Returns true if they have filled the overlay. */
   grown(overlayBytes: number): boolean {
     const addedBytes = overlayBytes - this.#seenBytes;
     this.#seenBytes = overlayBytes;
-    if (addedBytes > this.#bytesMax / 4) this.#largeBytes = Math.max(this.#largeBytes, addedBytes);
+    if (addedBytes > currentBytes(this.#bytesMax) / 4)
+      this.#largeBytes = Math.max(this.#largeBytes, addedBytes);
 
     const hasFilled = !this.#isFull && this.capacityBytes(overlayBytes) < 0;
     this.#isFull ||= hasFilled;
@@ -55,7 +57,7 @@ export class OverlayBudget {
 
   /** Call after `shrunk`. Returns true if the overlay was full, and has capacity again. */
   relax(overlayBytes: number): boolean {
-    if (overlayBytes > this.#bytesMax / 2) return false;
+    if (overlayBytes > currentBytes(this.#bytesMax) / 2) return false;
 
     const wasFull = this.#isFull;
     this.#largeBytes = 0;
@@ -65,7 +67,7 @@ export class OverlayBudget {
 
   /** Whether the overlay is so far above its limit that committed entries must wait. */
   get blocksApply(): boolean {
-    return this.#seenBytes > applyLimitFactor * this.#bytesMax + this.#largeBytes;
+    return this.#seenBytes > applyLimitFactor * currentBytes(this.#bytesMax) + this.#largeBytes;
   }
 
   /** Resolves at the next `shrunk` or `endApplyWait`. */

@@ -3,6 +3,7 @@
  * docs/internals/admission.md states the rules.
  */
 
+import type { ByteLimit } from "../../lib/byte-limit.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
@@ -69,9 +70,9 @@ export interface AdmissionLimits {
   readonly memory?: MemoryLimit | undefined;
   readonly connectionsMax: number;
   /** Memory for the requests of connections with an identity. */
-  readonly requestBytes: number;
+  readonly requestBytes: ByteLimit;
   /** Memory for everything that connections without an identity hold, including their responses. */
-  readonly anonymousBytes: number;
+  readonly anonymousBytes: ByteLimit;
   readonly send: Partial<SendLimits>;
 }
 
@@ -105,7 +106,6 @@ export class Admission implements AccountHost {
   readonly surplus = new Set<Account>();
   anonymousKeptBytes = 0;
   pausedConnections = 0;
-  readonly #surplusMax: number;
   readonly #connectionsMax: number;
   readonly #servers: AdmittingServer[] = [];
   /** When a new connection last replaced a surplus one, other than in a flood. */
@@ -131,7 +131,6 @@ export class Admission implements AccountHost {
 
     const memory = new ClientMemory(limits.memory ?? { limitBytes: Number.POSITIVE_INFINITY }, clock);
     this.memory = memory;
-    this.#surplusMax = memory.reserveBytes / overheadBytes.connection / 2;
 
     const anonymous: Overdraft = {
       mayHold: () => false,
@@ -144,6 +143,10 @@ export class Admission implements AccountHost {
     this.requests = new RequestBudget(requestBytes, clock, limits.memory && identified);
     this.anonymous = new RequestBudget(anonymousBytes, clock, limits.memory && anonymous);
     this.responses = new ServerSendBudget(clock, send);
+  }
+
+  get #surplusMax(): number {
+    return this.memory.reserveBytes / overheadBytes.connection / 2;
   }
 
   join(server: AdmittingServer): void {

@@ -11,11 +11,11 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 /** A process with a limit of 128 MiB, whose state takes `factor` times its estimate. */
-function setUp(factor = 1) {
+function setUp(factor = 1, limitBytes = () => 128 * MiB) {
   const host = new FakeTimerHost();
   const other = { bytes: 16 * MiB };
   const measure = (): number => other.bytes + factor * admission.memory.keptBytes;
-  const limits = { memory: { limitBytes: 128 * MiB, measure }, requestBytes: MiB, anonymousBytes: MiB };
+  const limits = { memory: { limitBytes, measure }, requestBytes: MiB, anonymousBytes: MiB };
   const admission = new Admission(limits, new CoarseTimers(host));
   const advance = (ms: number) => {
     for (let passedMs = 0; passedMs < ms; passedMs += 10) host.advanceTo(host.nowMs + 10);
@@ -41,6 +41,21 @@ describe("long-lived state", () => {
       [94, 47, 41, 24],
     );
   });
+
+  for (const firstMiB of [64, 1024]) {
+    it(`has the capacity of a start with 128 MiB after a change from ${firstMiB} MiB`, () => {
+      let limitMiB = firstMiB;
+      const changed = setUp(1, () => limitMiB * MiB);
+      changed.account.keep(-fill(changed.account) * MiB);
+      limitMiB = 128;
+
+      // Memory is short, so no measurement replaces the old capacity.
+      const started = setUp();
+      for (const { other } of [changed, started]) other.bytes = 65 * MiB;
+      assert.equal(fill(changed.account), fill(started.account));
+      assert.equal(changed.admission.memory.reserveBytes, started.admission.memory.reserveBytes);
+    });
+  }
 
   it("has an eighth of the limit even if something else has filled the memory", () => {
     const { other, account } = setUp();

@@ -3,6 +3,8 @@
  * streams, watchers, lock waiters and logins. Estimates set a minimum, and bridge the time between two
  * measurements. docs/internals/admission.md states the rules.
  */
+
+import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 
 const KiB = 1024;
@@ -15,6 +17,7 @@ const loadBytes = 32 * KiB * KiB;
 
 /** The thresholds for a limit, in bytes. */
 const levelsOf = (limitBytes: number) => ({
+  limitBytes,
   /** Measured use up to which long-lived state is admitted. The rest is needed for short calls. */
   full: Math.max(
     (limitBytes * 3) / 4 - loadBytes,
@@ -45,7 +48,7 @@ const retryMs = 50;
 const requestsPerRetry = 128;
 
 export interface MemoryLimit {
-  readonly limitBytes: number;
+  readonly limitBytes: ByteLimit;
   /** Returns the process's anonymous memory. Without it, estimates decide. */
   readonly measure?: (() => number) | undefined;
 }
@@ -61,9 +64,8 @@ export interface MemoryRequest {
 export class ClientMemory {
   /** The estimated size of all long-lived state. */
   keptBytes = 0;
-  /** Additional state for connections that keep little. It also limits the waiting requests. */
-  readonly reserveBytes: number;
-  readonly #levels: ReturnType<typeof levelsOf>;
+  readonly #limit: ByteLimit;
+  #levels: ReturnType<typeof levelsOf>;
   readonly #measure: MemoryLimit["measure"];
   readonly #clock: Pick<Clock, "monotonicMs" | "after">;
   /**
@@ -80,25 +82,30 @@ export class ClientMemory {
   #isRetryScheduled = false;
 
   constructor(limit: MemoryLimit, clock: Pick<Clock, "monotonicMs" | "after">) {
-    this.#levels = levelsOf(limit.limitBytes);
+    this.#limit = limit.limitBytes;
+    this.#levels = levelsOf(currentBytes(this.#limit));
     this.#measure = limit.measure;
     this.#clock = clock;
-    this.reserveBytes = limit.limitBytes / 32;
+  }
+
+  /** Additional state for connections that keep little. It also limits the waiting requests. */
+  get reserveBytes(): number {
+    return currentBytes(this.#limit) / 32;
   }
 
   get isCritical(): boolean {
-    return this.#sample(0) > this.#levels.critical;
+    return this.#sample(0) > this.#currentLevels().critical;
   }
 
   /** Whether a measurement is below `level` and no request is waiting. `bytes` are about to be used. */
   isBelow(level: "short" | "high", bytes = 0): boolean {
     if (this.#measure === undefined || this.#requests.size > 0) return false;
-    return this.#sample(bytes) < this.#levels[level];
+    return this.#sample(bytes) < this.#currentLevels()[level];
   }
 
   /** Whether `bytes` more state may be kept, if the total may exceed the capacity by `extraBytes`. */
   fits(bytes: number, extraBytes: number): boolean {
-    const { guaranteed, promised, critical } = this.#levels;
+    const { guaranteed, promised, critical } = this.#currentLevels();
     const wantedBytes = this.keptBytes + bytes - extraBytes;
     if (wantedBytes <= guaranteed) return true;
 
@@ -106,6 +113,16 @@ export class ClientMemory {
     const usedBytes = this.#sample(bytes);
     const allowedBytes = Math.max(promised, this.#capacityBytes);
     return usedBytes <= critical && wantedBytes <= allowedBytes;
+  }
+
+  /** After a change of the limit, also discards the capacity that was measured against the old one. */
+  #currentLevels(): ReturnType<typeof levelsOf> {
+    const limitBytes = currentBytes(this.#limit);
+    if (limitBytes !== this.#levels.limitBytes) {
+      this.#levels = levelsOf(limitBytes);
+      this.#capacityBytes = 0;
+    }
+    return this.#levels;
   }
 
   /** Returns a recent measurement, or 0 if there is none. */
@@ -122,7 +139,7 @@ export class ClientMemory {
     this.#sampledMs = this.#clock.monotonicMs();
     this.#unsampledBytes = 0;
 
-    const freeBytes = this.#levels.full - this.#usedBytes;
+    const freeBytes = this.#currentLevels().full - this.#usedBytes;
     if (freeBytes > 0) this.#capacityBytes = this.keptBytes + freeBytes;
     return this.#usedBytes;
   }

@@ -44,9 +44,9 @@ export interface SendingConnection {
 
 /** The part of the `ServerSendBudget` that a connection uses. */
 interface SharedBudget {
+  readonly connectionBytes: number;
+  readonly serverBytes: number;
   readonly limits: {
-    readonly connectionBytes: number;
-    readonly serverBytes: number;
     readonly largeReadBytes: number;
   };
   readonly usedBytes: number;
@@ -117,7 +117,7 @@ export class ConnectionSendBudget {
 
   /** A response above this size is not kept in memory if it can be read again instead. */
   get keptBytesMax(): number {
-    return this.#server.limits.serverBytes;
+    return this.#server.serverBytes;
   }
 
   get isServerOverLimit(): boolean {
@@ -134,7 +134,7 @@ export class ConnectionSendBudget {
 
   /** Whether so little of both limits is in use that a stream may queue more than its high-water mark. */
   get isNearlyEmpty(): boolean {
-    const { connectionBytes, serverBytes } = this.#server.limits;
+    const { connectionBytes, serverBytes } = this.#server;
     return this.heldBytes < connectionBytes / 4 && this.#server.usedBytes < serverBytes / 8;
   }
 
@@ -143,7 +143,7 @@ export class ConnectionSendBudget {
    * mark.
    */
   get isBacklogged(): boolean {
-    return this.unreadBytes > this.#server.limits.connectionBytes / 2;
+    return this.unreadBytes > this.#server.connectionBytes / 2;
   }
 
   /** The oldest paused read, if the connection limit allows it to resume. */
@@ -165,7 +165,7 @@ export class ConnectionSendBudget {
   }
 
   #isWithinOwnLimit(producer: Producer, read: ReadReservation | undefined): boolean {
-    const { connectionBytes } = this.#server.limits;
+    const { connectionBytes } = this.#server;
     const limitBytes = connectionBytes * levels[producer];
     if (this.heldBytes <= limitBytes || this.#countedBytes <= limitBytes) return true;
 
@@ -175,7 +175,8 @@ export class ConnectionSendBudget {
 
   /** The bytes that count against the connection's share of the server limit, when `producer` asks. */
   #shareBytes(producer: Producer, read: ReadReservation | undefined): number {
-    const { largeReadBytes, serverBytes } = this.#server.limits;
+    const { serverBytes } = this.#server;
+    const { largeReadBytes } = this.#server.limits;
 
     // Otherwise each connection could complete one read of any size.
     const isLargeRead = read !== undefined && read.bytes > largeReadBytes;

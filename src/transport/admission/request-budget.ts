@@ -5,6 +5,8 @@
  * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a
  * *reservation* of its full size, so an admitted message can always complete.
  */
+
+import { type ByteLimit, Carryover, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 
 const KiB = 1024;
@@ -78,9 +80,9 @@ export interface Overdraft {
 
 /** The memory of one group of connections. */
 export class RequestBudget {
-  readonly maxBytes: number;
-  /** The part of `maxBytes` from which the limits of messages are derived. */
-  readonly messageBytes: number;
+  readonly #limit: ByteLimit;
+  /** Of `heldBytes`. */
+  readonly carryover: Carryover;
   readonly clock: BudgetClock;
   heldBytes = 0;
   /** The part of `heldBytes` that belongs to messages. */
@@ -107,11 +109,20 @@ export class RequestBudget {
   #isReliefScheduled = false;
   readonly #overdraft: Overdraft | undefined;
 
-  constructor(maxBytes: number, clock: BudgetClock, overdraft?: Overdraft) {
+  constructor(limit: ByteLimit, clock: BudgetClock, overdraft?: Overdraft) {
     this.#overdraft = overdraft;
-    this.maxBytes = maxBytes;
-    this.messageBytes = Math.min(maxBytes, messageBytesMax);
+    this.#limit = limit;
+    this.carryover = new Carryover(limit);
     this.clock = clock;
+  }
+
+  get maxBytes(): number {
+    return currentBytes(this.#limit);
+  }
+
+  /** The part of `maxBytes` from which the limits of messages are derived. */
+  get messageBytes(): number {
+    return Math.min(this.maxBytes, messageBytesMax);
   }
 
   get usedBytes(): number {
@@ -161,7 +172,9 @@ export class RequestBudget {
   get #countedBytes(): number {
     const tolerated = this.#overdraft?.tolerates();
     if (tolerated === "all") return 0;
-    return this.heldBytes - this.closedBytes - (tolerated === "small" ? this.smallBytes : 0);
+
+    const carriedBytes = this.carryover.update(this.heldBytes);
+    return this.heldBytes - carriedBytes - this.closedBytes - (tolerated === "small" ? this.smallBytes : 0);
   }
 
   /**
@@ -348,6 +361,7 @@ export class RequestAccount {
 
   #change(bytes: number): void {
     const { budget, heldBytes } = this;
+    budget.carryover.update(budget.heldBytes);
     this.heldBytes += bytes;
     budget.heldBytes += bytes;
 

@@ -16,6 +16,8 @@
  * include what reads have collected for responses that are not queued yet. A client is *slow* while it does
  * not read half of its pending bytes, and *stalled* while it does not read a sixteenth.
  */
+
+import { type ByteLimit, Carryover, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
 import { ClientProgress, checkIntervalMs } from "./client-progress.ts";
@@ -34,9 +36,9 @@ export const notReadingReason = "client is not reading responses and the server 
 
 export interface SendLimits {
   /** Maximum bytes buffered per connection, apart from its largest response. */
-  readonly connectionBytes: number;
+  readonly connectionBytes: ByteLimit;
   /** Maximum bytes buffered across all connections. */
-  readonly serverBytes: number;
+  readonly serverBytes: ByteLimit;
   /**
    * A read above this size counts against its connection's share, even if it is that connection's largest
    * response.
@@ -101,12 +103,25 @@ export class ServerSendBudget {
    * any size.
    */
   #uncounted: ConnectionSendBudget | undefined;
+  /** Of `pendingBytes`. It does not count either. */
+  readonly #carryover: Carryover;
   #isServeScheduled = false;
   #isCheckScheduled = false;
 
   constructor(clock: BudgetClock, limits: Partial<SendLimits> = {}) {
     this.#clock = clock;
     this.limits = { ...defaultLimits, ...limits };
+    this.#carryover = new Carryover(this.limits.serverBytes);
+  }
+
+  /** The current limit of all connections together. */
+  get serverBytes(): number {
+    return currentBytes(this.limits.serverBytes);
+  }
+
+  /** The current limit of each connection. */
+  get connectionBytes(): number {
+    return currentBytes(this.limits.connectionBytes);
   }
 
   open(connection: SendingConnection): ConnectionSendBudget {
@@ -121,15 +136,16 @@ export class ServerSendBudget {
   }
 
   get isOverLimit(): boolean {
-    return this.usedBytes - this.#uncountedBytes > this.limits.serverBytes;
+    return this.usedBytes - this.#uncountedBytes > this.serverBytes;
   }
 
   get #uncountedBytes(): number {
-    return this.#uncounted?.pendingBytes ?? 0;
+    const carriedBytes = this.#carryover.update(this.pendingBytes);
+    return Math.max(carriedBytes, this.#uncounted?.pendingBytes ?? 0);
   }
 
   get #shareBytes(): number {
-    return this.limits.serverBytes / Math.max(1, this.#holders.size);
+    return this.serverBytes / Math.max(1, this.#holders.size);
   }
 
   // ---- who may add bytes ----
@@ -137,13 +153,13 @@ export class ServerSendBudget {
   /** Rule 1, for a connection of which `bytes` count. */
   isWithinShare(budget: ConnectionSendBudget, bytes: number): boolean {
     // The uncounted connection does count against itself.
-    const isOver = budget === this.#uncounted ? this.usedBytes > this.limits.serverBytes : this.isOverLimit;
+    const isOver = budget === this.#uncounted ? this.usedBytes > this.serverBytes : this.isOverLimit;
     return !isOver || bytes <= this.#shareBytes;
   }
 
   /** Rule 2. */
   isAboveCeiling(producer: Producer): boolean {
-    const { serverBytes } = this.limits;
+    const { serverBytes } = this;
     if (this.usedBytes <= serverBytes || producer === "call" || producer === "message") return false;
 
     // Paused reads block only other reads. They free nothing until the responses that are being sent have
@@ -180,7 +196,7 @@ export class ServerSendBudget {
 
   /** Schedules the connections that may have capacity because `budget` has released bytes. */
   #wakeAfterRelease(budget: ConnectionSendBudget, releasedBytes: number): void {
-    const { serverBytes } = this.limits;
+    const { serverBytes } = this;
     const afterBytes = this.usedBytes - this.#uncountedBytes;
     const beforeBytes = afterBytes + releasedBytes;
     const crossed = (limitBytes: number) => beforeBytes > limitBytes && afterBytes <= limitBytes;
@@ -265,7 +281,8 @@ export class ServerSendBudget {
     if (isRunning) return false;
 
     // The other reads do not wait for a slow client.
-    const { serverBytes, turnTimeoutMs } = this.limits;
+    const { serverBytes } = this;
+    const { turnTimeoutMs } = this.limits;
     const slowMs = this.#progress.get(budget)?.slowMs ?? 0;
     if (budget === this.#uncounted || slowMs >= turnTimeoutMs) return true;
 
@@ -305,7 +322,8 @@ export class ServerSendBudget {
    * Rule 4. Takes memory back from the slow clients above their share, by the mildest means that suffices.
    */
   #reclaim(): void {
-    const { serverBytes, stallTimeoutMs } = this.limits;
+    const { serverBytes } = this;
+    const { stallTimeoutMs } = this.limits;
     const isHuge = ({ pendingBytes }: ConnectionSendBudget) => pendingBytes > serverBytes / 2;
     const slow = [...this.#progress].filter(
       ([budget, { slowMs }]) => slowMs >= slowMsMin && budget.pendingBytes > this.#shareBytes,

@@ -141,7 +141,7 @@ export class Http2Connection implements AccountOwner {
     socket.on("close", () => this.#onSocketClosed());
     this.frames.settings([
       [settingMaxConcurrentStreams, this.receiving.streamsMax],
-      [settingInitialWindowSize, limits.streamWindowBytes],
+      [settingInitialWindowSize, this.receiving.streamBytes],
       [settingMaxHeaderListSize, limits.maxHeaderListBytes],
     ]);
     this.receiving.start();

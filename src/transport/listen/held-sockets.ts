@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import { type ByteLimit, Carryover, currentBytes } from "../../lib/byte-limit.ts";
 import { HeldInput } from "./held-input.ts";
 
 /** Makes new connections wait without a response, so that clients with other endpoints use those. */
@@ -12,7 +13,7 @@ export interface Hold {
 export interface HeldSocketsOptions {
   readonly hold: Hold;
   /** The memory for the input of all held connections. */
-  readonly bytesMax: number;
+  readonly bytesMax: ByteLimit;
 }
 
 interface HeldConnection {
@@ -32,9 +33,11 @@ export class HeldSockets {
   readonly #options: HeldSocketsOptions;
   readonly #connections = new Map<Socket, HeldConnection>();
   #heldBytes = 0;
+  readonly #carryover: Carryover;
 
   constructor(options: HeldSocketsOptions) {
     this.#options = options;
+    this.#carryover = new Carryover(options.bytesMax);
     options.hold.watch(() => {
       for (const [socket, connection] of this.#connections) this.#review(socket, connection);
     });
@@ -56,7 +59,9 @@ export class HeldSockets {
   }
 
   #onData(socket: Socket, connection: HeldConnection, chunk: Buffer): void {
-    const { bytesMax } = this.#options;
+    const carriedBytes = this.#carryover.update(this.#heldBytes);
+    const bytesMax = currentBytes(this.#options.bytesMax) + carriedBytes;
+
     const { input } = connection;
     this.#heldBytes -= input.memoryBytes;
     input.append(chunk);

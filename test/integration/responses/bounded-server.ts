@@ -18,13 +18,13 @@ import { startTestServer, testSettings } from "../../framework/test-server.ts";
 const KiB = 1024;
 
 /** Limits small enough for a test to reach. */
-export const limits: SendLimits = {
+export const limits = {
   connectionBytes: 256 * KiB,
   serverBytes: 3 * KiB * KiB,
   largeReadBytes: 64 * KiB,
   turnTimeoutMs: 1000,
   stallTimeoutMs: 1000,
-};
+} satisfies SendLimits;
 
 const settingInitialWindow = 4;
 export const wideWindow = 2 ** 30;

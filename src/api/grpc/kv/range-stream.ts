@@ -10,6 +10,7 @@
 import type { RangeRequest } from "../../../codec/kv.ts";
 import { decodeRangeRequest, encodeRangeStreamEnd, encodeRangeStreamRows } from "../../../codec/range.ts";
 import type { Revision } from "../../../lib/ids.ts";
+import { heldResponseBytesMax } from "../../../server/server-options.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange } from "../../../state/auth/permission.ts";
 import { checkRangeStream } from "../../../state/mvcc/check/check-request.ts";
@@ -60,7 +61,7 @@ function streamRows(server: ServerView, call: GrpcCall, request: RangeRequest, r
   // Only a sort buffers rows. Those that a stream holds while its client does not read must not block other
   // reads.
   const meter = isKeyOrdered(request) ? undefined : (bytes: number) => reservation.add(bytes);
-  const heldBytesMax = server.settings.heldResponseBytesMax;
+  const heldBytesMax = heldResponseBytesMax(server.settings);
   const batches = server.store.rangeBatches(
     request,
     { rows: batchRows, bytes: batchBytes, meter, heldBytesMax },

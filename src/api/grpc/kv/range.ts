@@ -12,6 +12,7 @@ import {
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { RangeSize } from "../../../server/metrics/read-times.ts";
+import { heldResponseBytesMax } from "../../../server/server-options.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../../state/auth/permission.ts";
 import { checkRange } from "../../../state/mvcc/check/check-request.ts";
@@ -233,7 +234,7 @@ function* encodeRows(
   const sizes = reservation.budget?.isServerOverLimit === true ? smallBatches : defaultBatches;
   const meter = (bytes: number) => reservation.add(bytes);
   const { pins } = server.store;
-  const { heldResponseBytesMax: heldBytesMax = Number.POSITIVE_INFINITY } = server.settings;
+  const heldBytesMax = heldResponseBytesMax(server.settings);
   const kept = yield* rowsWithin(
     server,
     request,

@@ -10,6 +10,7 @@ import {
   isSmallTxnResponse,
 } from "../../../codec/txn-response.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import { heldResponseBytesMax } from "../../../server/server-options.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
@@ -71,8 +72,8 @@ function executeTxn(server: ServerView, call: GrpcCall, request: TxnRequest, mes
   }
   const propose = (reservation?: ReadReservation) =>
     proposeTxn(server, call, { request, bytes: message, reservation });
-  const { maxRequestBytes, heldResponseBytesMax } = server.settings;
-  if (mayExceedResponseLimit(request, maxRequestBytes, heldResponseBytesMax)) {
+  const { maxRequestBytes } = server.settings;
+  if (mayExceedResponseLimit(request, maxRequestBytes, heldResponseBytesMax(server.settings))) {
     checkResponseSize(server, call, { request, bytes: message }, propose);
   } else propose();
 }
@@ -183,7 +184,7 @@ function* readAllowed(
 }
 
 function readOptions({ settings }: ServerView, reservation: ReadReservation): TxnReadOptions {
-  return { meter: (bytes) => reservation.add(bytes), heldBytesMax: settings.heldResponseBytesMax };
+  return { meter: (bytes) => reservation.add(bytes), heldBytesMax: heldResponseBytesMax(settings) };
 }
 
 /** The highest revision that a range of either branch names, or 0. */

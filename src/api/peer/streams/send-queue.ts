@@ -3,10 +3,11 @@
  * is small, and a late one causes an election. Raft tolerates reordering.
  */
 import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 
 export interface SendQueueLimits {
   readonly streamMessages: number;
-  readonly streamBytes: number;
+  readonly streamBytes: ByteLimit;
 }
 
 /** Approximate overhead per message and per entry, excluding entry data. */
@@ -34,7 +35,7 @@ export class PeerSendQueue {
     const bytes = weightOf(message);
     const { streamMessages, streamBytes } = this.#limits;
     const tooMany = this.length >= streamMessages;
-    if (tooMany || (this.length > 0 && this.#bytes + bytes > streamBytes)) return false;
+    if (tooMany || (this.length > 0 && this.#bytes + bytes > currentBytes(streamBytes))) return false;
     this.#bytes += bytes;
     (isBulk(message) ? this.#bulk : this.#urgent).push(message);
     return true;

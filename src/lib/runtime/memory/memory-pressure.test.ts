@@ -22,7 +22,11 @@ async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.P
       clock.pause(100);
     },
   };
-  const running = collectUnderPressure({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }, memory, clock);
+  const running = collectUnderPressure(
+    () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
+    memory,
+    clock,
+  );
   while (clock.monotonicMs() < 5_000) {
     usedMiB += garbageMiB;
     result.peakMiB = Math.max(result.peakMiB, usedMiB);
@@ -37,6 +41,31 @@ describe("collectUnderPressure", () => {
   it("does nothing below the threshold, and does not block just above it", async () => {
     assert.deepEqual(await simulate(79, 0), { concurrent: 0, blocking: 0, peakMiB: 79 });
     assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
+  });
+
+  it("follows the limit in both directions, also while load keeps its timer from firing", () => {
+    const clock = new FakeClock();
+    const seen = { reads: 0, collections: 0 };
+    let limitMiB = 64;
+    const readLimits = () => {
+      seen.reads++;
+      return { limitBytes: limitMiB * MiB, collectAboveBytes: (limitMiB * MiB) / 2 };
+    };
+    const collect = () => void seen.collections++;
+    const memory = { anonymousBytes: () => 120 * MiB, collectSoon: collect, collectNow: collect };
+    const running = collectUnderPressure(readLimits, memory, clock);
+
+    const results = [1024, 128].map((nextMiB) => {
+      limitMiB = nextMiB;
+      clock.pause(1_000);
+      for (let polls = 0; polls < 3; polls++) noteGarbage(2 * MiB);
+      return { ...seen };
+    });
+    running.stop();
+    assert.deepEqual(results, [
+      { reads: 2, collections: 0 },
+      { reads: 3, collections: 1 },
+    ]);
   });
 
   it("does not repeat a collection while memory stays constant", async () => {
@@ -60,7 +89,7 @@ describe("collectUnderPressure", () => {
       },
     };
     const running = collectUnderPressure(
-      { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB },
+      () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
       memory,
       clock,
     );

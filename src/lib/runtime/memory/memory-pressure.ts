@@ -12,6 +12,8 @@ import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
 const allocatedBytesPerMs = 512 * 1024;
 const pollIntervalMsMin = 10;
 const pollIntervalMsMax = 10_000;
+/** Reading the limits takes several files, which is too slow for every poll. */
+const limitsIntervalMsMin = 1_000;
 /**
  * Memory must grow by this fraction of the limit between collections, so that live data alone causes none.
  */
@@ -91,14 +93,18 @@ export function memoryGauge(): (() => number) | undefined {
 
 /**
  * Collects garbage whenever anonymous memory approaches the limit, until `stop` is called.
+ * @param readLimits Called at the start, and by a poll at most once per second. Polls also run within
+ *   `noteGarbage` and the gauge.
  * @param onTimer Shares this function's wake-ups, which are at most 10 s apart.
  */
 export function collectUnderPressure(
-  { limitBytes, collectAboveBytes }: PressureLimits,
+  readLimits: () => PressureLimits,
   memory: Omit<ProcessMemory, "heapBytes" | "cpuMs">,
   clock: Pick<Clock, "after" | "monotonicMs">,
   onTimer?: () => void,
 ): { stop(): void } {
+  let { limitBytes, collectAboveBytes } = readLimits();
+  let limitsReadMs = clock.monotonicMs();
   const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
   let blockAboveBytes = thresholdOver(collectAboveBytes);
   let blockFromMs = Number.NEGATIVE_INFINITY;
@@ -110,7 +116,19 @@ export function collectUnderPressure(
     poll();
     onTimer?.();
   }
+  function followLimits(): void {
+    if (clock.monotonicMs() - limitsReadMs < limitsIntervalMsMin) return;
+    limitsReadMs = clock.monotonicMs();
+
+    const limits = readLimits();
+    if (limits.limitBytes === limitBytes) return;
+
+    ({ limitBytes, collectAboveBytes } = limits);
+    blockAboveBytes = thresholdOver(collectAboveBytes);
+  }
   function poll(): void {
+    // Not in `wake`: under load, each poll postpones the timer before it fires.
+    followLimits();
     timer.cancel();
     const usedBytes = memory.anonymousBytes();
     const startMs = clock.monotonicMs();

@@ -25,7 +25,12 @@ function start(liveMiB = 4) {
     state.buffersMiB = 0;
   });
   const limits = { limitBytes: 64 * 1024 * MiB, collectAboveBytes: 40 * 1024 * MiB };
-  collectUnderPressure(limits, memory, clock, () => reclaimer.poll());
+  collectUnderPressure(
+    () => limits,
+    memory,
+    clock,
+    () => reclaimer.poll(),
+  );
 
   async function run(seconds: number, { cpuMs = 1, garbageMiB = 0 } = {}) {
     for (let second = 0; second < seconds; second++) {

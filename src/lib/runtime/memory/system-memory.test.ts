@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { cgroupLimitBytes } from "./system-memory.ts";
+import { cgroupLimitBytes, createMemoryDetector } from "./system-memory.ts";
 
 const v2 = (root: string, at = "/sys/fs/cgroup") =>
   `30 24 0:26 ${root} ${at} rw shared:4 - cgroup2 cgroup2 rw\n`;
@@ -28,6 +28,30 @@ describe("the cgroup's memory limit", () => {
       limitOf("0::/a/b/c\n", v2("/"), { ...files, "/sys/fs/cgroup/a/b/memory.high": "2000\n" }),
       2000,
     );
+  });
+
+  it("is followed in both directions, and kept while any of its files cannot be read", () => {
+    const limitFile = "/sys/fs/cgroup/a/memory.max";
+    const files = new Map([
+      ["/proc/self/cgroup", "0::/a\n"],
+      ["/proc/self/mountinfo", v2("/")],
+      ["/sys/fs/cgroup/memory.max", "9000\n"],
+    ]);
+    let unreadable = "";
+    const detect = createMemoryDetector((path) => (path === unreadable ? "" : (files.get(path) ?? "")));
+    for (const bytes of [2000, 5000, 1000]) {
+      files.set(limitFile, `${bytes}\n`);
+      assert.deepEqual(detect(), { bytes, source: "cgroup" });
+    }
+
+    for (const path of files.keys()) {
+      unreadable = path;
+      assert.equal(detect().bytes, 1000, path);
+    }
+
+    unreadable = "";
+    files.set(limitFile, "max\n");
+    assert.equal(detect().bytes, 9000);
   });
 
   it("is found in a cgroup namespace, at any mount point", () => {

@@ -8,26 +8,49 @@ export interface SystemMemory {
   readonly source: "cgroup" | "host" | "reservation limit";
 }
 
+let detect: (() => SystemMemory) | undefined;
 let detected: SystemMemory | undefined;
 
 /**
- * Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit. The first
- * result is cached.
+ * Returns the lowest of the host's memory, the cgroup's limit and half of a reservation limit, as of the
+ * first call or the last `refreshSystemMemory`.
  */
 export function systemMemory(): SystemMemory {
-  detected ??= detect();
+  return detected ?? refreshSystemMemory();
+}
+
+/** Reads the cgroup's limit again, and returns the new `systemMemory`. Never throws. */
+export function refreshSystemMemory(): SystemMemory {
+  detect ??= createMemoryDetector(readOrEmpty);
+  detected = detect();
   return detected;
 }
 
-function detect(): SystemMemory {
+/**
+ * Returns a function that reads the cgroup's limit at each call. `read` returns a file's text, or "" if it
+ * fails. The file's last text then applies, so that a flood which takes all descriptors does not lift
+ * the limit.
+ */
+export function createMemoryDetector(read: (path: string) => string): () => SystemMemory {
+  const hostBytes = totalmem();
   // Thread stacks and free parts of the heaps count against a reservation limit, but not as used memory.
-  const usableBytes = (reservationLimit()?.limitBytes ?? Number.POSITIVE_INFINITY) / 2;
-  const candidates: SystemMemory[] = [
-    { bytes: totalmem(), source: "host" },
-    { bytes: cgroupLimitBytes(readOrEmpty), source: "cgroup" },
-    { bytes: usableBytes, source: "reservation limit" },
-  ];
-  return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
+  const usableBytes = (reservationLimit(read)?.limitBytes ?? Number.POSITIVE_INFINITY) / 2;
+
+  const lastTexts = new Map<string, string>();
+  const readOrLast = (path: string): string => {
+    const text = read(path);
+    if (text !== "") lastTexts.set(path, text);
+    return lastTexts.get(path) ?? "";
+  };
+
+  return () => {
+    const candidates: SystemMemory[] = [
+      { bytes: hostBytes, source: "host" },
+      { bytes: cgroupLimitBytes(readOrLast), source: "cgroup" },
+      { bytes: usableBytes, source: "reservation limit" },
+    ];
+    return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
+  };
 }
 
 /**

@@ -6,6 +6,8 @@
  * The cache never holds a key that is in the overlay: the store removes the key when it is written. Flushing
  * a memtable to the backend therefore cannot make an entry stale.
  */
+
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 import type { BinaryKey, Version } from "../../../storage/backend/backend.ts";
 
 export const hotCacheBytesDefault = 4 * 1024 * 1024;
@@ -27,7 +29,7 @@ interface Entry {
 }
 
 export class HotCache {
-  readonly #limitBytes: number;
+  readonly #limitBytes: ByteLimit;
   readonly #entries = new Map<BinaryKey, Entry>();
   #bytes = 0;
   /** A linear congruential sequence. A counter would never admit some keys of a periodic workload. */
@@ -38,7 +40,7 @@ export class HotCache {
    */
   #lastMiss: { readonly key: BinaryKey; readonly version: Version | undefined } | undefined;
 
-  constructor(limitBytes: number = hotCacheBytesDefault) {
+  constructor(limitBytes: ByteLimit = hotCacheBytesDefault) {
     this.#limitBytes = limitBytes;
   }
 
@@ -56,7 +58,7 @@ export class HotCache {
 
   /** Whether the next miss will be cached if it is offered. */
   get admitsNext(): boolean {
-    return this.#bytes < 0.75 * this.#limitBytes || (this.#draw >>> 16) % admitEvery === 0;
+    return this.#bytes < 0.75 * currentBytes(this.#limitBytes) || (this.#draw >>> 16) % admitEvery === 0;
   }
 
   /** Counts a miss, so that `admitsNext` refers to the following one. */
@@ -74,11 +76,11 @@ export class HotCache {
   set(key: BinaryKey, version: Version | undefined): void {
     const bytes = entryOverheadBytes + key.length + (version?.value.length ?? 0);
     // One large value must not evict all other entries.
-    if (bytes > this.#limitBytes / 4) return;
+    if (bytes > currentBytes(this.#limitBytes) / 4) return;
     this.delete(key);
     this.#entries.set(key, { version, bytes, used: false });
     this.#bytes += bytes;
-    if (this.#bytes > this.#limitBytes) this.#evict();
+    if (this.#bytes > currentBytes(this.#limitBytes)) this.#evict();
   }
 
   clear(): void {
@@ -105,7 +107,7 @@ export class HotCache {
    */
   #evict(): void {
     for (const [key, entry] of this.#entries) {
-      if (this.#bytes <= 0.875 * this.#limitBytes) return;
+      if (this.#bytes <= 0.875 * currentBytes(this.#limitBytes)) return;
       this.#entries.delete(key);
       if (entry.used) {
         entry.used = false;

@@ -7,6 +7,7 @@
  */
 
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import { type ByteLimit, scaledLimit } from "../../../lib/byte-limit.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
 import type {
   Backend,
@@ -46,9 +47,9 @@ export type ReadableBackend = Pick<
 /** Size limits of the store's caches. */
 export interface CacheLimits {
   /** Size of the cache of hot backend values. Default: 4 MiB. */
-  readonly cacheBytes?: number;
+  readonly cacheBytes?: ByteLimit;
   /** Size of the row cache for large ranges. Default: 0 (disabled). */
-  readonly rowCacheBytes?: number;
+  readonly rowCacheBytes?: ByteLimit;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countSegmentsMax?: number;
   /**
@@ -60,7 +61,7 @@ export interface CacheLimits {
    * Size of the previous values of one request from which its deletions return `omittedPrevKvs`. Default: no
    * limit.
    */
-  readonly prevKvBytesMax?: number;
+  readonly prevKvBytesMax?: ByteLimit;
 }
 
 export class Layers {
@@ -72,7 +73,7 @@ export class Layers {
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
   readonly tombstoneBytesMax: number;
-  readonly prevKvBytesMax: number;
+  readonly prevKvBytesMax: ByteLimit;
   /** Replaced whenever `baseRevision` changes. */
   hidden = new HiddenSpans();
   active: Memtable;
@@ -112,7 +113,7 @@ export class Layers {
     const { position } = backend;
     this.backend = backend;
     this.cache = new HotCache(limits.cacheBytes);
-    this.replaced = new ReplacedVersions((limits.cacheBytes ?? hotCacheBytesDefault) / 2);
+    this.replaced = new ReplacedVersions(scaledLimit(limits.cacheBytes ?? hotCacheBytesDefault, 1 / 2));
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
     this.tombstoneBytesMax = limits.tombstoneBytesMax ?? 1024 * 1024;
@@ -365,6 +366,7 @@ export class Layers {
 
   /** Makes later point reads consult the backend again. */
   dropCaches(): void {
+    this.rows.trim();
     this.cache.clear();
     this.replaced.clear();
     this.#lastKey = undefined;

@@ -4,6 +4,7 @@
  * previous value.
  */
 
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { BinaryKey, Version } from "../../../storage/backend/backend.ts";
 
@@ -13,12 +14,12 @@ const entryOverheadBytes = 200;
 const bytesOf = ({ key, value }: Version): number => entryOverheadBytes + key.length + value.length;
 
 export class ReplacedVersions {
-  readonly #limitBytes: number;
+  readonly #limitBytes: ByteLimit;
   readonly #entries = new Map<BinaryKey, { readonly version: Version; readonly revision: Revision }>();
   #bytes = 0;
   #isWanted = false;
 
-  constructor(limitBytes: number) {
+  constructor(limitBytes: ByteLimit) {
     this.#limitBytes = limitBytes;
   }
 
@@ -32,7 +33,7 @@ export class ReplacedVersions {
     this.#remove(version.key);
     this.#entries.set(version.key, { version, revision });
     this.#bytes += bytesOf(version);
-    if (this.#bytes > this.#limitBytes) this.clear();
+    if (this.#bytes > currentBytes(this.#limitBytes)) this.clear();
   }
 
   /**

@@ -8,6 +8,7 @@
  * changes are undone.
  */
 
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { SortedMap } from "../../../lib/sorted-map.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
@@ -68,7 +69,7 @@ interface CacheMiss {
 }
 
 export class RowCache {
-  readonly #limitBytes: number;
+  readonly #limitBytes: ByteLimit;
   /** Indexed by the first key of each span. Spans do not overlap. */
   readonly #entries = new SortedMap<Entry>();
   /** The second-chance eviction queue, oldest first. */
@@ -82,7 +83,7 @@ export class RowCache {
   #recentRevisions: Revision[] = [];
   #recentAfter = 0 as Revision;
 
-  constructor(limitBytes: number) {
+  constructor(limitBytes: ByteLimit) {
     this.#limitBytes = limitBytes;
   }
 
@@ -95,9 +96,17 @@ export class RowCache {
    * `add`. Changes up to revision `latest` may not have been recorded.
    */
   startTracking(latest: Revision): void {
-    if (!this.#isIdle || this.#limitBytes === 0) return;
+    if (!this.#isIdle || currentBytes(this.#limitBytes) === 0) return;
     this.#isIdle = false;
     this.#recentAfter = latest;
+  }
+
+  /** Evicts the oldest blocks until the rest is within the limit, which may have been lowered. */
+  trim(): void {
+    for (const entry of this.#queue) {
+      if (this.#bytes <= currentBytes(this.#limitBytes)) return;
+      this.#remove(entry);
+    }
   }
 
   /** Records a put or delete, which may still be uncommitted. */
@@ -118,7 +127,7 @@ export class RowCache {
     changes.set(key, { key, modRevision, sub, createRevision, version: version.version, lease, value });
     entry.changed = modRevision;
     this.#resize(entry, entry.bytes + value.length - freedBytes);
-    if (changes.size > changesMax || this.#bytes > this.#limitBytes) this.#remove(entry);
+    if (changes.size > changesMax || this.#bytes > currentBytes(this.#limitBytes)) this.#remove(entry);
   }
 
   /** Looks up the rows from `key` onward at the revision of `view`. */
@@ -143,7 +152,7 @@ export class RowCache {
   add({ from, to }: KeySpan, block: RowBlock, revision: Revision): void {
     if (from === to) return;
     const bytes = bytesOf(block);
-    const isTooLarge = bytes > this.#limitBytes / 8;
+    const isTooLarge = bytes > currentBytes(this.#limitBytes) / 8;
     if (this.#isIdle || isTooLarge || this.#overlaps({ from, to })) return;
 
     const isCurrent = this.#keysChanged({ from, to }, revision)?.length === 0;
@@ -227,7 +236,7 @@ export class RowCache {
   }
 
   #makeSpace(bytes: number): boolean {
-    const fits = () => this.#bytes + bytes <= this.#limitBytes && this.#queue.size < blocksMax;
+    const fits = () => this.#bytes + bytes <= currentBytes(this.#limitBytes) && this.#queue.size < blocksMax;
     if (fits()) return true;
 
     const mayReplace = this.#insertsWhileFull % replaceEvery === 0;

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
 import { RangeResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import type { RangeRequest } from "../../../codec/kv.ts";
+import type { ByteLimit } from "../../../lib/byte-limit.ts";
 import { finish } from "../../../lib/steps.ts";
 import { MvccStore } from "../store.ts";
 import { PlainBackend } from "../testing/plain-backend.ts";
@@ -11,7 +12,7 @@ import { deleteRequest, indexes, putRequest, rangeRequest, term, text } from "..
 const name = (i: number) => `k${String(i).padStart(6, "0")}`;
 
 /** A store whose backend has `count` keys with values of 100 bytes. */
-function filled(count: number, rowCacheBytes: number) {
+function filled(count: number, rowCacheBytes: ByteLimit) {
   const backend = new PlainBackend();
   const store = new MvccStore({ backend, leases: { has: () => false }, rowCacheBytes });
   const next = indexes();
@@ -50,6 +51,19 @@ describe("a range of many keys", () => {
     for (const _ of steps) peakBytes = Math.max(peakBytes, meteredBytes);
     assert.ok(peakBytes >= 1000, `${peakBytes} bytes`);
     assert.equal(meteredBytes, 0);
+  });
+
+  it("is cached once the limit is raised, and evicted once it is lowered", () => {
+    let limitBytes = 1_000;
+    const { store, read } = filled(600, () => limitBytes);
+    limitBytes = 10_000_000;
+    read("k", "l");
+    store.dropCaches();
+    assert.equal(read("k", "l").scans, 0);
+
+    limitBytes = 1_000;
+    store.dropCaches();
+    assert.ok(read("k", "l").scans > 0);
   });
 
   it("is read from the backend only once, despite later writes", () => {

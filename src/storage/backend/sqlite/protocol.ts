@@ -6,7 +6,7 @@ import type { State } from "./format/state.ts";
 import type { RowId } from "./format/verify-row.ts";
 import type { PrefetchResult } from "./read/read-ahead.ts";
 import type { CompactRequest } from "./write/compactor.ts";
-import type { WriterOptions } from "./write/writer.ts";
+import type { WriterOptions, WriterSizes } from "./write/writer.ts";
 
 /** Given to the worker as its workerData. */
 export interface WorkerStart {
@@ -50,6 +50,8 @@ export interface SharedWrite {
 /** Makes the worker forget the shared buffers, and free its cache and its garbage. It has no reply. */
 export interface ReleaseMemory {
   readonly kind: "release memory";
+  /** The sizes that apply from now on. */
+  readonly sizes: WriterSizes;
 }
 
 /** The writer's status, sent with every successful reply. */

@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
@@ -38,7 +39,7 @@ import { storedAlarm } from "../backend.ts";
 import { BackendClosedError, BackendCorruptError, BackendIoError, unlessCorrupt } from "../errors.ts";
 import { filesOf } from "./check/confirm.ts";
 import { openCorruptionJournal } from "./check/corruption-journal.ts";
-import { assertPageSize, openReader } from "./format/connection.ts";
+import { assertPageSize, openReader, setCacheSize } from "./format/connection.ts";
 import { isCorrupt, toBackendError } from "./format/failures.ts";
 import { KnownKeys, keysMax } from "./format/known-keys.ts";
 import { fileName } from "./format/schema.ts";
@@ -58,6 +59,7 @@ import { LogPrefetcher } from "./read/read-ahead.ts";
 import { ReadTransaction } from "./read/read-transaction.ts";
 import { ScanReader } from "./read/scan.ts";
 import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
+import type { WriterSizes } from "./write/writer.ts";
 
 export interface SqliteBackendOptions {
   /** The database directory, created if missing. The caller must hold an exclusive lock on it. */
@@ -67,9 +69,9 @@ export interface SqliteBackendOptions {
   /** Page size in bytes, fixed when the file is created. Default 4096. */
   readonly pageSize?: number;
   /** Page cache of the reading connection. Default 16 MiB. */
-  readonly cacheBytes?: number;
+  readonly cacheBytes?: ByteLimit;
   /** Page cache of the writing connection. Default 4 MiB. */
-  readonly writerCacheBytes?: number;
+  readonly writerCacheBytes?: ByteLimit;
   /** WAL size that triggers a checkpoint. Default 32 MiB. */
   readonly walBytesMax?: number;
   /**
@@ -81,7 +83,7 @@ export interface SqliteBackendOptions {
    * A larger memtable shows that the store is falling behind, which raises the priority of write-back.
    * Default: no limit.
    */
-  readonly backlogBytes?: number | undefined;
+  readonly backlogBytes?: ByteLimit | undefined;
   /**
    * A write that would leave less free disk space fails as if the disk were full. Default: 1 MiB until a bulk
    * load ends, and otherwise no limit.
@@ -111,7 +113,7 @@ export interface SqliteBackendOptions {
    * With `clock`: how much of the store is loaded into the page cache once reads wait for the disk.
    * Default 0.
    */
-  readonly warmBytesMax?: number;
+  readonly warmBytesMax?: ByteLimit;
   /** The writer thread does not keep the process alive, so a caller that waits must. Default false. */
   readonly isUnreferenced?: boolean;
   /** Receives the reports of blocked checkpoints and rebuilt rows. */
@@ -157,11 +159,10 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       driver: driver.name,
       options: {
         pageSize,
-        cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
+        ...writerSizesOf(options),
         walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
         quotaBytes: options.quotaBytes,
         keptBytes: options.keptBytes,
-        backlogBytes: options.backlogBytes,
         sync: options.sync ?? true,
         pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
         isBulkLoad: options.isBulkLoad ?? false,
@@ -178,7 +179,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     return await confirmRead(async () => {
       let db: SqliteDatabase | undefined;
       try {
-        db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
+        db = openReader(driver, file, readerCacheBytesOf(options));
         return new SqliteBackend(file, db, client, { ...options, readEpoch, suspensions }, checked);
       } catch (error) {
         db?.close();
@@ -192,6 +193,16 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   }
 }
 
+type MemoryLimits = Pick<SqliteBackendOptions, "cacheBytes" | "writerCacheBytes" | "backlogBytes">;
+
+const readerCacheBytesOf = (limits: MemoryLimits): number =>
+  currentBytes(limits.cacheBytes ?? 16 * 1024 * 1024);
+
+const writerSizesOf = (limits: MemoryLimits): WriterSizes => ({
+  cacheBytes: currentBytes(limits.writerCacheBytes ?? 4 * 1024 * 1024),
+  backlogBytes: currentBytes(limits.backlogBytes ?? Number.POSITIVE_INFINITY),
+});
+
 /** The memory that the main thread shares with the writer. */
 interface WriterMemory {
   readonly readEpoch?: SharedArrayBuffer;
@@ -203,6 +214,7 @@ export class SqliteBackend implements Backend {
   readonly file: string;
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
+  readonly #limits: MemoryLimits;
   readonly #suspensions: SharedArrayBuffer;
   /** Ends the latest `#yieldToBackground`. */
   #endYield: (() => void) | undefined;
@@ -255,6 +267,7 @@ export class SqliteBackend implements Backend {
     this.file = file;
     this.#db = db;
     this.#client = client;
+    this.#limits = options;
     this.#horizon = new Horizon(state);
     this.#values = new ValueReader(file);
     this.#warmer = new CacheWarmer({
@@ -324,10 +337,12 @@ export class SqliteBackend implements Backend {
     return this.#handle;
   }
 
+  /** Also applies the current limits of the page caches and of the backlog. */
   releaseMemory(): void {
     if (this.#closed) return;
     this.#dropPageCache();
-    this.#client.releaseMemory?.();
+    unlessCorrupt(() => setCacheSize(this.#db, readerCacheBytesOf(this.#limits)));
+    this.#client.releaseMemory?.(writerSizesOf(this.#limits));
   }
 
   #dropPageCache(): void {

@@ -18,6 +18,7 @@ import type {
   WorkerStart,
   WriterStatus,
 } from "./protocol.ts";
+import type { WriterSizes } from "./write/writer.ts";
 
 const workerPath = "storage/backend/sqlite/worker.ts";
 /** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */
@@ -40,7 +41,7 @@ export interface WriterClient {
   readonly failed?: Promise<Error>;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
-  releaseMemory?(): void;
+  releaseMemory?(sizes: WriterSizes): void;
   close(): Promise<void>;
 }
 
@@ -132,11 +133,11 @@ export class WorkerClient implements WriterClient {
     return this.#post(request);
   }
 
-  releaseMemory(): void {
+  releaseMemory(sizes: WriterSizes): void {
     if (this.#exitError) return;
     // The worker handles earlier writes first, and each later one brings a new buffer.
     for (const slot of this.#slots) slot.buffer = undefined;
-    this.#worker.postMessage({ kind: "release memory" } satisfies ReleaseMemory);
+    this.#worker.postMessage({ kind: "release memory", sizes } satisfies ReleaseMemory);
   }
 
   #post(message: Request | SharedWrite, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {

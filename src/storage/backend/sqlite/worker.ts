@@ -53,7 +53,7 @@ const send = connectToParent<
   Reply | CheckpointNotice | FailureNotice
 >((message) => {
   if (!("kind" in message)) return void open(message);
-  if (message.kind === "release memory") return releaseMemory();
+  if (message.kind === "release memory") return releaseMemory(message);
   if (message.kind !== "shared write") return handle(message);
   if (message.buffer) sharedBuffers[message.slot] = message.buffer;
   handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
@@ -108,7 +108,7 @@ function handle(request: Request): void {
   runMaintenance(() => writer?.checkpointIfDue());
   const writtenBytes = writer.bytesWritten - bytesBefore;
   syncAfter(writtenBytes);
-  collectAfter(writtenBytes);
+  collectAfter(writtenBytes, writer.cacheBytes);
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
 }
 
@@ -139,16 +139,19 @@ function syncAfter(writtenBytes: number): void {
  * Collects the garbage left by written rows. Pauses are harmless in this thread, but its memory counts toward
  * the process. The interval follows the size of the page cache, which is derived from the memory limit.
  */
-function collectAfter(writtenBytes: number): void {
+function collectAfter(writtenBytes: number, cacheBytes: number): void {
   uncollectedBytes += writtenBytes;
-  if (uncollectedBytes < 2 * start.options.cacheBytes) return;
+  if (uncollectedBytes < 2 * cacheBytes) return;
   uncollectedBytes = 0;
   collectNow();
 }
 
-function releaseMemory(): void {
+function releaseMemory({ sizes }: ReleaseMemory): void {
   sharedBuffers.length = 0;
-  if (writer) runMaintenance(() => writer?.dropCache());
+  if (writer) {
+    runMaintenance(() => writer?.resize(sizes));
+    runMaintenance(() => writer?.dropCache());
+  }
   collectNow();
 }
 

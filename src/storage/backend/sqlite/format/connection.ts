@@ -64,7 +64,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     } else {
       enableWal(db, file, options.sync);
     }
-    pragma(`cache_size = ${-Math.ceil(options.cacheBytes / 1024)}`);
+    setCacheSize(db, options.cacheBytes);
     pragma("cell_size_check = ON");
     pragma("temp_store = MEMORY");
     if (options.pagesMax > 0) pragma(`max_page_count = ${options.pagesMax}`);
@@ -196,7 +196,7 @@ export function openReader(driver: SqliteDriver, file: string, cacheBytes: numbe
     pragmaValue(db, "busy_timeout = 10000");
     if (driver.canBeExclusive) lockFor(db, driver.open(file, { readOnly: false, isExclusive: true }));
 
-    pragmaValue(db, `cache_size = ${-Math.ceil(cacheBytes / 1024)}`);
+    setCacheSize(db, cacheBytes);
     pragmaValue(db, "cell_size_check = ON");
     pragmaValue(db, "query_only = ON");
     pragmaValue(db, "temp_store = MEMORY");
@@ -313,4 +313,9 @@ export function assertPageSize(pageSize: number): void {
     pageSize >= 512 && pageSize <= 65536 && Number.isInteger(Math.log2(pageSize)),
     `invalid page size ${pageSize}`,
   );
+}
+
+/** Limits the page cache of a connection to `bytes`, rounded up to whole KiB. */
+export function setCacheSize(db: SqliteDatabase, bytes: number): void {
+  db.exec(`PRAGMA cache_size = ${-Math.ceil(bytes / 1024)}`);
 }

@@ -3,6 +3,7 @@
  * entire file sequentially in the time that a list needs for a few percent of its pages.
  */
 import { type FileHandle, open } from "node:fs/promises";
+import { type ByteLimit, currentBytes } from "../../../../lib/byte-limit.ts";
 
 /** A pass starts when reads have waited for `waitedMsMin` within `windowMs`. */
 const waitedMsMin = 100;
@@ -23,7 +24,7 @@ export interface CacheWarmerOptions {
   readonly database: () => Promise<FileHandle>;
   readonly valueFile: string;
   /** The most that one pass reads from both files together. */
-  readonly bytesMax: number;
+  readonly bytesMax: ByteLimit;
 }
 
 export class CacheWarmer {
@@ -65,7 +66,7 @@ export class CacheWarmer {
 
   async #run(startMs: number): Promise<void> {
     const { database, valueFile, bytesMax } = this.#options;
-    let leftBytes = bytesMax;
+    let leftBytes = currentBytes(bytesMax);
     try {
       leftBytes -= await this.#read(await database(), leftBytes);
       const values = await open(valueFile, "r");

@@ -15,6 +15,7 @@ import {
   openWriter,
   pragmaValue,
   retainLock,
+  setCacheSize,
   syncWal,
 } from "../format/connection.ts";
 import { isCorrupt, toBackendError } from "../format/failures.ts";
@@ -54,6 +55,9 @@ export interface WriterOptions extends ConnectionOptions {
   readonly writeBack?: WriteBack | undefined;
 }
 
+/** The options that follow the memory limit. */
+export type WriterSizes = Pick<WriterOptions, "cacheBytes" | "backlogBytes">;
+
 /**
  * An idle writer checkpoints a WAL of this size. Recovering a smaller one is fast, whereas a checkpoint
  * rewrites its pages and syncs two files, a cost that every occasional write would incur.
@@ -89,7 +93,7 @@ const lostRowsMax = 1024;
 
 export class SqliteWriter {
   readonly file: string;
-  readonly #options: WriterOptions;
+  #options: WriterOptions;
   readonly #db: SqliteDatabase;
   readonly #memtables: MemtableWriter;
   readonly #seal: SealWriter;
@@ -614,6 +618,16 @@ export class SqliteWriter {
       if (this.#sizes === undefined || !isCorrupt(error)) throw error;
     }
     return this.#sizes;
+  }
+
+  /** The limit of the page cache. */
+  get cacheBytes(): number {
+    return this.#options.cacheBytes;
+  }
+
+  resize(sizes: WriterSizes): void {
+    this.#options = { ...this.#options, ...sizes };
+    setCacheSize(this.#db, sizes.cacheBytes);
   }
 
   /** Releases SQLite's cache, so that every page is read again. */
