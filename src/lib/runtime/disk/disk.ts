@@ -21,6 +21,7 @@ import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
 import { syncData } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
+import { fenceOnNfs } from "./nfs-fence.ts";
 import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
 import { syncDir } from "./sync-dir.ts";
@@ -209,7 +210,14 @@ export async function makeDir(dir: string, onUnsynced?: (error: Error) => void):
 export const nodeDisk: Disk = {
   list: (dir) => promisified<string[]>((done) => readdir(dir, done)),
   makeDir: claimed(makeDir),
-  open: async (path, mode) => new NodeFile(path, await openFile(path, openFlags[mode])),
+  async open(path, mode) {
+    const fd = await openFile(path, openFlags[mode]);
+
+    // The lock is taken on the event loop, which no share but the data directory's may block.
+    const writesData = mode !== "read" && claimOf(path) !== undefined;
+    if (writesData) await fenceOnNfs(path, fd);
+    return new NodeFile(path, fd);
+  },
   rename: claimed(async (from: string, to: string) => {
     await promisified<void>((done) =>
       rename(from, to, done as (error: NodeJS.ErrnoException | null) => void),

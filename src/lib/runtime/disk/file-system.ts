@@ -2,7 +2,7 @@
 import { statfs } from "node:fs/promises";
 
 /** "ext4" includes ext2 and ext3, which report the same type. "memory" is tmpfs or ramfs. */
-export type FileSystem = "ext4" | "xfs" | "btrfs" | "f2fs" | "overlayfs" | "memory" | "other";
+export type FileSystem = "ext4" | "xfs" | "btrfs" | "f2fs" | "overlayfs" | "memory" | "nfs" | "other";
 
 /** @see statfs(2), `f_type`. */
 const fileSystemsByType = new Map<number, FileSystem>([
@@ -11,6 +11,7 @@ const fileSystemsByType = new Map<number, FileSystem>([
   [0x9123683e, "btrfs"],
   [0xf2f52010, "f2fs"],
   [0x794c7630, "overlayfs"],
+  [0x6969, "nfs"],
   [0x01021994, "memory"],
   [0x858458f6, "memory"],
 ]);

@@ -4,13 +4,8 @@
 import { closeSync, constants, openSync, statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { messageOf } from "../../caught.ts";
-import { openLibc } from "../libc.ts";
+import { loadFlock, lockNonBlocking, lockShared, unlock } from "./flock.ts";
 import { mountedDeviceOf } from "./mounts.ts";
-
-/** The operations of flock(2). */
-const lockShared = 1;
-const lockNonBlocking = 4;
-const unlock = 8;
 
 /** O_SHLOCK of macOS and the BSDs, which `node:fs` does not name. */
 const openWithSharedLock = 0x10;
@@ -25,7 +20,7 @@ export async function isFileLocked(path: string): Promise<boolean> {
   if (process.platform === "win32") return false;
 
   // This comes first, because /proc/locks omits the locks of other containers and hosts.
-  const isLocked = await tryFlock(path);
+  const isLocked = tryFlock(path);
   if (isLocked !== undefined) return isLocked;
 
   if (/darwin|bsd/.test(process.platform)) return isLockedAtOpen(path);
@@ -42,8 +37,8 @@ export async function isFileLocked(path: string): Promise<boolean> {
 }
 
 /** Returns whether the file is locked, or undefined if the runtime or the file system lacks flock(2). */
-async function tryFlock(path: string): Promise<boolean | undefined> {
-  const libc = await openLibc({ flock: { parameters: ["i32", "i32"], result: "i32" } });
+function tryFlock(path: string): boolean | undefined {
+  const libc = loadFlock();
   if (!libc) return undefined;
 
   const file = openSync(path, "r");

@@ -10,6 +10,7 @@ import { dirname } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
+import { fenceAllOnNfs } from "../../../../lib/runtime/disk/nfs-fence.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, BackendFormatError, BackendIoError, isStoreFull } from "../../errors.ts";
@@ -182,6 +183,7 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
 
   // A read creates the -wal file.
   pragmaValue(db, "schema_version");
+  fenceAllOnNfs(`${file}-wal`);
   suspendAccessTime(`${file}-wal`);
 }
 

@@ -1,0 +1,42 @@
+/**
+ * Keeps a host whose NFS locks have expired from writing into the files of its successor. NFSv4 fails only
+ * the writes to a file whose own lock was lost, so the directory's lock does not suffice, and each file that
+ * is written gets a shared flock(2) lock. That belongs to the descriptor, and ends when it is closed.
+ *
+ * A lock that cannot be taken fails nothing. Node and Deno without FFI take none.
+ * @see "Lost locks" in fcntl(2).
+ */
+import { readdirSync, readlinkSync, realpathSync, statfsSync } from "node:fs";
+import { tryLockShared } from "../files/flock.ts";
+import { fileSystemOf, fileSystemOfType } from "./file-system.ts";
+
+/** Locks `descriptor` if `path`, which it has open for reading and writing, is on NFS. Never rejects. */
+export async function fenceOnNfs(path: string, descriptor: number): Promise<void> {
+  if ((await fileSystemOf(path)) === "nfs") tryLockShared(descriptor);
+}
+
+/**
+ * Locks every descriptor of this process for `path`, if that is on NFS. SQLite does not reveal its own.
+ * Blocks the thread, and never throws.
+ */
+export function fenceAllOnNfs(path: string): void {
+  try {
+    if (fileSystemOfType(statfsSync(path).type) !== "nfs") return;
+
+    const target = realpathSync(path);
+    for (const descriptor of readdirSync("/proc/self/fd")) {
+      if (targetOf(descriptor) === target) tryLockShared(Number(descriptor));
+    }
+  } catch {
+    // The file stays unprotected.
+  }
+}
+
+function targetOf(descriptor: string): string | undefined {
+  try {
+    return readlinkSync(`/proc/self/fd/${descriptor}`);
+  } catch {
+    // It has been closed since it was listed.
+    return undefined;
+  }
+}
