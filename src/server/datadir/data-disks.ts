@@ -6,7 +6,7 @@
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { isNoSpaceError } from "../../lib/disk.ts";
-import { rename, rm, truncate } from "../../lib/runtime/disk/claimed-files.ts";
+import { rename, rm, truncate, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
 import { diskSpace, probeSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
@@ -33,6 +33,20 @@ async function openDisk(dir: string): Promise<DataDisk> {
     totalBytes: Number.POSITIVE_INFINITY,
   };
   const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reserveFraction));
+
+  const createReserve: DataDisk["createReserve"] = async (bytes, signal) => {
+    try {
+      await preallocate(tempPath, bytes, signal);
+      if (!signal.aborted) await rename(tempPath, path);
+      return true;
+    } catch (error) {
+      if (!isNoSpaceError(error)) throw error;
+      return false;
+    } finally {
+      await rm(tempPath, { force: true });
+    }
+  };
+
   return {
     dir,
     reserveBytes,
@@ -44,23 +58,23 @@ async function openDisk(dir: string): Promise<DataDisk> {
       // In a copied data directory the file may be sparse, and then reserves nothing.
       return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
     },
-    async createReserve(bytes, signal) {
-      try {
-        await preallocate(tempPath, bytes, signal);
-        if (!signal.aborted) await rename(tempPath, path);
-        return true;
-      } catch (error) {
-        if (!isNoSpaceError(error)) throw error;
-        return false;
-      } finally {
-        await rm(tempPath, { force: true });
-      }
-    },
+    createReserve,
     async shrinkReserve(toBytes) {
       await rm(tempPath, { force: true });
       const found = await stat(path).catch(() => undefined);
-      // Truncate instead of deleting: an empty file records that a reserve existed.
-      if (found !== undefined && found.size > toBytes) await truncate(path, Math.floor(toBytes));
+      if (found === undefined || found.size <= toBytes) return;
+
+      try {
+        // Truncate instead of deleting: an empty file records that a reserve existed.
+        await truncate(path, Math.floor(toBytes));
+      } catch (error) {
+        if (!isNoSpaceError(error)) throw error;
+
+        // Btrfs rejects a truncation once a quota is used up, but not a deletion.
+        await rm(path);
+        await writeFile(path, "", { mode: 0o600 });
+        if (toBytes > 0) await createReserve(Math.floor(toBytes), { aborted: false });
+      }
     },
   };
 }

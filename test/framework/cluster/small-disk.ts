@@ -71,7 +71,7 @@ export class SmallDisk {
     } finally {
       await file.close();
     }
-    await this.free(leftBytes);
+    if (leftBytes > 0) await this.free(leftBytes);
   }
 
   /** Frees `bytes` of what `fill` has taken, or all of it. */

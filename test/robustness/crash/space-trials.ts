@@ -131,7 +131,10 @@ export async function spaceTrials(report: Report, options: { binary: string; dir
     "ext4 with reserved blocks",
     useReservedBlocks,
   );
-  await trial("a member whose quota is used up serves reads, restarts and recovers", "btrfs", exceedQuota);
+  for (const isShared of [false, true]) {
+    const name = `a member serves reads, restarts and recovers after ${isShared ? "another program" : "it"} has used up its quota`;
+    await trial(name, "btrfs", (site, disk) => exceedQuota(site, disk, isShared));
+  }
   await trial("a member without a free inode logs that", "ext4 with few inodes", lackInodes);
 }
 
@@ -265,10 +268,11 @@ async function useReservedBlocks(site: Site): Promise<void> {
   assert.match(member.log(), /disk space is low.*"available-bytes":0,/);
 }
 
-async function exceedQuota(site: Site, disk: SmallDisk): Promise<void> {
+async function exceedQuota(site: Site, disk: SmallDisk, isShared: boolean): Promise<void> {
   await mustExec("btrfs", ["quota", "enable", site.mountPoint]);
   await mustExec("btrfs", ["qgroup", "limit", "100M", site.mountPoint]);
   const member = await startWithReserve(site);
+  if (isShared) await disk.fill(0);
 
   let written = 0;
   await assert.rejects(async () => {
@@ -278,7 +282,7 @@ async function exceedQuota(site: Site, disk: SmallDisk): Promise<void> {
 
   // Another program takes what the member has released.
   await member.kill();
-  await disk.fill(0);
+  if (isShared) await disk.fill(0);
   member.start(flagsOf([member]));
   await eventually("reads succeed", async () => (await countKeys(member)) >= written, despiteErrors);
 

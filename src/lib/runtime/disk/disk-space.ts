@@ -93,7 +93,6 @@ export function probeSpace(path: string, bytes: number): Error | undefined {
   try {
     const descriptor = openSync(path, "w", 0o600);
     try {
-      // Once the quota is used up, Btrfs may reject even this.
       rmSync(path);
       writeFileSync(descriptor, new Uint8Array(bytes));
     } finally {
