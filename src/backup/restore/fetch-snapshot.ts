@@ -19,8 +19,8 @@ import { CorruptSnapshotError, readSnapshot } from "../read-snapshot.ts";
 import { type BackupTarget, BackupTargetError } from "../target.ts";
 
 /**
- * Estimates the bytes of the database of the plan's best snapshot from a listing. What the later entries add is unknown
- * until they are applied.
+ * Estimates the bytes of the database of the plan's best snapshot from a listing. What the later entries add
+ * is unknown until they are applied.
  */
 export async function snapshotSize(target: BackupTarget, { snapshots }: RestorePlan): Promise<number> {
   let { name, bytes } = snapshots[0]!;

@@ -7,7 +7,7 @@
  * @see "Lost locks" in fcntl(2).
  */
 import { readdirSync, readlinkSync, realpathSync, statfsSync } from "node:fs";
-import { tryLockShared } from "../files/flock.ts";
+import { tryLockShared } from "../flock.ts";
 import { fileSystemOf, fileSystemOfType } from "./file-system.ts";
 
 /** Locks `descriptor` if `path`, which it has open for reading and writing, is on NFS. Never rejects. */

@@ -4,7 +4,7 @@
 import { closeSync, constants, openSync, statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { messageOf } from "../../caught.ts";
-import { loadFlock, lockNonBlocking, lockShared, unlock } from "./flock.ts";
+import { loadFlock, lockNonBlocking, lockShared, unlock } from "../flock.ts";
 import { mountedDeviceOf } from "./mounts.ts";
 
 /** O_SHLOCK of macOS and the BSDs, which `node:fs` does not name. */

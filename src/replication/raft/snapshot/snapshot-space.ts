@@ -10,7 +10,7 @@ import { isOutOfSpace, spaceForCopy } from "../../../storage/backend/space.ts";
 import type { RaftEnvironment } from "../options.ts";
 
 const logIntervalMs = 10 * 60_000;
-/** The delay after a failed attempt. It doubles with each, because each costs a transfer and wears the disk. */
+/** The delay after a failed attempt. It doubles, because each costs a transfer and wears the disk. */
 const delayMsMin = 60_000;
 const delayMsMax = 6 * 3_600_000;
 

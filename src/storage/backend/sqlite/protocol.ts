@@ -6,7 +6,7 @@ import type { State } from "./format/state.ts";
 import type { RowId } from "./format/verify-row.ts";
 import type { PrefetchResult } from "./read/read-ahead.ts";
 import type { CompactRequest } from "./write/compactor.ts";
-import type { WriterOptions, WriterSizes } from "./write/writer.ts";
+import type { WriterOptions, WriterSizes } from "./write/options.ts";
 
 /** Given to the worker as its workerData. */
 export interface WorkerStart {

@@ -59,7 +59,7 @@ import { LogPrefetcher } from "./read/read-ahead.ts";
 import { ReadTransaction } from "./read/read-transaction.ts";
 import { ScanReader } from "./read/scan.ts";
 import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
-import type { WriterSizes } from "./write/writer.ts";
+import type { WriterSizes } from "./write/options.ts";
 
 export interface SqliteBackendOptions {
   /** The database directory, created if missing. The caller must hold an exclusive lock on it. */

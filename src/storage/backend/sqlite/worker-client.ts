@@ -18,7 +18,7 @@ import type {
   WorkerStart,
   WriterStatus,
 } from "./protocol.ts";
-import type { WriterSizes } from "./write/writer.ts";
+import type { WriterSizes } from "./write/options.ts";
 
 const workerPath = "storage/backend/sqlite/worker.ts";
 /** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */

@@ -11,7 +11,8 @@ import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
 import type { Request, WriterStatus } from "../sqlite/protocol.ts";
 import { SqliteBackend, type SqliteBackendOptions } from "../sqlite/sqlite-backend.ts";
 import type { SuccessReply, WriterClient } from "../sqlite/worker-client.ts";
-import { SqliteWriter, type WriterOptions } from "../sqlite/write/writer.ts";
+import type { WriterOptions } from "../sqlite/write/options.ts";
+import { SqliteWriter } from "../sqlite/write/writer.ts";
 
 class LocalClient implements WriterClient {
   readonly #writer: SqliteWriter;

@@ -27,9 +27,9 @@ export class WalWriteBack {
   readonly #frames: WalFrames;
   readonly #writeBack: WriteBack;
   /**
-   * The reader of a checkpoint whose sync has not succeeded. The kernel takes lost pages for clean, and SQLite
-   * counts them as copied, so the checkpoint of a close would delete their only copy. This reader prevents
-   * that, and the next start copies all frames again.
+   * The reader of a checkpoint whose sync has not succeeded. The kernel takes lost pages for clean, and
+   * SQLite counts them as copied, so the checkpoint of a close would delete their only copy. This reader
+   * prevents that, and the next start copies all frames again.
    */
   #keptReader: SqliteDatabase | undefined;
   /** The frames at the start of the -wal file that are on the disk. */

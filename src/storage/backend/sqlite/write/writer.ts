@@ -1,7 +1,7 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
 import { statSync } from "node:fs";
-import type { Priority, WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
+import type { Priority } from "../../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../../backend.ts";
 import { BackendIoError, isStoreFull } from "../../errors.ts";
@@ -9,7 +9,6 @@ import { expandedBytesOf } from "../../range-tombstone.ts";
 import { spaceForCopy } from "../../space.ts";
 import {
   availableBytes,
-  type ConnectionOptions,
   enableWal,
   hasSpaceForCheckpoint,
   openWriter,
@@ -31,32 +30,13 @@ import { MemtableWriter } from "./apply-memtable.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import { Headroom } from "./headroom.ts";
+import type { WriterOptions, WriterSizes } from "./options.ts";
 import { PageFile } from "./page-file.ts";
 import { RowRebuilder } from "./rebuild-rows.ts";
 import { repackWindows } from "./repack.ts";
 import { SpaceGuard } from "./space-guard.ts";
 import { ValueWriter } from "./value-writer.ts";
 import { WalWriteBack } from "./wal-write-back.ts";
-
-export interface WriterOptions extends ConnectionOptions {
-  /** WAL size that triggers a checkpoint. */
-  readonly walBytesMax: number;
-  /** @see SqliteBackendOptions.quotaBytes */
-  readonly quotaBytes?: number | undefined;
-  /** @see SqliteBackendOptions.backlogBytes */
-  readonly backlogBytes?: number | undefined;
-  /** @see SqliteBackendOptions.keptBytes */
-  readonly keptBytes?: number | undefined;
-  /** Number of keys that an import buffers before flushing. */
-  readonly importKeysMax?: number;
-  /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
-  readonly readEpoch?: SharedArrayBuffer;
-  /** Paces what the syncs write. Default: each sync queues all of its data at once. */
-  readonly writeBack?: WriteBack | undefined;
-}
-
-/** The options that follow the memory limit. */
-export type WriterSizes = Pick<WriterOptions, "cacheBytes" | "backlogBytes">;
 
 /**
  * An idle writer checkpoints a WAL of this size. Recovering a smaller one is fast, whereas a checkpoint

@@ -1,5 +1,5 @@
 /** flock(2), which `node:fs` lacks. */
-import { type CFunctions, openLibcSync } from "../libc.ts";
+import { type CFunctions, openLibcSync } from "./libc.ts";
 
 /** Its operations. */
 export const lockShared = 1;
