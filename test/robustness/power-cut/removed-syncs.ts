@@ -79,8 +79,8 @@ export const syncSites: readonly SyncSite[] = [
   },
   {
     name: "copied-pages",
-    file: "storage/backend/sqlite/write/page-file.ts",
-    code: "«syncDataBlocking(this.#descriptor)»",
+    file: writer,
+    code: "«this.#pages.sync(copied)»",
   },
   // This includes opening and closing the file: ext4 writes a truncated file's new data when it is closed.
   { name: "database-wal", file: writer, code: "«syncWal(this.file)»", neededIn: "ext4/store" },
@@ -116,13 +116,13 @@ export const syncSites: readonly SyncSite[] = [
   {
     name: "snapshot-database",
     file: "storage/backend/sqlite/write/bulk-load.ts",
-    code: "«syncDataBlocking(this.#descriptor)»",
+    code: "«this.#pages.sync(new DirtyPages().add(this.#syncedBytes, fileBytes))»",
     neededIn: "ext4/snapshot",
   },
   {
     name: "snapshot-values",
     file: "storage/backend/sqlite/write/bulk-load.ts",
-    code: "«this.#syncValues()»",
+    code: "«this.#values.sync()»",
     neededIn: "ext4/snapshot",
   },
   {

@@ -69,7 +69,7 @@ export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise
   let database: SqliteDatabase | undefined;
   try {
     // SQLite's usual way upgrades a read lock, which SMB rejects.
-    database = driver.open(path, { readOnly: false, isExclusive: true });
+    database = driver.open(path, { readOnly: false, vfs: "unix-excl" });
     // Create no journal file, and do not wait for the lock.
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
   } catch (error) {

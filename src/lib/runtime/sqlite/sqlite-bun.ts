@@ -1,11 +1,11 @@
 /** The bun:sqlite driver. */
 import {
-  exclusiveUri,
   immutableUri,
   type OpenOptions,
   type SqliteDatabase,
   type SqliteDriver,
   type SqliteStatement,
+  vfsUri,
 } from "./sqlite.ts";
 
 /** SQLITE_OPEN_READONLY and SQLITE_OPEN_URI. */
@@ -22,9 +22,10 @@ const uriOf = (file: string): string => `file:${encodeURIComponent(file)}`;
 export async function openDriver(): Promise<SqliteDriver> {
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
   const canBeExclusive = process.platform === "linux";
-  const connect = (file: string, { readOnly, ignoresWal, isExclusive }: OpenOptions) => {
+  const connect = (file: string, { readOnly, ignoresWal, vfs }: OpenOptions) => {
+    if (vfs && canBeExclusive)
+      return new Database(vfsUri(file, vfs, readOnly), readOnly ? readOnlyUriFlags : readWriteUriFlags);
     if (readOnly) return new Database(ignoresWal ? immutableUri(file) : uriOf(file), readOnlyUriFlags);
-    if (isExclusive && canBeExclusive) return new Database(exclusiveUri(file), readWriteUriFlags);
     return new Database(file, { readwrite: true, create: true });
   };
 

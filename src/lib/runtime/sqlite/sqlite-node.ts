@@ -5,11 +5,11 @@
  * rows are fetched at once.
  */
 import {
-  exclusiveUri,
   immutableUri,
   type SqliteDatabase,
   type SqliteDriver,
   type SqliteStatement,
+  vfsUri,
 } from "./sqlite.ts";
 
 export async function openDriver(): Promise<SqliteDriver> {
@@ -23,8 +23,8 @@ export async function openDriver(): Promise<SqliteDriver> {
   return {
     name: "node:sqlite",
     canBeExclusive,
-    open: (file, { readOnly, ignoresWal, isExclusive }): SqliteDatabase => {
-      const name = isExclusive && canBeExclusive ? exclusiveUri(file) : file;
+    open: (file, { readOnly, ignoresWal, vfs }): SqliteDatabase => {
+      const name = vfs && canBeExclusive ? vfsUri(file, vfs, readOnly) : file;
       const db = new DatabaseSync(ignoresWal ? immutableUri(file) : name, { readOnly });
       return {
         exec: (sql) => db.exec(sql),

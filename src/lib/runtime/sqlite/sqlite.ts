@@ -41,11 +41,12 @@ export interface OpenOptions {
    */
   readonly ignoresWal?: boolean;
   /**
-   * The first read of a read-write connection locks out other processes, until this process has closed its
-   * last connection. The WAL's index is then on the heap instead of in a -shm file. The file must exist.
-   * Ignored unless the driver `canBeExclusive`.
+   * For an existing file. Ignored unless the driver `canBeExclusive`.
+   * - "unix-excl": the first read of a read-write connection locks out other processes, until this process
+   *   has closed its last connection. The WAL's index is then on the heap instead of in a -shm file.
+   * - "unix-none" takes no locks.
    */
-  readonly isExclusive?: boolean;
+  readonly vfs?: "unix-excl" | "unix-none" | undefined;
 }
 
 export interface SqliteDriver {
@@ -56,8 +57,9 @@ export interface SqliteDriver {
   open(file: string, options: OpenOptions): SqliteDatabase;
 }
 
-/** The name under which SQLite opens `file` for `isExclusive`. @see https://sqlite.org/vfs.html */
-export const exclusiveUri = (file: string): string => `${pathToFileURL(file).href}?vfs=unix-excl&mode=rw`;
+/** The name under which SQLite opens `file` with `vfs`. @see https://sqlite.org/vfs.html */
+export const vfsUri = (file: string, vfs: string, readOnly: boolean): string =>
+  `${pathToFileURL(file).href}?vfs=${vfs}&mode=${readOnly ? "ro" : "rw"}`;
 
 /** The name under which SQLite opens `file` without its -wal file. @see https://sqlite.org/uri.html */
 export const immutableUri = (file: string): string => `${pathToFileURL(file).href}?immutable=1`;

@@ -17,8 +17,8 @@ import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
-import { queryInAnotherProcess, withoutExclusiveLock } from "../testing/sharing.ts";
-import { checkStore } from "./check/check.ts";
+import { holdInAnotherProcess, queryInAnotherProcess, withoutExclusiveLock } from "../testing/sharing.ts";
+import { checkOnce, checkStore } from "./check/check.ts";
 import { originOf } from "./check/leftover-wal.ts";
 import { openReader } from "./format/connection.ts";
 import { fileName } from "./format/schema.ts";
@@ -151,4 +151,11 @@ describe("a reader changes no file", options, () => {
       assert.deepEqual(contentsOf(dir), before);
     });
   }
+});
+
+it("another process's lock is no finding about the database", options, async (t) => {
+  const { dir, file } = await crashedStore();
+  const viewer = await holdInAnotherProcess(file);
+  t.after(() => viewer.kill());
+  await assert.rejects(checkOnce(dir), { name: "BackendIoError", message: /database is locked/ });
 });

@@ -5,7 +5,8 @@ import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 try {
   const db = (await sqliteDriver()).open(process.argv[2]!, { readOnly: false });
   db.exec("PRAGMA busy_timeout = 0; SELECT count(*) FROM state");
-  db.close();
+  if (process.argv[3] === "hold") process.stdin.resume().on("end", () => db.close());
+  else db.close();
   process.stdout.write("read");
 } catch (error) {
   process.stdout.write(messageOf(error));

@@ -20,7 +20,7 @@ import { BackendCopyError, BackendCorruptError, BackendFormatError, unlessCorrup
 import { precedes } from "../../range-tombstone.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "../format/checksums.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "../format/connection.ts";
-import { isCorrupt, toBackendError } from "../format/failures.ts";
+import { isCorrupt, throwIfLocked, toBackendError } from "../format/failures.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
 import { headerProblems } from "../format/header.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
@@ -76,7 +76,7 @@ const rowsPerReport = 4096;
 /**
  * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
  * problems, once a second check has confirmed them.
- * @throws BackendFormatError
+ * @throws BackendFormatError, or BackendIoError if another process has the database open.
  */
 export function checkStore(
   dir: string,
@@ -118,6 +118,7 @@ export async function checkOnce(
     }
   } catch (error) {
     if (error instanceof BackendFormatError) throw error;
+    throwIfLocked(error, file);
     if (!(error instanceof ProblemLimitReached)) problems.push(toBackendError(error, file).message);
   }
 
@@ -171,6 +172,8 @@ async function errorTypeIfCopied(
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
     return sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError;
   } catch (error) {
+    throwIfLocked(error, file);
+
     // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
     // -wal file).
     return walBytes !== undefined && isCorrupt(error) ? BackendCorruptError : undefined;

@@ -368,7 +368,7 @@ describe("a full disk", () => {
       ...driver,
       open: (path, options) => {
         const db = driver.open(path, options);
-        if (!options.readOnly) file = db;
+        if (!options.readOnly) file ??= db;
         return db;
       },
     }));

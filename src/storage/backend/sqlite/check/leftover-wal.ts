@@ -7,12 +7,13 @@ import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
-import { isCorrupt } from "../format/failures.ts";
+import { isCorrupt, throwIfLocked } from "../format/failures.ts";
 import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "../format/seal.ts";
 
 /**
  * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
  * unknown, it is false. Only an error that recurs counts, because either result can discard transactions.
+ * @throws BackendIoError if another process has the database open.
  */
 export async function hasLeftoverWal(file: string): Promise<boolean> {
   if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return false;
@@ -33,11 +34,15 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
       return !continuesClosedFile(db, file, closedState);
     });
   };
-  return confirmRead(isLeftover).catch(isCorrupt);
+  return confirmRead(isLeftover).catch((error: unknown) => {
+    throwIfLocked(error, file);
+    return isCorrupt(error);
+  });
 }
 
 /**
  * Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown.
+ * @throws BackendIoError if another process has the database open.
  */
 export async function originOf(file: string): Promise<FileOrigin | undefined> {
   const driver = await sqliteDriver();
@@ -45,7 +50,10 @@ export async function originOf(file: string): Promise<FileOrigin | undefined> {
     requireDiskSpace(driver, file);
     return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
   };
-  return confirmRead(readOrigin).catch(() => undefined);
+  return confirmRead(readOrigin).catch((error: unknown) => {
+    throwIfLocked(error, file);
+    return undefined;
+  });
 }
 
 function readOnce<T>(db: SqliteDatabase, read: (db: SqliteDatabase) => T): T {

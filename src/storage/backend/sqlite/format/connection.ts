@@ -12,7 +12,13 @@ import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { fenceAllOnNfs } from "../../../../lib/runtime/disk/nfs-fence.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
+import {
+  SqliteCode,
+  type SqliteDatabase,
+  type SqliteDriver,
+  sqliteCodeOf,
+} from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, BackendFormatError, BackendIoError, isStoreFull } from "../../errors.ts";
 import { suspendAccessTime } from "../page-cache/access-time.ts";
 import { noSharedMemory, toBackendError } from "./failures.ts";
@@ -47,7 +53,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   // closing is safe.
   if (isNew) closeSync(openSync(file, "a", 0o600));
   requireDiskSpace(driver, file);
-  const db = driver.open(file, { readOnly: false, isExclusive: true });
+  const db = driver.open(file, { readOnly: false, vfs: "unix-excl" });
   try {
     const pragma = (text: string) => pragmaValue(db, text);
     pragma(`busy_timeout = ${options.busyTimeoutMs ?? 10_000}`);
@@ -193,10 +199,33 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
  * @throws SQLite's error, such as SQLITE_BUSY if another process has kept the database for 10 s.
  */
 export function openReader(driver: SqliteDriver, file: string, cacheBytes: number): SqliteDatabase {
-  const db = driver.open(file, { readOnly: true });
+  try {
+    return setUpReader(driver.open(file, { readOnly: true }), cacheBytes, (db) => {
+      if (driver.canBeExclusive) lockFor(db, driver.open(file, { readOnly: false, vfs: "unix-excl" }));
+    });
+  } catch (error) {
+    const mayLackShm = driver.canBeExclusive && sqliteCodeOf(error) === SqliteCode.cannotOpen;
+    if (!mayLackShm || !isOnReadOnlyDisk(file)) throw error;
+
+    // Such a disk permits neither the exclusive lock nor a new -shm file, but no change to its files either.
+    return setUpReader(driver.open(file, { readOnly: true, vfs: "unix-none" }), cacheBytes, retainLock);
+  }
+}
+
+function isOnReadOnlyDisk(file: string): boolean {
+  const cause = diagnoseDatabaseAccess(file)?.cause as NodeJS.ErrnoException | undefined;
+  return cause?.code === "EROFS";
+}
+
+/** Closes `db` if that fails. */
+function setUpReader(
+  db: SqliteDatabase,
+  cacheBytes: number,
+  lock: (db: SqliteDatabase) => void,
+): SqliteDatabase {
   try {
     pragmaValue(db, "busy_timeout = 10000");
-    if (driver.canBeExclusive) lockFor(db, driver.open(file, { readOnly: false, isExclusive: true }));
+    lock(db);
 
     setCacheSize(db, cacheBytes);
     pragmaValue(db, "cell_size_check = ON");

@@ -11,6 +11,7 @@ import {
 } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
 import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../../errors.ts";
+import { isOutOfSpace } from "../../space.ts";
 
 /** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
@@ -20,6 +21,49 @@ const shmGrowthText = "cannot extend the -shm file (the disk is full or has fail
 
 /** More than one write of SQLite, so that the probe does not fit into a remainder of the quota. */
 const probeBytes = 1024 * 1024;
+
+/** How many failed writes `WriteErrors` takes for a shortage that has already ended. */
+const unexplainedWritesMax = 3;
+
+/**
+ * Converts the errors of a writer that can repeat a write. Space may be freed between a write and the probe
+ * for its cause, in particular by the member's own reserve. The first few writes that fail on a writable disk
+ * therefore count as a full disk too. A disk that keeps failing them still stops the writer.
+ */
+export class WriteErrors {
+  readonly #file: string;
+  /** Since the last confirmed shortage. */
+  #unexplained = 0;
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  convert(cause: unknown): Error {
+    const error = toBackendError(cause, this.#file);
+    if (isOutOfSpace(error)) {
+      this.#unexplained = 0;
+      return error;
+    }
+
+    const isFailedWrite = cause instanceof Error && isWriteError(cause);
+    if (!isFailedWrite || this.#unexplained === unexplainedWritesMax) return error;
+
+    const obstacle = diagnoseDatabaseAccess(this.#file);
+    if (obstacle !== undefined && !isNoSpaceError(obstacle.cause)) return error;
+
+    this.#unexplained++;
+    return new BackendIoError(this.#file, `${cause.message} (the disk may be full or failing)`, true, cause);
+  }
+}
+
+/**
+ * Call it before an error counts as a finding about the database.
+ * @throws BackendIoError if another process has the database locked, which shows nothing about its contents.
+ */
+export function throwIfLocked(error: unknown, file: string): void {
+  if (sqliteCodeOf(error) === SqliteCode.busy) throw toBackendError(error, file);
+}
 
 /** Whether `error`, from SQLite or from the backend, reports corruption or a failed read. */
 export const isCorrupt = (error: unknown): boolean =>

@@ -17,7 +17,7 @@ import {
   setCacheSize,
   syncWal,
 } from "../format/connection.ts";
-import { isCorrupt, toBackendError } from "../format/failures.ts";
+import { isCorrupt, toBackendError, WriteErrors } from "../format/failures.ts";
 import { KeyCollector } from "../format/known-keys.ts";
 import { MemtableReader } from "../format/memtable-buffer.ts";
 import { MetaWriter } from "../format/meta-writer.ts";
@@ -89,6 +89,7 @@ export class SqliteWriter {
   readonly #pageSize: number;
   readonly #pages: PageFile;
   readonly #walWriteBack: WalWriteBack | undefined;
+  readonly #errors: WriteErrors;
   readonly #headroom: Headroom;
   /**
    * The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated
@@ -130,6 +131,7 @@ export class SqliteWriter {
 
   constructor(driver: SqliteDriver, file: string, options: WriterOptions) {
     this.file = file;
+    this.#errors = new WriteErrors(file);
     this.#options = options;
     const { sync, writeBack } = options;
     let db: SqliteDatabase | undefined;
@@ -502,7 +504,7 @@ export class SqliteWriter {
       }
       this.#isCheckpointOwed = false;
     } catch (cause) {
-      const error = toBackendError(cause, this.file);
+      const error = this.#convert(cause);
       // If the database could not grow or a read failed, the WAL is intact for the next checkpoint.
       if (isStoreFull(error)) return;
       if (isCorrupt(error)) this.#isCheckpointOwed = true;
@@ -656,7 +658,7 @@ export class SqliteWriter {
     try {
       this.#seal.write(this.#state, occasion);
     } catch (cause) {
-      const error = toBackendError(cause, this.file);
+      const error = this.#convert(cause);
       if (!isStoreFull(error)) throw error;
     }
   }
@@ -684,7 +686,7 @@ export class SqliteWriter {
     try {
       this.#db.exec(`PRAGMA incremental_vacuum(${pages})`);
     } catch (cause) {
-      const error = toBackendError(cause, this.file);
+      const error = this.#convert(cause);
       // SQLite has rolled back the statement, which held no acknowledged data, so writes can continue.
       if (this.#canContinueAfter(error)) throw error;
       this.fail(error);
@@ -729,7 +731,7 @@ export class SqliteWriter {
       this.#values.commit();
       this.#state = next;
     } catch (cause) {
-      const error = toBackendError(cause, this.file);
+      const error = this.#convert(cause);
       this.#rollBack();
       if (!this.#canContinueAfter(error) || !this.#canRetry) {
         this.fail(error);
@@ -743,6 +745,10 @@ export class SqliteWriter {
       }
       throw error;
     }
+  }
+
+  #convert(cause: unknown): Error {
+    return this.#canRetry ? this.#errors.convert(cause) : toBackendError(cause, this.file);
   }
 
   /**

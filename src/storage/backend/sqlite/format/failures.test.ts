@@ -1,0 +1,25 @@
+import assert from "node:assert/strict";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { it } from "node:test";
+import { isStoreFull } from "../../errors.ts";
+import { WriteErrors } from "./failures.ts";
+
+const [full, failedWrite, failedSync] = [13, 778, 1034];
+
+function takenForFull(...codes: number[]): boolean[] {
+  const errors = new WriteErrors(join(tmpdir(), "etclite-missing", "store.db"));
+  const errorOf = (errcode: number) =>
+    Object.assign(new Error("failed"), { code: "ERR_SQLITE_ERROR", errcode });
+  return codes.map((code) => isStoreFull(errors.convert(errorOf(code))));
+}
+
+it("takes only the first failed writes without a known cause for a full disk", () => {
+  const writes = [failedWrite, failedWrite, failedWrite];
+  assert.deepEqual(takenForFull(...writes, failedWrite), [true, true, true, false]);
+  assert.deepEqual(takenForFull(...writes, full, failedWrite), [true, true, true, true, true]);
+});
+
+it("never takes a failed sync for a full disk", () => {
+  assert.deepEqual(takenForFull(full, failedSync), [true, false]);
+});
