@@ -33,6 +33,8 @@ async function openDisk(dir: string): Promise<DataDisk> {
     totalBytes: Number.POSITIVE_INFINITY,
   };
   const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reserveFraction));
+  /** Set once the reserve was deleted, after which not even an empty file may fit. */
+  let wasDeleted = false;
 
   const createReserve: DataDisk["createReserve"] = async (bytes, signal) => {
     try {
@@ -47,6 +49,27 @@ async function openDisk(dir: string): Promise<DataDisk> {
     }
   };
 
+  const shrink = async (toBytes: number) => {
+    await rm(tempPath, { force: true });
+    const found = await stat(path).catch(() => undefined);
+    if (found === undefined || found.size <= toBytes) return;
+
+    try {
+      // Truncate instead of deleting: an empty file records that a reserve existed.
+      await truncate(path, Math.floor(toBytes));
+    } catch (error) {
+      if (!isNoSpaceError(error)) throw error;
+
+      // Btrfs rejects a truncation once a quota is used up, but not a deletion.
+      await rm(path);
+      wasDeleted = true;
+      await writeFile(path, "", { mode: 0o600 }).catch(() => {});
+      if (toBytes > 0) await createReserve(Math.floor(toBytes), { aborted: false });
+    }
+  };
+  /** The WAL and the database may both find the disk full, and one must not undo the other's release. */
+  let shrinking = Promise.resolve();
+
   return {
     dir,
     reserveBytes,
@@ -54,27 +77,14 @@ async function openDisk(dir: string): Promise<DataDisk> {
     probe: (bytes) => probeSpace(tempPath, bytes),
     async reservedBytes() {
       const found = await stat(path).catch(() => undefined);
-      if (found === undefined) return undefined;
+      if (found === undefined) return wasDeleted ? 0 : undefined;
       // In a copied data directory the file may be sparse, and then reserves nothing.
       return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
     },
     createReserve,
-    async shrinkReserve(toBytes) {
-      await rm(tempPath, { force: true });
-      const found = await stat(path).catch(() => undefined);
-      if (found === undefined || found.size <= toBytes) return;
-
-      try {
-        // Truncate instead of deleting: an empty file records that a reserve existed.
-        await truncate(path, Math.floor(toBytes));
-      } catch (error) {
-        if (!isNoSpaceError(error)) throw error;
-
-        // Btrfs rejects a truncation once a quota is used up, but not a deletion.
-        await rm(path);
-        await writeFile(path, "", { mode: 0o600 });
-        if (toBytes > 0) await createReserve(Math.floor(toBytes), { aborted: false });
-      }
+    shrinkReserve(toBytes) {
+      shrinking = shrinking.catch(() => {}).then(() => shrink(toBytes));
+      return shrinking;
     },
   };
 }

@@ -199,7 +199,7 @@ export class DiskSpaceMonitor {
       if (reason === undefined) continue;
 
       const hasReleased = await this.#releaseStep(reason, neededBytes);
-      if (hasReleased && probe(disk) === undefined) continue;
+      if (hasReleased && probe(disk, space) === undefined) continue;
 
       await this.#becomeFull(reason);
       await this.#freeSpaceToStart();
@@ -495,11 +495,15 @@ function neededToStart(disk: DataDisk, reserved: number | undefined): number {
   return reserved >= floorBytes(disk) ? restartBytes(disk) : neededToResume(disk);
 }
 
-/** Asks for half of what a start releases, because the file system takes a part of that. */
-const probe = (disk: DataDisk): Error | undefined => disk.probe?.(Math.floor(restartBytes(disk) / 2));
+/** Writes half of what a start releases, because the file system takes a part of that. */
+function probe(disk: DataDisk, space: DiskSpace | undefined): Error | undefined {
+  // The probe needs a new file, and most of a member's writes do not.
+  if (space?.lacksInodes) return undefined;
+  return disk.probe?.(Math.floor(restartBytes(disk) / 2));
+}
 
 /** Describes why a start would lack space on `disk`; undefined if it would not. */
 function shortageOf(disk: DataDisk, space: DiskSpace | undefined, neededBytes: number): string | undefined {
-  if (space === undefined || space.availableBytes >= neededBytes) return probe(disk)?.message;
+  if (space === undefined || space.availableBytes >= neededBytes) return probe(disk, space)?.message;
   return `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
 }
