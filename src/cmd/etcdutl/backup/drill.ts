@@ -25,6 +25,7 @@ import type { Config } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { diskSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import { isWithin, resolveLinks } from "../../../lib/runtime/files/mounts.ts";
 import { isInMemory, withTemporaryDir } from "../../../lib/runtime/files/temporary-dir.ts";
@@ -62,7 +63,15 @@ interface Verdict {
  * The restore may share a disk with a running member, whose need is unknown. It leaves half of the free
  * space, or the most that a member keeps free for deletions.
  */
-const keptOf = (freeBytes: number): number => spaceToRun(Math.min(freeBytes / 2, headroomBytesMax));
+async function bytesToKeep(dir: string): Promise<number> {
+  const { availableBytes = 0, unprivilegedBytes = availableBytes } = (await diskSpace(dir)) ?? {};
+
+  // The member may not be root. Root's reserved blocks are the last to be used, so they all stay free, unless
+  // such a member has nothing left anyway.
+  const sharedBytes = unprivilegedBytes > spaceToRun(0) ? unprivilegedBytes : availableBytes;
+  const reservedBytes = availableBytes - sharedBytes;
+  return reservedBytes + spaceToRun(Math.min(sharedBytes / 2, headroomBytesMax));
+}
 
 export async function drill({ flags, output }: CommandCall): Promise<number> {
   try {
@@ -160,8 +169,8 @@ async function chooseParent(given: string, { config, target }: Drill, plan: Rest
     }
 
     // The entries after the snapshot may enlarge the database.
-    const freeBytes = await freeOnDisk(dir);
-    if (freeBytes >= spaceToRun(2 * bytes)) return dir;
+    const freeBytes = (await freeOnDisk(dir)) - (await bytesToKeep(dir));
+    if (freeBytes >= 2 * bytes) return dir;
     if (largest === undefined || freeBytes > largest.freeBytes) largest = { dir, freeBytes };
   }
   if (largest !== undefined) return largest.dir;
@@ -178,7 +187,7 @@ async function restoreInto(
   // No server starts on the result, so the member is arbitrary.
   const initialCluster = new Map([["drill", ["http://localhost:2380"]]]);
   const member = { dataDir, walDir: undefined, name: "drill", initialCluster, initialClusterToken: "drill" };
-  const keptBytes = keptOf(await freeOnDisk(dataDir));
+  const keptBytes = await bytesToKeep(dataDir);
   return restoreBackup({ ...source, ...member, keptBytes }, logger).catch((error: unknown) => {
     if (error instanceof CopyTooLargeError) error.message += ". Specify another directory with --temp-dir";
     throw error;
