@@ -16,6 +16,9 @@ export const spaceForCopy = (bytes: number): number => Math.ceil(bytes) + spareB
 /** The space to create it and then accept writes, if the data that it replaces stays on the disk. */
 export const spaceToRun = (bytes: number): number => spaceForCopy(bytes) + headroomBytesMin;
 
+/** A copy that has not fitted is attempted again as soon as this many times the space is free. */
+export const retryFactor = 1.1;
+
 /** Whether the backend or a system call has found the disk full. */
 export const isOutOfSpace = (error: unknown): boolean => isStoreFull(error) || isNoSpaceError(error);
 

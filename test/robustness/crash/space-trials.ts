@@ -135,6 +135,23 @@ export async function spaceTrials(report: Report, options: { binary: string; dir
     const name = `a member serves reads, restarts and recovers after ${isShared ? "another program" : "it"} has used up its quota`;
     await trial(name, "btrfs", (site, disk) => exceedQuota(site, disk, isShared));
   }
+  await trial("a takeover that has not fitted is not repeated on the same space", "ext4", async (site) => {
+    const attempt = await takeOver(site);
+    await site.leaveFree(copyBytes);
+    for (let starts = 0; starts < 2; starts++) assert.match((await attempt()) ?? "", shortage);
+    assert.equal(site.members[0]!.log().match(/importing etcd data directory/g)?.length, 1);
+  });
+  await trial("root's drill leaves space to other users", "ext4 with reserved blocks", (site) =>
+    fallShort(site, copies["a drill"]!),
+  );
+  await trial("the files of a crashed member can be checked on a read-only disk", "ext4", async (site) => {
+    const member = await site.member("small");
+    await start([member]);
+    await member.postPut("k", "v");
+    await member.kill();
+    await mustExec("mount", ["-o", "remount,ro", site.mountPoint]);
+    assert.equal(await site.utl("check", "--data-dir", member.dataDir), undefined);
+  });
   await trial("a member without a free inode logs that", "ext4 with few inodes", lackInodes);
 }
 
@@ -294,6 +311,10 @@ async function lackInodes(site: Site): Promise<void> {
   const member = await startWithReserve(site);
   for (let left = statfsSync(site.mountPoint).ffree; left > 0; left--)
     writeFileSync(join(site.mountPoint, `file${left}`), "");
+
+  await member.kill();
+  await start([member]);
+  await member.postPut("k", "a write that needs no new file");
 
   await assert.rejects(async () => {
     for (let at = 0; at < 500; at++) await member.postPut(`k${at}`, "v".repeat(100_000));

@@ -6,7 +6,7 @@
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { RawNode } from "../../../raft/raw-node.ts";
-import { isOutOfSpace, spaceForCopy } from "../../../storage/backend/space.ts";
+import { isOutOfSpace, retryFactor, spaceForCopy } from "../../../storage/backend/space.ts";
 import type { RaftEnvironment } from "../options.ts";
 
 const logIntervalMs = 10 * 60_000;
@@ -76,7 +76,7 @@ export class SnapshotSpace {
     if (!isOutOfSpace(error) || !Number.isFinite(freeBytes)) return;
 
     const delayMs = Math.min(2 * (this.#failure?.delayMs ?? delayMsMin / 2), delayMsMax);
-    const factor = (1.1 * freeBytes) / bytes;
+    const factor = (retryFactor * freeBytes) / bytes;
     const reason = `an attempt has failed with ${humanBytes(freeBytes)} free (${messageOf(error)})`;
     this.#failure = { factor, delayMs, retryAtMs: this.#options.clock.monotonicMs() + delayMs, reason };
     this.#report(bytes, freeBytes);

@@ -29,6 +29,7 @@ import {
   writeTempGuardFile,
 } from "../etcd-guard-file.ts";
 import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
+import { unlessFailedBefore } from "./failed-takeover.ts";
 import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
 
 interface Takeover {
@@ -88,7 +89,7 @@ export async function adoptEtcdDataDir(
         `(${etcdPaths.join(", ")}): move away the data that should not be used`,
     );
   }
-  await takeOver(takeover, logger);
+  await unlessFailedBefore(member, () => takeOver(takeover, logger));
 }
 
 async function existing(paths: readonly string[]): Promise<string[]> {
