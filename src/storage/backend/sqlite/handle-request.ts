@@ -66,6 +66,10 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
     case "sync":
       writer.sync();
       break;
+    case "seal":
+      writer.sealAsClosed();
+      done = writer.fatalError === undefined;
+      break;
     case "close": {
       const last = statusOf(writer);
       writer.close();

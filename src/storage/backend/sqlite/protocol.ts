@@ -38,6 +38,8 @@ export type Request =
   | { readonly kind: "rebuild"; readonly row: RowId }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
+  /** Precedes "close". The reply's `done` is false if the writer has failed earlier. */
+  | { readonly kind: "seal" }
   | { readonly kind: "close" };
 
 /** Writes the memtable in a shared buffer. `buffer` is sent only if it replaces the one in `slot`. */

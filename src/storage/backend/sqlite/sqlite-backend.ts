@@ -563,7 +563,18 @@ export class SqliteBackend implements Backend {
     const isWalEmpty = await this.#request({ kind: "checkpoint" })
       .then(() => !statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size)
       .catch(() => false);
-    if (isWalEmpty) {
+
+    // On a host that has lost its NFS locks, the empty file is its successor's. Only a write reveals that.
+    let isSealed = false;
+    try {
+      if (isWalEmpty) isSealed = (await this.#request({ kind: "seal" })).done;
+    } finally {
+      await this.#closeInOrder(isSealed);
+    }
+  }
+
+  async #closeInOrder(mayRemoveWal: boolean): Promise<void> {
+    if (mayRemoveWal) {
       this.#db.close();
       await this.#client.close();
       return;

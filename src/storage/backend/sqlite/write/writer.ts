@@ -626,14 +626,16 @@ export class SqliteWriter {
     this.dropCache();
   }
 
-  /**
-   * Checkpoints, marks the seal as closed and closes the connection. The last connection to close also
-   * removes the -wal file.
-   */
+  /** Checkpoints, and marks the seal as closed. */
+  sealAsClosed(): void {
+    this.checkpoint();
+    if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
+  }
+
+  /** Seals the database and closes the connection. The last one to close also removes the -wal file. */
   close(): void {
     try {
-      this.checkpoint();
-      if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
+      this.sealAsClosed();
     } finally {
       this.#values.close();
       this.#prefetcher.close();
