@@ -33,6 +33,8 @@ export interface Disk {
 export type OpenMode = "read" | "write" | "create";
 
 export interface DiskFile {
+  /** True on NFS, where a write fails if this host has lost its lock on the file. */
+  readonly isFenced?: boolean;
   size(): Promise<number>;
   /**
    * Reads into `into` from `position`. Returns the number of bytes read, which is short only at end of file.

@@ -14,7 +14,7 @@ export function loadFlock(): CFunctions<"flock"> | undefined {
   return libc;
 }
 
-/** Takes a shared lock until `descriptor` is closed. Does nothing if that is unsupported or would wait. */
-export function tryLockShared(descriptor: number): void {
-  loadFlock()?.flock(descriptor, lockShared | lockNonBlocking);
+/** Takes a shared lock until `descriptor` is closed. Returns false if that is unsupported or would wait. */
+export function tryLockShared(descriptor: number): boolean {
+  return loadFlock()?.flock(descriptor, lockShared | lockNonBlocking) === 0;
 }

@@ -203,6 +203,13 @@ export class SegmentWriter {
     const { disk, dir, sync, metadata, random } = this.#options;
     const old = this.#open;
     const end = this.#position;
+
+    // A host that has lost its NFS locks could still create a segment, whose header would discard the frames
+    // that its successor has appended to this one. Writing a zero after the last frame fails on that host.
+    if (old.file.isFenced) {
+      await withIoContext("write", `${dir}/${old.name.name}`, old.file.writeDurably(new Uint8Array(1), end));
+    }
+
     this.#open = await createSegment({
       disk,
       dir,

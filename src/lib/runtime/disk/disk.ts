@@ -91,6 +91,7 @@ function writerOf(fd: number): WriteSome {
 }
 
 class NodeFile implements DiskFile {
+  readonly isFenced: boolean;
   readonly #path: string;
   readonly #fd: number;
   readonly #claim: DirClaim | undefined;
@@ -101,7 +102,8 @@ class NodeFile implements DiskFile {
   /** Undefined until the first sector-aligned write; null if direct I/O is not supported. */
   #sectors: SectorWriter | undefined | null;
 
-  constructor(path: string, fd: number) {
+  constructor(path: string, fd: number, isFenced: boolean) {
+    this.isFenced = isFenced;
     this.#path = path;
     this.#fd = fd;
     this.#claim = claimOf(path);
@@ -215,8 +217,10 @@ export const nodeDisk: Disk = {
 
     // The lock is taken on the event loop, which no share but the data directory's may block.
     const writesData = mode !== "read" && claimOf(path) !== undefined;
-    if (writesData) await fenceOnNfs(path, fd);
-    return new NodeFile(path, fd);
+    if (!writesData) return new NodeFile(path, fd, false);
+
+    const isFenced = await fenceOnNfs(path, fd);
+    return new NodeFile(path, fd, isFenced);
   },
   rename: claimed(async (from: string, to: string) => {
     await promisified<void>((done) =>

@@ -10,9 +10,14 @@ import { readdirSync, readlinkSync, realpathSync, statfsSync } from "node:fs";
 import { tryLockShared } from "../flock.ts";
 import { fileSystemOf, fileSystemOfType } from "./file-system.ts";
 
-/** Locks `descriptor` if `path`, which it has open for reading and writing, is on NFS. Never rejects. */
-export async function fenceOnNfs(path: string, descriptor: number): Promise<void> {
-  if ((await fileSystemOf(path)) === "nfs") tryLockShared(descriptor);
+/**
+ * Locks `descriptor` if `path`, which it has open for reading and writing, is on NFS. Resolves to whether it
+ * took a lock, and never rejects.
+ */
+export async function fenceOnNfs(path: string, descriptor: number): Promise<boolean> {
+  if ((await fileSystemOf(path)) !== "nfs") return false;
+
+  return tryLockShared(descriptor);
 }
 
 /**
