@@ -16,7 +16,7 @@ const packages = [
 /** File systems request their checksum modules at run time, so those are not among their dependencies. */
 const modules = [
   ...["virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "nbd", "loop"],
-  ...["crc32_generic", "crc32c_generic", "ext4", "xfs", "btrfs", "f2fs", "overlay"],
+  ...["crc32_generic", "crc32c_generic", "ext4", "xfs", "btrfs", "f2fs", "overlay", "nfsd", "nfsv4"],
 ];
 
 const guestTools = ["busybox", "strace", "nbd-client", "e2fsck"];

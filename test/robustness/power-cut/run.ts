@@ -11,6 +11,7 @@ import { printTable } from "../../framework/table.ts";
 import { buildBootFiles, installPackages } from "./boot-files.ts";
 import { type FileSystem, fileSystems } from "./file-systems.ts";
 import { Guest } from "./guest.ts";
+import { checkLostLocks } from "./lost-locks.ts";
 import type { Phase, Scenario } from "./recorded-server.ts";
 import { compileWithSwitches, environmentWithout, syncSites } from "./removed-syncs.ts";
 import { automaticRestore, backup, restore, store, wal } from "./scenarios.ts";
@@ -60,6 +61,7 @@ const phases: readonly Phase[] = [
   "backup",
 ];
 const trialTimeoutMs = 1_200_000;
+const nfsCheck = "nfs/lost-locks";
 
 function trialsOn(fileSystem: FileSystem): Trial[] {
   const scenarios = { ...(fileSystem.isMain ? mainScenarios : {}), wal, "wal-fua": wal };
@@ -90,10 +92,11 @@ function chooseTrials(): Trial[] {
 const seed = seedFrom(options.seed);
 console.log(`seed ${seed}`);
 const trials = chooseTrials();
-const selected = select(
-  trials.map(({ name }) => name),
-  options.only,
-);
+const names = trials.map(({ name }) => name);
+const keepsSyncs = !options.bugs && options.without === undefined;
+if (keepsSyncs) names.push(nfsCheck);
+
+const selected = select(names, options.only);
 const queue = trials.filter(({ name }) => selected.includes(name));
 const removesSyncs = queue.some(({ removedSync }) => removedSync !== undefined);
 
@@ -163,6 +166,12 @@ async function workOnQueue(index: number): Promise<void> {
   guest?.stop();
 }
 
+async function checkNfs(): Promise<void> {
+  const guest = await Guest.boot(bootFiles, join(dir, "guest-nfs"));
+  await report.check(nfsCheck, () => checkLostLocks(guest, randomFor(seed, nfsCheck)), trialTimeoutMs);
+  guest.stop();
+}
+
 function printResults(): void {
   const sum = (counts: readonly number[]) => counts.reduce((a, b) => a + b, 0);
   const rows = [];
@@ -186,6 +195,7 @@ function printResults(): void {
   console.log(`${cuts} power cuts on ${rows.length} file systems under Linux ${kernelVersion} lost nothing`);
 }
 
+if (selected.includes(nfsCheck)) await checkNfs();
 await Promise.all(Array.from({ length: Number(options.guests) }, (_, index) => workOnQueue(index)));
 if (results.length > 0) printResults();
 report.finish();
