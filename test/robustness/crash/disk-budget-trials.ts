@@ -297,7 +297,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   assert.match(await onMetricsPort("/readyz"), /not enough disk space for the leader's snapshot/);
   assert.match(await onMetricsPort("/metrics"), /^etclite_snapshot_missing_disk_bytes [1-9]/m);
   assert.equal(logged(last.member, /cannot catch up with the leader/), 1);
-  assert.equal(logged(last.member, /receiving database snapshot/), 1);
+  assert.equal(logged(last.member, /"peer","msg":"receiving database snapshot/), 1);
   await assert.rejects(httpGet(last.member.clientPort, "/livez"), { code: "ECONNREFUSED" });
 
   await last.disk.free(spaceFor(bytes, 2, keys) - usedBytes - Math.floor(bytes / 3));
