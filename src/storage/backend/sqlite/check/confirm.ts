@@ -55,12 +55,7 @@ export async function recoverWal(driver: SqliteDriver, file: string): Promise<Sq
     db?.close();
     db = undefined;
     db = openReader(driver, file, 0);
-    if (pragmaValue(db, "schema_version") !== 0) return JSON.stringify(readState(db, file));
-
-    // An empty file is not in WAL mode, so the read has released a lock that SQLite would not take again.
-    db.close();
-    db = undefined;
-    return "empty";
+    return pragmaValue(db, "schema_version") === 0 ? "empty" : JSON.stringify(readState(db, file));
   };
   const dropCaches = () => nodeDisk.dropCache?.(`${file}-wal`);
   await confirmRead(recover, { dropCaches, findingOf: (state) => state }).catch((error: unknown) => {
