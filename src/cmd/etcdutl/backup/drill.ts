@@ -189,7 +189,11 @@ async function restoreInto(
   const member = { dataDir, walDir: undefined, name: "drill", initialCluster, initialClusterToken: "drill" };
   const keptBytes = await bytesToKeep(dataDir);
   return restoreBackup({ ...source, ...member, keptBytes }, logger).catch((error: unknown) => {
-    if (error instanceof CopyTooLargeError) error.message += ". Specify another directory with --temp-dir";
+    if (error instanceof CopyTooLargeError) {
+      error.message +=
+        ". A drill leaves up to half of the free space to a running member, so allow twice the database's size, " +
+        "or specify another directory with --temp-dir";
+    }
     throw error;
   });
 }
