@@ -208,8 +208,12 @@ async function serveOrReport(member: ClusterMember, flags: readonly string[]): P
   member.start(flags);
 
   const reported = () => shortage.exec(member.log().slice(from))?.[0];
-  const hasEnded = async () => reported() !== undefined || (await countKeys(member)) === keyCount;
-  await eventually("the copy has ended", hasEnded, despiteErrors);
+  const isReady = () => member.log().includes("ready to serve client requests", from);
+  await eventually("the copy has ended", () => reported() !== undefined || isReady(), despiteErrors);
+
+  // A member that has not caught up would hold this request.
+  if (reported() === undefined)
+    await eventually("it has all keys", async () => (await countKeys(member)) === keyCount, despiteErrors);
   return reported();
 }
 
