@@ -1,9 +1,13 @@
 /**
  * The kernel's page cache keeps wrong bytes that a disk returned once, and serves them to every later read.
  */
+import { fstatSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { openLibc } from "../libc.ts";
+
+/** On Deno, an asynchronous call on an open file releases the process's POSIX locks on it. */
+export const asyncCallsReleaseLocks = "deno" in process.versions;
 
 /** POSIX_FADV_DONTNEED. */
 const dontNeed = 4;
@@ -25,7 +29,7 @@ export async function dropCachedPages(file: FileHandle, from = 0): Promise<void>
   binding ??= bind();
   const libc = await binding;
   if (libc === undefined) return;
-  const { size } = await file.stat();
+  const { size } = asyncCallsReleaseLocks ? fstatSync(file.fd) : await file.stat();
   // The kernel keeps a folio that the range covers only in part. A length of 0 means the rest of the file.
   for (let at = from - (from % stepBytes); at < size; at += stepBytes) {
     libc.posix_fadvise(file.fd, at, at + stepBytes < size ? stepBytes : 0, dontNeed);

@@ -9,7 +9,11 @@ import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
-import { diskReadCount, dropCachedPages } from "../../../lib/runtime/disk/page-cache.ts";
+import {
+  asyncCallsReleaseLocks,
+  diskReadCount,
+  dropCachedPages,
+} from "../../../lib/runtime/disk/page-cache.ts";
 import { walActivity } from "../../../lib/runtime/disk/wal-activity.ts";
 import { isWriteBackSuspended, suspendWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
@@ -111,7 +115,7 @@ export interface SqliteBackendOptions {
   readonly diskReads?: ReadTimerOptions["diskReads"];
   /**
    * With `clock`: how much of the store is loaded into the page cache once reads wait for the disk.
-   * Default 0.
+   * Default 0. Ignored on Deno, where those reads would release the lock on the database.
    */
   readonly warmBytesMax?: ByteLimit;
   /** The writer thread does not keep the process alive, so a caller that waits must. Default false. */
@@ -273,7 +277,7 @@ export class SqliteBackend implements Backend {
     this.#warmer = new CacheWarmer({
       database: () => this.#openHandle(),
       valueFile: valueFileOf(file),
-      bytesMax: options.warmBytesMax ?? 0,
+      bytesMax: asyncCallsReleaseLocks ? 0 : (options.warmBytesMax ?? 0),
     });
     this.#timer = new ReadTimer(
       options.clock && {
