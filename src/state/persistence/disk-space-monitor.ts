@@ -199,7 +199,8 @@ export class DiskSpaceMonitor {
       if (reason === undefined) continue;
 
       const hasReleased = await this.#releaseStep(reason, neededBytes);
-      if (hasReleased && probe(disk, space) === undefined) continue;
+      const hasSpace = hasReleased && probe(disk, space) === undefined;
+      if (hasSpace) continue;
 
       await this.#becomeFull(reason);
       await this.#freeSpaceToStart();

@@ -6,7 +6,7 @@ import type { EntryRun } from "../../codec/entry-record.ts";
 import type { Entry, HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { Disk } from "../../lib/disk.ts";
+import { type Disk, isNoSpaceError } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
 import type { RecentEntries } from "./recent-entries.ts";
@@ -193,7 +193,7 @@ export class WalIoError extends Error {
 
   /** True if the disk is full or a disk quota is exceeded. */
   get diskFull(): boolean {
-    return this.code === "ENOSPC" || this.code === "EDQUOT";
+    return isNoSpaceError(this);
   }
 }
 
