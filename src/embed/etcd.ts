@@ -14,7 +14,7 @@ import type { LogLevel } from "../lib/logger.ts";
 import { holdProcess } from "../lib/runtime/process/lifetime.ts";
 import { checkRuntimeVersion } from "../lib/runtime/runtime-version.ts";
 import { unavailableResponse } from "../transport/http/standard-responses.ts";
-import { EmbeddedStore, type StoreUser } from "./embedded-store.ts";
+import { EmbeddedStore, type StoreUser, type ThreadStore } from "./embedded-store.ts";
 import { inProcessClient } from "./local-channel.ts";
 import { anyPort, storeSettingsOf } from "./store-settings.ts";
 
@@ -46,7 +46,7 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   readonly signal?: AbortSignal;
   /**
    * Called when the server has stopped because of an error that it cannot recover from, or was removed from
-   * its cluster, and when a guest can neither take over nor share the next holder's server. The error is also
+   * its cluster, and when a takeover finds unusable data or a server that it cannot share. The error is also
    * the `cause` of later call failures. Default: the error is printed with `console.error`.
    */
   readonly onFatal?: (error: Error) => void;
@@ -58,7 +58,7 @@ const storeUsers = new WeakMap<object, StoreUser>();
 export class Etcd implements AsyncDisposable {
   /** A client that bypasses the network. */
   readonly client: EtcdClient;
-  readonly #store: EmbeddedStore;
+  readonly #store: ThreadStore;
   readonly #user: StoreUser;
   /** Open clients created by `clientAs`. */
   readonly #userClients = new Set<EtcdClient>();
@@ -66,7 +66,7 @@ export class Etcd implements AsyncDisposable {
   /** The store may still serve other instances. */
   #hasLeftStore = false;
 
-  private constructor(store: EmbeddedStore, user: StoreUser) {
+  private constructor(store: ThreadStore, user: StoreUser) {
     this.#store = store;
     this.#user = user;
     this.client = this.#createClient(undefined);
@@ -108,7 +108,8 @@ export class Etcd implements AsyncDisposable {
    * A standard fetch handler for the JSON gateway, gRPC-web, Connect, health checks, metrics and the console,
    * as in `app.mount("/etcd", etcd.fetch)`. It grants whatever the store grants, so put authentication in
    * front of it. It accepts any host name, and pages only from its own origin and those named in `cors`.
-   * A request waits during a recovery or a takeover, and gets status 503 once the server has stopped.
+   * A request waits during a recovery or a takeover, and gets status 503 once the server has stopped, or while
+   * takeovers fail.
    * @throws TypeError if the request's body has been read.
    */
   readonly fetch = (request: Request): Promise<Response> => {

@@ -20,6 +20,8 @@ export interface Role {
   readonly holderPid: number;
   /** Whether another process or thread depends on this one. */
   readonly hasGuests: boolean;
+  /** Only a guest has it. Resolves when its connection has ended, and so have its calls. */
+  readonly disconnected?: Promise<void>;
   /**
    * Returns undefined if the call must wait for `RoleListener.onChange`. The call does not hold the process.
    */
@@ -37,8 +39,6 @@ export interface RoleListener {
   onChange(): void;
   /** The member has stopped for good, and its resources are released. */
   onFatal(error: Error): void;
-  /** A guest's connection has ended, and so have its calls. */
-  onHolderLost(): void;
 }
 
 /** An `EtcdError` in a form that another process, or another copy of the package, can use. */

@@ -1,6 +1,6 @@
 /** What all parts of the public API share: the connection, its watch stream and a namespace's prefix. */
 
-import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { KeyValue as KeyValueFields, PutResponse } from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
@@ -205,6 +205,9 @@ export function reworded(error: ClientError, message = plainText(error)): Client
 
 /** Describes why a call with this error timed out. */
 export function timeoutCause({ cause }: ClientError, { connectError }: CallChannel): string {
+  // That a server has stopped does not explain why no other has responded since.
+  if (hasReason(cause, "stopped") && connectError !== undefined) return plainText(connectError);
+
   return plainText((cause as Error | undefined) ?? connectError ?? "no response");
 }
 

@@ -1,11 +1,13 @@
 /** The frames that a holder and its guests exchange. DESIGN.md describes their order. */
 import type { Duplex } from "node:stream";
 import { noBytes } from "../../lib/bytes.ts";
+import { stackOf } from "../../lib/caught.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { Fingerprint } from "../store-settings.ts";
 
 /**
- * Raise it with any change to the frames, or to what one copy of the package uses of another's
- * `EmbeddedStore`. The header, `hello`, and the version in `greeting` never change.
+ * Raise it with any change to the frames or to `ThreadStore` that an older version cannot ignore.
+ * The header, `hello`, and the version in `greeting` never change.
  */
 export const sharingVersion = 1;
 
@@ -63,7 +65,7 @@ export const fromJson = <T>({ buffer, byteOffset, length }: Uint8Array): T =>
   JSON.parse(Buffer.from(buffer, byteOffset, length).toString()) as T;
 
 export interface FrameListener {
-  /** `payload` is a copy. If this throws, the socket is closed. */
+  /** `payload` is a copy. If this throws, the error is logged, and the socket is closed. */
   onFrame(type: FrameType, id: number, payload: Uint8Array): void;
   /** Called once, after the last frame. */
   onClose(): void;
@@ -78,6 +80,7 @@ export class FrameSocket {
   /** The greatest ID of a frame that may have reached the other side. */
   writtenIdMax = 0;
   readonly #socket: Duplex;
+  readonly #logger: Logger;
   #isEnding = false;
   #isClosed = false;
   #output: Uint8Array[] = [];
@@ -88,7 +91,8 @@ export class FrameSocket {
   /** The size of the next frame, as far as it is known. */
   #neededBytes = headerBytes;
 
-  constructor(socket: Duplex, listener: FrameListener) {
+  constructor(socket: Duplex, logger: Logger, listener: FrameListener) {
+    this.#logger = logger;
     this.#socket = socket;
     this.listener = listener;
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
@@ -153,7 +157,9 @@ export class FrameSocket {
       const rest = bytes.subarray(this.#deliver(bytes));
       this.#input = rest.length === 0 ? [] : [rest];
       this.#inputBytes = rest.length;
-    } catch {
+    } catch (error) {
+      const message = "closing a connection of the shared store, because a frame could not be handled";
+      this.#logger.at("datadir").error(message, { error: stackOf(error) });
       this.destroy();
     }
   }

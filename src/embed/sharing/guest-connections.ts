@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { noBytes } from "../../lib/bytes.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
 import { type CallHead, toPlainError } from "../role.ts";
 import { fetchPath, ServedFetch } from "./fetch-call.ts";
@@ -19,6 +20,7 @@ import {
 
 export class GuestConnections {
   readonly #greeting: Uint8Array;
+  readonly #logger: Logger;
   readonly #onLeft: () => void;
   readonly #sockets = new Set<FrameSocket>();
   /** The sockets whose hello waits for the member. */
@@ -30,8 +32,9 @@ export class GuestConnections {
   #onEmpty: (() => void) | undefined;
 
   /** `onLeft` is called when the connection of a guest with an owner has ended. */
-  constructor(store: Pick<Greeting, "identity" | "fingerprint">, onLeft: () => void) {
+  constructor(store: Pick<Greeting, "identity" | "fingerprint">, logger: Logger, onLeft: () => void) {
     this.#greeting = toJson({ version: sharingVersion, pid: process.pid, ...store } satisfies Greeting);
+    this.#logger = logger;
     this.#onLeft = onLeft;
   }
 
@@ -44,7 +47,7 @@ export class GuestConnections {
   }
 
   accept(socket: Duplex): void {
-    const frames: FrameSocket = new FrameSocket(socket, {
+    const frames: FrameSocket = new FrameSocket(socket, this.#logger, {
       onFrame: (type, _id, payload) => {
         if (type === FrameType.hello) this.#onHello(frames);
         else this.#onJoin(frames, fromJson(payload));

@@ -5,6 +5,7 @@ import { onAbort, remainingMs } from "../../client/waiting.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Timer } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
@@ -21,7 +22,7 @@ import {
   sharingVersion,
   toJson,
 } from "./frames.ts";
-import { obstacles } from "./obstacles.ts";
+import { type Obstacle, obstacles, unready, unshared } from "./obstacles.ts";
 
 export interface AttachOptions {
   readonly address: string;
@@ -35,6 +36,7 @@ export interface AttachOptions {
   /** The tag of this thread's owner. */
   readonly owner: string | undefined;
   readonly listener: RoleListener;
+  readonly logger: Logger;
   /** Ends the wait for the holder's greeting. */
   readonly signal: AbortSignal;
 }
@@ -48,6 +50,8 @@ export class Guest implements Role {
   readonly #greeting = Promise.withResolvers<{ id: number; greeting: Greeting } | undefined>();
   /** Resolves with whether the holder has confirmed the socket for requests. */
   readonly #confirmation = Promise.withResolvers<boolean>();
+  readonly #disconnection = Promise.withResolvers<void>();
+  readonly disconnected = this.#disconnection.promise;
   readonly #calls = new Map<number, GuestCall>();
   #responses: FrameSocket | undefined;
   /** Set once the guest has joined. */
@@ -55,15 +59,14 @@ export class Guest implements Role {
   #lastId = 0;
   /** False after the holder's goodbye, and after the end of the connection. */
   #isWelcome = true;
-  #isStopping = false;
   #onIdle: (() => void) | undefined;
 
   private constructor(listener: RoleListener) {
     this.#listener = listener;
   }
 
-  /** Resolves with a guest, with one of `obstacles`, or with undefined if no holder is at the address. */
-  static async attach(options: AttachOptions): Promise<Guest | string | undefined> {
+  /** Resolves with a guest, with an obstacle, or with undefined if no holder is at the address. */
+  static async attach(options: AttachOptions): Promise<Guest | Obstacle | undefined> {
     const guest = new Guest(options.listener);
     const ignoreSignal = onAbort(options.signal, () => guest.#endHandshake());
     const outcome = await guest.#join(options).catch(obstacleOfConnect);
@@ -73,7 +76,7 @@ export class Guest implements Role {
     return outcome;
   }
 
-  async #join(options: AttachOptions): Promise<Guest | string | undefined> {
+  async #join(options: AttachOptions): Promise<Guest | Obstacle | undefined> {
     const { settings, owner = "", signal } = options;
     const responses = await openSocket(options);
     this.#responses = responses;
@@ -84,15 +87,15 @@ export class Guest implements Role {
     responses.send(FrameType.hello, 0);
 
     const greeted = await this.#greeting.promise;
-    if (greeted === undefined) return signal.aborted ? obstacles.silent : undefined;
+    if (greeted === undefined) return signal.aborted ? unready(obstacles.silent) : undefined;
 
     const { version, pid, identity, fingerprint } = greeted.greeting;
-    if (version !== sharingVersion) return obstacles.version;
+    if (version !== sharingVersion) return unshared(obstacles.version);
     if (identity !== options.identity) return undefined;
-    if (settings.isExclusive) return obstacles.ownExclusive;
+    if (settings.isExclusive) return unshared(obstacles.ownExclusive);
 
     const fields = differences(settings.fingerprint, fingerprint);
-    if (fields.length > 0) return obstacles.settings(fields);
+    if (fields.length > 0) return unshared(obstacles.settings(fields));
 
     const requests = await openSocket(options);
     requests.listener = {
@@ -107,7 +110,7 @@ export class Guest implements Role {
     const isConfirmed = await this.#confirmation.promise;
     if (!isConfirmed || !this.#isWelcome) {
       requests.destroy();
-      return signal.aborted ? obstacles.silent : undefined;
+      return signal.aborted ? unready(obstacles.silent) : undefined;
     }
 
     this.#requests = requests;
@@ -151,7 +154,6 @@ export class Guest implements Role {
 
   /** As in a holder, the requests of `fetch` get a grace period. */
   async stop(): Promise<void> {
-    this.#isStopping = true;
     if (this.#calls.size > 0) {
       const idle = new Promise<void>((resolve) => {
         this.#onIdle = resolve;
@@ -194,25 +196,25 @@ export class Guest implements Role {
 
     this.#takeBackCallsAfter(this.#requests?.writtenIdMax ?? 0);
     for (const call of [...this.#calls.values()]) call.end(errors.stopped(), false);
-    if (this.#requests !== undefined && !this.#isStopping) this.#listener.onHolderLost();
+    this.#disconnection.resolve();
   }
 }
 
 const ignoreFrames = { onFrame: () => {}, onClose: () => {} };
 
 /** @throws the system's error, or an error without a code if the address is no longer trusted. */
-async function openSocket({ address, isTrusted }: AttachOptions): Promise<FrameSocket> {
+async function openSocket({ address, isTrusted, logger }: AttachOptions): Promise<FrameSocket> {
   const socket = connect({ path: address });
   await new Promise((resolve, reject) => socket.once("connect", resolve).on("error", reject));
 
-  if (await isTrusted()) return new FrameSocket(socket.unref(), ignoreFrames);
+  if (await isTrusted()) return new FrameSocket(socket.unref(), logger, ignoreFrames);
   socket.destroy();
   throw new Error("the holder has ended");
 }
 
 /** EAGAIN means that the socket's backlog is full. */
-const obstacleOfConnect = (error: NodeJS.ErrnoException): string | undefined =>
-  error.code === "EAGAIN" ? obstacles.silent : undefined;
+const obstacleOfConnect = (error: NodeJS.ErrnoException): Obstacle | undefined =>
+  error.code === "EAGAIN" ? unready(obstacles.silent) : undefined;
 
 class GuestCall implements OpenCall {
   readonly #requests: FrameSocket;

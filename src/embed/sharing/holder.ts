@@ -8,7 +8,7 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { RunningMember } from "../../member/member.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
-import type { EmbeddedMember, EmbeddedOptions } from "../embedded-member.ts";
+import type { EmbeddedMember } from "../embedded-member.ts";
 import type { CallHead, Role, RoleListener } from "../role.ts";
 import type { StoreSettings } from "../store-settings.ts";
 import { removeAddress } from "./address.ts";
@@ -33,7 +33,7 @@ export interface HolderOptions {
   readonly owner: string | undefined;
   readonly logger: Logger;
   readonly listener: RoleListener;
-  readonly start: (listener: EmbeddedOptions["listener"]) => Promise<EmbeddedMember>;
+  readonly start: (listener: RoleListener) => Promise<EmbeddedMember>;
 }
 
 export class Holder implements Role {
@@ -55,7 +55,7 @@ export class Holder implements Role {
     this.#options = options;
 
     const store = { identity: dir.identity, fingerprint: settings.fingerprint };
-    this.#guests = new GuestConnections(store, () => void this.#monitor?.check());
+    this.#guests = new GuestConnections(store, logger, () => void this.#monitor?.check());
     const onSocket = settings.isExclusive ? undefined : (socket: Duplex) => this.#guests.accept(socket);
     this.#publication = new Publication({ dir, owner, logger, onSocket });
 

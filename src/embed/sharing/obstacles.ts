@@ -15,6 +15,7 @@ export const obstacles = {
   ownExclusive: `this start has listeners or a cluster, so it cannot share it; remove those options, or ${remedy}`,
   notEmbedded: `the binary, its tools and version 0.1.0 accept no guests; ${remedy}`,
   unreachable: `its socket cannot be reached, as from another user or container; ${remedy}`,
+  unpublished: `its holder accepts no guests yet, as on a full disk; free some space, or ${remedy}`,
   silent: "it does not respond, because it is blocked or still starting; pass a signal to wait longer",
   version: `it runs a version of etclite that cannot be shared with this one; ${remedy}`,
   settings: (fields: readonly string[]) =>
@@ -30,3 +31,20 @@ export function inUseError({ config }: StoreSettings, obstacle: string): DirInUs
   const pid = holderOf(member) ?? holderOf(join(config.dataDir, names.processes));
   return new DirInUseError(member, pid, obstacle);
 }
+
+/** Why one attempt has found no role. */
+export interface Obstacle {
+  /**
+   * - `"unshared"`: a server that this thread cannot share has the directory, or its own code is gone.
+   * - `"unready"`: a holder has the directory, and may yet accept this thread.
+   * - `"failed"`: this thread lacks something, such as disk space or file descriptors.
+   */
+  readonly kind: "unshared" | "unready" | "failed";
+  readonly reason: string;
+  /** What to throw if the obstacle lasts. Default: a `DirInUseError` with the reason. */
+  readonly error?: Error;
+}
+
+export const unshared = (reason: string): Obstacle => ({ kind: "unshared", reason });
+export const unready = (reason: string): Obstacle => ({ kind: "unready", reason });
+export const isObstacle = (outcome: object): outcome is Obstacle => "kind" in outcome;

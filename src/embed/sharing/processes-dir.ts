@@ -1,5 +1,5 @@
 /** `<data-dir>/processes`, through which the users of an embedded store find each other. It holds no data. */
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { accessSync, constants, existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { messageOf } from "../../lib/caught.ts";
@@ -70,6 +70,16 @@ export class ProcessesDir {
       return JSON.parse(readFileSync(this.recordPath, "utf8")) ?? undefined;
     } catch {
       return undefined;
+    }
+  }
+
+  /** Whether the record belongs to another user. */
+  get isRecordForeign(): boolean {
+    try {
+      accessSync(this.recordPath, constants.R_OK);
+      return false;
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === "EACCES";
     }
   }
 
