@@ -141,7 +141,7 @@ function writeResponse(buffer: Uint8Array, at: number, op: ResponseOp, state: Wr
   }
 }
 
-function estimateTxnSize(response: TxnResponse): number {
+export function estimateTxnSize(response: TxnResponse): number {
   let size = response.responses.length * opOverheadBytes;
   for (const op of response.responses) {
     if (size > singlePassBytesMax) break;

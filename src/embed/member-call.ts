@@ -22,12 +22,18 @@ export class MemberCall implements OpenCall {
 
   constructor(
     routes: GrpcRoutes,
-    { path, metadata, deadlineMs }: CallHead,
+    { path, metadata, deadlineMs, guestWriteId }: CallHead,
     listener: StreamListener,
     onFinished: (call: MemberCall) => void,
   ) {
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
-    this.#call = new LocalCall(routes, { path, metadata: metadataOf(metadata), peer, timeoutMs });
+    this.#call = new LocalCall(routes, {
+      path,
+      metadata: metadataOf(metadata),
+      peer,
+      timeoutMs,
+      guestWriteId,
+    });
     this.isDuplex = routes.get(path)?.kind === "stream";
     this.#listener = listener;
     this.#onFinished = onFinished;

@@ -3,6 +3,7 @@ import type { OpenCall, StreamListener } from "../client/call-channel.ts";
 import { EtcdError, type GrpcCode, NotAppliedError } from "../codec/errors/etcd-error.ts";
 import type { ErrorReason } from "../codec/errors/reasons.ts";
 import type { RunningMember } from "../member/member.ts";
+import type { OutcomeQuery, WriteOutcome } from "../server/propose/guest-writes.ts";
 
 export interface CallHead {
   /** `/package.Service/Method`. */
@@ -10,6 +11,15 @@ export interface CallHead {
   readonly metadata: readonly (readonly [name: string, value: string])[];
   /** On the `performance.now()` clock. */
   readonly deadlineMs?: number | undefined;
+  /** @see GrpcCall.guestWriteId */
+  readonly guestWriteId?: number | undefined;
+}
+
+/** A guest's write whose holder has not responded. The call is still open, and its time limit applies. */
+export interface PendingWrite {
+  readonly query: OutcomeQuery;
+  /** Ends the call, unless it has ended meanwhile. The client sends a write with "no effect" again. */
+  complete(outcome: WriteOutcome): void;
 }
 
 export interface Role {
@@ -20,8 +30,8 @@ export interface Role {
   readonly holderPid: number;
   /** Whether another process or thread depends on this one. */
   readonly hasGuests: boolean;
-  /** Only a guest has it. Resolves when its connection has ended, and so have its calls. */
-  readonly disconnected?: Promise<void>;
+  /** Only a guest has it. Resolves when its connection has ended, and so have all calls but these. */
+  readonly disconnected?: Promise<readonly PendingWrite[]>;
   /**
    * Returns undefined if the call must wait for `RoleListener.onChange`. The call does not hold the process.
    */

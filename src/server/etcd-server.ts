@@ -50,6 +50,7 @@ import { MemberStatus } from "./members/member-status.ts";
 import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
+import { GuestWrites } from "./propose/guest-writes.ts";
 import { mayDeleteTooMuch, proposeDeletion } from "./propose/large-deletes.ts";
 import {
   type LargeWrite,
@@ -85,6 +86,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   /** `--audit-log`. */
   readonly audit: AuditLog | undefined;
   readonly quota: SpaceQuota;
+  /** Set with `mayHaveGuests`. */
+  readonly guestWrites: GuestWrites | undefined;
   /** Lease timing on the leader, used for keep-alives. */
   readonly leases: LeaseManager;
   readonly leaseCalls: LeaseCalls;
@@ -150,6 +153,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       { auth: state.auth, authentication, logger, clock },
       this.#authenticationHost(),
     );
+    if (settings.mayHaveGuests) {
+      const run = Number(BigInt.asUintN(48, options.random64()));
+      this.guestWrites = new GuestWrites(run, state.store.revision, () => this.header());
+    }
     const machine = new StateMachine(options, this.#stateObserver());
     const log = createLog(machine, this.#logListener());
     this.machine = machine;
@@ -557,6 +564,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       stateReplaced: () => this.auth.restored(),
       corruptWrite: (...failure) => this.corruption.detected(...failure),
       proposalCompleted: (proposal, error, result) => this.#proposalCompleted(proposal, error, result),
+      onGuestReplay: this.guestWrites?.replaying.bind(this.guestWrites),
+      onSeal: () => this.guestWrites?.sealed(),
       leaseClockMs: () => this.leases.nowMs(),
       leaseRevoked: (id) => this.leases.revoked(id),
       // A replayed entry must not raise an alarm that the cluster has resolved since.

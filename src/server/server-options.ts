@@ -45,6 +45,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
   readonly leaseCheckpointMs?: number | undefined;
   /** Whether a lease expires at the time that its ID carries, if any. Set for an embedded server. */
   readonly hasExpiryTimes?: boolean | undefined;
+  /** Set for an embedded server without a peer port, whose WAL is therefore the entire log. */
+  readonly mayHaveGuests?: boolean | undefined;
   /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
   readonly isStoreCache?: boolean | undefined;
   /** Set with `--initial-cluster-state auto`. */

@@ -84,6 +84,8 @@ export interface StateObserver {
   corruptWrite?: PersistentStoreOptions["onCorruptWrite"];
   /** Called when a local proposal completes, before its caller is notified. */
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
+  readonly onGuestReplay?: ApplyContext["onGuestReplay"];
+  readonly onSeal?: PersistentStoreOptions["onSeal"];
   /** @see ApplyState.leaseClockMs */
   leaseClockMs?(): number;
   leaseRevoked?(id: LeaseId): void;
@@ -197,6 +199,7 @@ export class StateMachine {
       auth: observer.auth ?? withoutClients(state.auth),
       proposals: this.proposals,
       rejections: observer.rejections,
+      onGuestReplay: observer.onGuestReplay,
       logger,
       leaseClockMs: () => observer.leaseClockMs?.() ?? 0,
       hasSpaceFor: (bytes) => observer.hasSpaceFor?.(bytes) ?? true,
@@ -234,6 +237,7 @@ export class StateMachine {
         this.#source?.setBackpressure?.(isOn);
         this.updatePacing();
       },
+      onSeal: observer.onSeal,
       onWritten: (index) => {
         this.#source?.entriesWritten?.(index);
         // The proposal may have expired. If not, it is offered again.

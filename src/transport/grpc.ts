@@ -74,6 +74,8 @@ export interface GrpcCall {
   readonly path: string;
   /** Set for an internal call: the path of the call on whose behalf it is made. */
   readonly parentPath?: string | undefined;
+  /** Set for a write of a guest of an embedded store: the low 48 bits of the request ID in its log entry. */
+  readonly guestWriteId?: number | undefined;
   readonly metadata: Metadata;
   readonly peer: Peer;
   /** The request message of a single-request call, from its arrival until the call ends. */

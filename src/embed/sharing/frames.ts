@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import { noBytes } from "../../lib/bytes.ts";
 import { stackOf } from "../../lib/caught.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { OutcomeQuery } from "../../server/propose/guest-writes.ts";
 import type { Fingerprint } from "../store-settings.ts";
 
 /**
@@ -32,6 +33,11 @@ export const FrameType = {
   end: 9,
   /** From the holder, which starts no call after the one with this ID. */
   goodbye: 10,
+  /**
+   * From the holder, before it writes to its database. The payload is a revision in JSON, which precedes all
+   * calls after the one with this ID. Version 0.2.0 ignores it.
+   */
+  revision: 11,
 } as const;
 export type FrameType = (typeof FrameType)[keyof typeof FrameType];
 
@@ -41,6 +47,8 @@ export interface Greeting {
   /** @see ProcessesDir.identity */
   readonly identity: string;
   readonly fingerprint: Fingerprint;
+  /** The query for a write of this guest, once the ID of its call is added to `id`. Version 0.2.0 lacks it. */
+  readonly firstQuery?: OutcomeQuery;
 }
 
 export interface Join {
@@ -108,7 +116,7 @@ export class FrameSocket {
 
     // The second iteration follows a poll for I/O. A process that was blocked then notices first that the
     // other side has ended, and knows that these frames have not reached it.
-    if (this.#output.length === 0) setImmediate(() => setImmediate(() => this.#flush()));
+    if (this.#output.length === 0) setImmediate(() => setImmediate(() => this.flush()));
 
     const header = Buffer.allocUnsafe(headerBytes);
     header.writeUInt32LE(payload.length, 0);
@@ -119,8 +127,9 @@ export class FrameSocket {
     this.#unsentBytes += headerBytes + payload.length;
   }
 
-  #flush(): void {
-    if (this.#isClosed) return;
+  /** Writes the frames now. */
+  flush(): void {
+    if (this.#output.length === 0) return;
 
     const bytes = Buffer.concat(this.#output);
     this.#output = [];

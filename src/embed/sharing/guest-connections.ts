@@ -1,4 +1,5 @@
 /** In a holder, the connections of its guests. */
+import { randomInt } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -17,9 +18,13 @@ import {
   sharingVersion,
   toJson,
 } from "./frames.ts";
+import { outcomePath, serveOutcome, traceablePaths } from "./pending-writes.ts";
+
+/** A `guestWriteId` has 48 bits. The upper half of that range is left for the IDs of the calls. */
+const baseIdLimit = 2 ** 47;
 
 export class GuestConnections {
-  readonly #greeting: Uint8Array;
+  readonly #greeting: Greeting;
   readonly #logger: Logger;
   readonly #onLeft: () => void;
   readonly #sockets = new Set<FrameSocket>();
@@ -33,7 +38,7 @@ export class GuestConnections {
 
   /** `onLeft` is called when the connection of a guest with an owner has ended. */
   constructor(store: Pick<Greeting, "identity" | "fingerprint">, logger: Logger, onLeft: () => void) {
-    this.#greeting = toJson({ version: sharingVersion, pid: process.pid, ...store } satisfies Greeting);
+    this.#greeting = { version: sharingVersion, pid: process.pid, ...store };
     this.#logger = logger;
     this.#onLeft = onLeft;
   }
@@ -66,15 +71,30 @@ export class GuestConnections {
       return;
     }
 
+    const { guestWrites, store } = this.#member.member.server;
+    const firstQuery = { run: guestWrites!.run, id: randomInt(baseIdLimit), revision: store.revision };
+
     const id = ++this.#lastId;
-    const connection = new GuestConnection(this.#member, responses, () => {
+    const connection = new GuestConnection(this.#serviceOf(this.#member, firstQuery.id), responses, () => {
       this.#connections.delete(id);
       if (connection.owner) this.#onLeft();
       if (this.size === 0) this.#onEmpty?.();
     });
     this.#sockets.delete(responses);
     this.#connections.set(id, connection);
-    responses.send(FrameType.greeting, id, this.#greeting);
+    responses.send(FrameType.greeting, id, toJson({ ...this.#greeting, firstQuery } satisfies Greeting));
+  }
+
+  /** The member serves at each call, because guests are dismissed whenever it stops to. */
+  #serviceOf(embedded: EmbeddedMember, baseId: number): Service {
+    return (id, head, listener) => {
+      const { path, metadata } = head;
+      if (path === fetchPath) return new ServedFetch(embedded, head, listener);
+      if (path === outcomePath) return serveOutcome(embedded.member.server.guestWrites!, listener);
+
+      const guestWriteId = traceablePaths.has(path) ? baseId + id : undefined;
+      return embedded.openNow({ path, metadata, guestWriteId }, listener)!;
+    };
   }
 
   #onJoin(requests: FrameSocket, { id, owner }: Join): void {
@@ -90,6 +110,11 @@ export class GuestConnections {
 
   /** Greets the guests that have waited, and those that connect from now on. */
   admit(member: EmbeddedMember): void {
+    const { server } = member.member;
+    server.guestWrites?.watchSeals(() => {
+      for (const connection of this.#connections.values()) connection.announce(server.store.revision);
+    });
+
     this.#member = member;
     for (const responses of this.#waiting) this.#onHello(responses);
     this.#waiting.clear();
@@ -125,18 +150,21 @@ export class GuestConnections {
   }
 }
 
+/** Opens the call with this ID of one guest. */
+type Service = (id: number, head: CallHead, listener: StreamListener) => OpenCall;
+
 class GuestConnection {
   /** The tag of the guest's owner, once it has joined. */
   owner: string | undefined;
-  readonly #member: EmbeddedMember;
+  readonly #service: Service;
   readonly #responses: FrameSocket;
   readonly #calls = new Map<number, ServedCall>();
   #requests: FrameSocket | undefined;
   #lastId = 0;
   #isDismissed = false;
 
-  constructor(member: EmbeddedMember, responses: FrameSocket, onClosed: () => void) {
-    this.#member = member;
+  constructor(service: Service, responses: FrameSocket, onClosed: () => void) {
+    this.#service = service;
     this.#responses = responses;
     responses.listener = {
       onFrame: () => {},
@@ -156,6 +184,15 @@ class GuestConnection {
       onClose: () => this.destroy(),
     };
     this.#responses.send(FrameType.join, 0);
+  }
+
+  /** A guest that misses this keeps an earlier revision, which is safe. */
+  announce(revision: number): void {
+    if (this.#isDismissed || this.#responses.isFull) return;
+
+    // Another thread writes to the database, also if this one is blocked from now until its process ends.
+    this.#responses.send(FrameType.revision, this.#lastId, toJson(revision));
+    this.#responses.flush();
   }
 
   dismiss(): void {
@@ -193,11 +230,8 @@ class GuestConnection {
     }
   }
 
-  /** The member serves, because guests are dismissed whenever it stops to. */
   #open(id: number, head: CallHead): void {
-    const member = this.#member;
-    const open = (listener: StreamListener) =>
-      head.path === fetchPath ? new ServedFetch(member, head, listener) : member.openNow(head, listener)!;
+    const open = (listener: StreamListener) => this.#service(id, head, listener);
 
     this.#lastId = id;
     this.#calls.set(id, new ServedCall(this.#responses, id, open, () => this.#calls.delete(id)));

@@ -9,7 +9,8 @@ import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
-import { type CallHead, fromPlainError, type Role, type RoleListener } from "../role.ts";
+import type { OutcomeQuery, WriteOutcome } from "../../server/propose/guest-writes.ts";
+import { type CallHead, fromPlainError, type PendingWrite, type Role, type RoleListener } from "../role.ts";
 import { differences, type StoreSettings } from "../store-settings.ts";
 import { forwardFetch } from "./fetch-call.ts";
 import {
@@ -23,6 +24,7 @@ import {
   toJson,
 } from "./frames.ts";
 import { type Obstacle, obstacles, unready, unshared } from "./obstacles.ts";
+import { traceablePaths } from "./pending-writes.ts";
 
 export interface AttachOptions {
   readonly address: string;
@@ -50,13 +52,15 @@ export class Guest implements Role {
   readonly #greeting = Promise.withResolvers<{ id: number; greeting: Greeting } | undefined>();
   /** Resolves with whether the holder has confirmed the socket for requests. */
   readonly #confirmation = Promise.withResolvers<boolean>();
-  readonly #disconnection = Promise.withResolvers<void>();
+  readonly #disconnection = Promise.withResolvers<PendingWrite[]>();
   readonly disconnected = this.#disconnection.promise;
   readonly #calls = new Map<number, GuestCall>();
   #responses: FrameSocket | undefined;
   /** Set once the guest has joined. */
   #requests: FrameSocket | undefined;
   #lastId = 0;
+  /** That of the greeting, with the latest revision that the holder has announced. */
+  #firstQuery: OutcomeQuery | undefined;
   /** False after the holder's goodbye, and after the end of the connection. */
   #isWelcome = true;
   #onIdle: (() => void) | undefined;
@@ -135,6 +139,7 @@ export class Guest implements Role {
 
     const id = ++this.#lastId;
     const call = new GuestCall(requests, id, listener, this.#onCallFinished);
+    if (traceablePaths.has(path)) call.precedingRevision = this.#firstQuery?.revision;
     this.#calls.set(id, call);
 
     // The holder does not get the deadline, because its timer would keep that process alive.
@@ -166,7 +171,10 @@ export class Guest implements Role {
   #onFrame(type: FrameType, id: number, payload: Uint8Array): void {
     switch (type) {
       case FrameType.greeting:
-        this.#greeting.resolve({ id, greeting: fromJson(payload) });
+        this.#onGreeting(id, fromJson(payload));
+        return;
+      case FrameType.revision:
+        this.#onRevision(id, fromJson(payload));
         return;
       case FrameType.join:
         this.#confirmation.resolve(true);
@@ -175,10 +183,23 @@ export class Guest implements Role {
         this.#calls.get(id)?.onMessage(payload);
         return;
       case FrameType.end:
-        this.#calls.get(id)?.end(payload.length === 0 ? undefined : fromPlainError(fromJson(payload)), false);
+        this.#calls.get(id)?.onStatus(payload.length === 0 ? undefined : fromPlainError(fromJson(payload)));
         return;
       case FrameType.goodbye:
         this.#takeBackCallsAfter(id);
+    }
+  }
+
+  #onGreeting(id: number, greeting: Greeting): void {
+    this.#firstQuery = greeting.firstQuery;
+    this.#greeting.resolve({ id, greeting });
+  }
+
+  /** The holder had reached `revision` before it received any call after `lastId`. */
+  #onRevision(lastId: number, revision: number): void {
+    this.#firstQuery = { ...this.#firstQuery!, revision };
+    for (const [id, call] of this.#calls) {
+      if (id > lastId && call.isTraceable) call.precedingRevision = revision;
     }
   }
 
@@ -195,8 +216,19 @@ export class Guest implements Role {
     this.#requests?.destroy();
 
     this.#takeBackCallsAfter(this.#requests?.writtenIdMax ?? 0);
-    for (const call of [...this.#calls.values()]) call.end(errors.stopped(), false);
-    this.#disconnection.resolve();
+
+    const writes: PendingWrite[] = [];
+    for (const [id, call] of [...this.#calls]) {
+      if (call.isTraceable) writes.push(this.#pendingWriteOf(id, call));
+      else call.end(errors.stopped(), false);
+    }
+    this.#disconnection.resolve(writes);
+  }
+
+  #pendingWriteOf(callId: number, call: GuestCall): PendingWrite {
+    const { run, id } = this.#firstQuery!;
+    const query = { run, id: id + callId, revision: call.precedingRevision! };
+    return { query, complete: (outcome) => call.complete(outcome) };
   }
 }
 
@@ -217,6 +249,8 @@ const obstacleOfConnect = (error: NodeJS.ErrnoException): Obstacle | undefined =
   error.code === "EAGAIN" ? unready(obstacles.silent) : undefined;
 
 class GuestCall implements OpenCall {
+  /** Set for a write whose outcome the next holder can find. @see OutcomeQuery.revision */
+  precedingRevision: number | undefined;
   readonly #requests: FrameSocket;
   readonly #id: number;
   readonly #listener: StreamListener;
@@ -230,6 +264,10 @@ class GuestCall implements OpenCall {
     this.#id = id;
     this.#listener = listener;
     this.#onFinished = onFinished;
+  }
+
+  get isTraceable(): boolean {
+    return this.precedingRevision !== undefined;
   }
 
   /** Fails the call after `timeoutMs`. */
@@ -265,6 +303,24 @@ class GuestCall implements OpenCall {
     this.#uncreditedBytes += message.length;
     const wantsMore = this.#listener.onMessage(message);
     if (wantsMore) this.#sendCredit();
+  }
+
+  onStatus(error: EtcdError | undefined): void {
+    // The connection ends whenever its member stops, and the next run may know more.
+    const staysPending = this.isTraceable && error?.reason === "stopped";
+    if (!staysPending) this.end(error, false);
+  }
+
+  /** @see PendingWrite.complete */
+  complete(outcome: WriteOutcome): void {
+    if (this.#isFinished) return;
+
+    if (typeof outcome === "string") {
+      this.end(errors.stopped(), outcome === "no effect");
+      return;
+    }
+    this.#listener.onMessage(outcome);
+    this.end(undefined, false);
   }
 
   end(error: EtcdError | undefined, isUnprocessed: boolean): void {

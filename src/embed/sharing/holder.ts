@@ -14,6 +14,7 @@ import type { StoreSettings } from "../store-settings.ts";
 import { removeAddress } from "./address.ts";
 import { GuestConnections } from "./guest-connections.ts";
 import { OwnerMonitor } from "./owner-monitor.ts";
+import { outcomePath, serveOutcome } from "./pending-writes.ts";
 import type { ProcessesDir } from "./processes-dir.ts";
 import { Publication } from "./publication.ts";
 
@@ -104,7 +105,10 @@ export class Holder implements Role {
   }
 
   openNow(head: CallHead, listener: StreamListener): OpenCall | undefined {
-    return this.#isClosing ? undefined : this.#embedded!.openNow(head, listener);
+    if (!this.isServing) return undefined;
+    if (head.path === outcomePath) return serveOutcome(this.member.server.guestWrites!, listener);
+
+    return this.#embedded!.openNow(head, listener);
   }
 
   async fetch(request: Request): Promise<Response | undefined> {

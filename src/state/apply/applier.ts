@@ -18,7 +18,7 @@ import { fromV2 } from "../requests/from-v2.ts";
 import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
-import { Proposal } from "./proposal.ts";
+import { type Done, guestWriteIdOf, Proposal } from "./proposal.ts";
 
 /**
  * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
@@ -72,7 +72,16 @@ export class Applier {
     // all members apply the same thing even if an ID is reused.
     const found = header.id === 0n ? undefined : this.#context.proposals.find(header.id);
     const proposal = found?.request?.kind === kind ? found : undefined;
-    return this.#applyRequest({ entry, proposed, proposal });
+    const onReplayed = proposal ? undefined : this.#reportGuestReplay(header.id, proposed);
+    return this.#applyRequest({ entry, proposed, proposal, onReplayed });
+  }
+
+  #reportGuestReplay(requestId: bigint, { kind }: ProposedRequest): Done | undefined {
+    const { onGuestReplay } = this.#context;
+    if (onGuestReplay === undefined) return undefined;
+
+    const id = guestWriteIdOf(requestId);
+    return id === undefined ? undefined : onGuestReplay(id, kind);
   }
 
   #applyV2(entry: Entry, request: V2Request): DiskSteps<void> | undefined {
@@ -113,6 +122,13 @@ export class Applier {
   *#rejectIfCorrupt(error: unknown, applying: Applying): DiskSteps<void> {
     const { rejections, store } = this.#context;
     if (!(error instanceof BackendCorruptError) || rejections === undefined) throw error;
+
+    // The entry may have been acknowledged, so a row that only its response needs must not stop the replay.
+    if (applying.onReplayed) {
+      yield* this.#applyRequest({ ...applying, onReplayed: undefined }) ?? [];
+      return;
+    }
+
     const { index, term } = applying.entry;
     const pause = rejections.beforeRetry?.(index, error, rejections.isSingleMember || isAwaited(applying));
     if (pause !== undefined) {
@@ -202,11 +218,12 @@ export class Applier {
     }
   }
 
-  #finish(outcome: Outcome<unknown>, { proposed, proposal }: Applying): void {
+  #finish(outcome: Outcome<unknown>, { proposed, proposal, onReplayed }: Applying): void {
     const { onApplied, proposals } = this.#context;
     const error = "error" in outcome ? outcome.error : undefined;
     const result = "result" in outcome ? outcome.result : undefined;
     onApplied(proposed, error, result);
+    onReplayed?.(error, result);
     if (proposal) proposal.isApplied = true;
     if (error?.reason === "noSpace" && !this.#context.alarms.has(AlarmType.NOSPACE)) {
       this.#context.onNoSpace(() => proposal && proposals.finish(proposal, error, result));
@@ -236,10 +253,12 @@ interface Applying {
   readonly proposed: ProposedRequest;
   /** The pending local proposal, if any. */
   readonly proposal: Proposal | undefined;
+  /** @see ApplyContext.onGuestReplay */
+  readonly onReplayed?: Done | undefined;
 }
 
-function isAwaited({ proposal }: Applying): boolean {
-  return proposal?.isAwaited === true;
+function isAwaited({ proposal, onReplayed }: Applying): boolean {
+  return proposal?.isAwaited === true || onReplayed !== undefined;
 }
 
 /** Used for an entry that has data but no request. Field number 0 matches no request type. */

@@ -9,7 +9,7 @@ import type { MvccStore } from "../mvcc/store.ts";
 import type { ApplyState, MembershipState } from "../requests/apply-state.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 
-import type { Proposals } from "./proposal.ts";
+import type { Done, Proposals } from "./proposal.ts";
 
 /** Committed entries that have no effect because they need a corrupt row. */
 export interface EntryRejections {
@@ -46,6 +46,11 @@ export interface ApplyContext extends ApplyState, MembershipContext {
   readonly onNoSpace: (then: () => void) => void;
   /** Called for an empty entry, which a leader appends at the start of its term. */
   readonly onLeaderEntry: (term: Term) => void;
+  /**
+   * Called before an entry with a `guestWriteId` is applied without its proposal. The returned function gets
+   * the result, unless that needs a corrupt row.
+   */
+  readonly onGuestReplay?: ((id: number, kind: ProposedRequest["kind"]) => Done) | undefined;
   /** Reports each applied request and its outcome, for metrics. */
   readonly onApplied: (applied: ProposedRequest, error: EtcdError | undefined, result: unknown) => void;
 }

@@ -60,6 +60,14 @@ export type OnComplete = (proposal: Proposal, error: EtcdError | undefined, resu
 
 const suffixBits = 48n;
 const suffixLimit = 2 ** 48;
+/** Replaces the member's prefix in the ID of a guest's write. Only a member without peers has guests. */
+const guestPrefix = 0xe7c1;
+const firstGuestId = BigInt(guestPrefix) << suffixBits;
+const endGuestId = firstGuestId + (1n << suffixBits);
+
+/** Returns the `guestWriteId` that a request ID contains, if any. */
+export const guestWriteIdOf = (id: bigint): number | undefined =>
+  id >= firstGuestId && id < endGuestId ? Number(id - firstGuestId) : undefined;
 
 export class Proposals {
   /** How many proposals have timed out after they were passed to the log. */
@@ -93,7 +101,9 @@ export class Proposals {
 
   /** Registers a proposal and returns its log entry. `done` receives the result. */
   entry(request: ProposedRequest, nowMs: number, done: Done): Entry {
-    const suffix = this.#nextSuffix();
+    const guestId = request.origin?.guestWriteId;
+    const prefix = guestId === undefined ? this.#prefix : guestPrefix;
+    const suffix = guestId ?? this.#nextSuffix();
     const proposal = new Proposal(request, suffix, nowMs, done);
     this.#pending.set(suffix, proposal);
     const { kind, bytes, caller } = request;
@@ -101,7 +111,7 @@ export class Proposals {
       type: EntryType.normal,
       term: 0 as Term,
       index: 0 as RaftIndex,
-      data: encodeRaftProposal({ prefix: this.#prefix, suffix }, kind.field, bytes, caller),
+      data: encodeRaftProposal({ prefix, suffix }, kind.field, bytes, caller),
       decoded: proposal,
     };
   }
@@ -116,8 +126,14 @@ export class Proposals {
 
   /** Returns the pending proposal with this ID, if this member proposed it. */
   find(id: bigint): Proposal | undefined {
-    if (id < this.#firstId || id >= this.#endId) return undefined;
-    return this.#pending.get(Number(id - this.#firstId));
+    if (id >= this.#firstId && id < this.#endId) return this.#pending.get(Number(id - this.#firstId));
+
+    const guestId = guestWriteIdOf(id);
+    if (guestId === undefined) return undefined;
+
+    // In a cluster, this may be the prefix of a peer.
+    const proposal = this.#pending.get(guestId);
+    return proposal?.request?.origin?.guestWriteId === guestId ? proposal : undefined;
   }
 
   /** Completes a proposal. Later calls for the same proposal are ignored. */

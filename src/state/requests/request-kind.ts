@@ -147,6 +147,8 @@ export interface RequestOrigin {
   readonly path: string;
   /** Path of the parent call, if this is an internal call made on its behalf. */
   readonly parentPath?: string | undefined;
+  /** @see GrpcCall.guestWriteId */
+  readonly guestWriteId?: number | undefined;
   readonly peer: {
     readonly address: string;
     readonly certificateCommonName?: string | undefined;

@@ -54,6 +54,8 @@ export interface LocalCallOptions {
   readonly actsFor?: string | undefined;
   /** Path of the outer call for which an internal service makes this one. */
   readonly parentPath?: string | undefined;
+  /** @see GrpcCall.guestWriteId */
+  readonly guestWriteId?: number | undefined;
   /** Set if the caller passes each response on in parts, so that a large one need not be in memory. */
   readonly acceptsBatches?: boolean;
 }
@@ -64,6 +66,7 @@ export class LocalCall implements GrpcCall {
   readonly peer: Peer;
   readonly actsFor: string | undefined;
   readonly parentPath: string | undefined;
+  readonly guestWriteId: number | undefined;
   readonly respondInBatches: GrpcCall["respondInBatches"];
   readonly writeInBatches: GrpcCall["writeInBatches"];
   cancelled = false;
@@ -111,6 +114,7 @@ export class LocalCall implements GrpcCall {
     this.peer = options.peer;
     this.actsFor = options.actsFor;
     this.parentPath = options.parentPath;
+    this.guestWriteId = options.guestWriteId;
     if (options.acceptsBatches) {
       this.respondInBatches = (bytes, reread) => this.#respondInBatches(bytes, reread());
       this.writeInBatches = (bytes, source) => this.#writeInBatches(bytes, source);
