@@ -2,6 +2,7 @@
 
 import { EtcdClient } from "../client/api/etcd-client.ts";
 import { Hooks } from "../client/api/hooks.ts";
+import type { Embedding } from "../client/api/keyspace.ts";
 import { TimedPuts } from "../client/api/timed-put.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../client/call-channel.ts";
 import { ConnectionClosingError } from "../client/client-error.ts";
@@ -16,10 +17,15 @@ import type { PlainInit } from "../codec/services.ts";
 import { holdProcess } from "../lib/runtime/process/lifetime.ts";
 import { CallsInFlight } from "./calls-in-flight.ts";
 import { fromPlainError, type Role, toPlainError } from "./role.ts";
+import { reserve } from "./sharing/reservations.ts";
 
 /** It may belong to another copy of the package, which a hot reload has loaded earlier. */
 export interface LocalStore extends Pick<Role, "isServing" | "openNow" | "failure"> {
   readonly hasEnded: boolean;
+  /** @see Embedding.updates */
+  readonly updates?: Embedding["updates"];
+  /** @see Role.needsReservations */
+  readonly needsReservations?: boolean;
   /** Set while a call that takes long is probably waiting for another process. */
   readonly waitsFor: string | undefined;
   /** Returns an ID for a lease that ends with this process, or 0 to let the server choose an ordinary one. */
@@ -41,6 +47,9 @@ export function inProcessClient(store: LocalStore, user: User | undefined): Etcd
   const rpc = new LocalRpcClient(new LocalChannel(store), { user, onRetry });
   return new EtcdClient(rpc, undefined, {
     calls: rpc.calls,
+    updates: store.updates,
+    reserve: (ids) =>
+      store.needsReservations && !rpc.closed.aborted ? reserve(rpc.channel, ids) : undefined,
     timedPuts: new TimedPuts(),
     sessionGrant: (call) => ownedGrant(store, rpc, call),
     keepLeases: (work) => store.keepLeases(work),

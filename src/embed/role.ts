@@ -30,6 +30,8 @@ export interface Role {
   readonly holderPid: number;
   /** Whether another process or thread depends on this one. */
   readonly hasGuests: boolean;
+  /** Whether other threads may compete for a key, and the holder can order their updates. */
+  readonly needsReservations?: boolean;
   /** Only a guest has it. Resolves when its connection has ended, and so have all calls but these. */
   readonly disconnected?: Promise<readonly PendingWrite[]>;
   /**

@@ -90,9 +90,24 @@ export interface ExpiringWrite {
 
 export type Written = Pick<PutResponse, "header">;
 
+/** An update's place among the threads that share an embedded store. */
+export interface Reservation {
+  /** Resolves when the update may run, or when the reservation has ended. Never rejects. */
+  readonly granted: Promise<void>;
+  /** Idempotent. */
+  release(): void;
+}
+
+/** A reservation ends this long after it was granted. */
+export const reservationMsMax = 500;
+
 /** What the client of an embedded server does differently. */
 export interface Embedding {
   readonly calls: CallTracker;
+  /** The queue of updates that all clients of the store in this thread use. */
+  readonly updates: Pick<CallQueue, "enter"> | undefined;
+  /** Returns undefined if no other thread uses the store. `ids` are keys as byte strings. */
+  reserve(ids: readonly string[]): Reservation | undefined;
   /** Puts with a TTL, which is a time of expiry. */
   readonly timedPuts: { put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> };
   /** Grants the leases that the client renews, which end with its process. */
@@ -108,7 +123,7 @@ export class Connection {
   /** The stream of all watches, views, locks and elections. */
   readonly watcher: WatchMultiplexer;
   /** Concurrent updates of a key would conflict, and n of them would need n^2 attempts. */
-  readonly updates = new CallQueue(1);
+  readonly updates: Pick<CallQueue, "enter">;
   /**
    * The server reads all keys of a lock to find a waiter's predecessor, so n waiters there would cost n^2
    * reads.
@@ -125,6 +140,7 @@ export class Connection {
   constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs, embedding?: Embedding) {
     this.rpc = rpc;
     this.embedding = embedding;
+    this.updates = embedding?.updates ?? new CallQueue(1);
     this.timeoutMs = timeoutMs;
     this.watcher = new WatchMultiplexer(rpc, { failsOver: true });
     this.#closing = childController(rpc.closed);

@@ -8,7 +8,7 @@ import { txn } from "../methods/kv.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { toByteString, toText } from "../text.ts";
 import { onAbort, pause, remainingMs } from "../waiting.ts";
-import { closedError, type Keyspace } from "./keyspace.ts";
+import { closedError, type Keyspace, plainText, type Reservation, reservationMsMax } from "./keyspace.ts";
 import { type Found, foundIn, readKeys } from "./read-keys.ts";
 
 type Requests = PlainInit<wire.RequestOp>[];
@@ -26,15 +26,19 @@ const firstHoldMs = 1_000;
 const modRevisionTarget = 2;
 
 /**
- * One call of `update` or `updateMany`. The transaction's comparisons make it atomic. The client's queue only
- * prevents conflicts between its own calls, so a call can leave the queue at any time without harm.
+ * One call of `update` or `updateMany`. The transaction's comparisons make it atomic. The client's queue and
+ * a reservation only prevent conflicts, so a call can lose either at any time without harm.
  */
 export class Update {
   readonly #space: Keyspace;
   readonly #keys: readonly Uint8Array[];
+  readonly #ids: readonly string[];
   readonly #call: RequestOptions;
   /** Undefined while the call is not in the queue. */
   #ticket: Ticket | undefined;
+  #reservation: Reservation | undefined;
+  /** How long the application's function took in its last run. */
+  #changeMs = 0;
   #holdMs = firstHoldMs;
   #conflicts = 0;
 
@@ -42,6 +46,7 @@ export class Update {
   constructor(space: Keyspace, keys: readonly Uint8Array[], call: RequestOptions) {
     this.#space = space;
     this.#keys = keys;
+    this.#ids = keys.map(toByteString);
     this.#call = call;
   }
 
@@ -56,8 +61,8 @@ export class Update {
       for (;;) {
         if (this.#ticket === undefined) await this.#enterQueue();
 
-        found ??= await readKeys(this.#space, this.#keys, this.#call);
-        const success = await this.#awaitChange(change(found));
+        found ??= await this.#reserveAndRead();
+        const success = await this.#runChange(change, found);
         if (success === undefined) return undefined;
 
         const response = await this.#commit(found, success);
@@ -71,22 +76,39 @@ export class Update {
         if (!retriesAtOnce) await this.#backOff();
       }
     } finally {
+      this.#reservation?.release();
       this.#ticket?.leave();
     }
   }
 
   async #enterQueue(): Promise<void> {
-    this.#ticket = this.#space.connection.updates.enter(this.#keys.map(toByteString));
+    this.#ticket = this.#space.connection.updates.enter(this.#ids);
     const { admitted } = this.#ticket;
-    if (admitted) await this.#wait(admitted, "it was waiting for this client's earlier updates");
+    if (admitted) await this.#wait(admitted, "it was waiting for earlier updates");
   }
 
-  async #awaitChange(result: ReturnType<Change>): ReturnType<Change> {
+  #reserveAndRead(): Promise<Found> {
+    const read = () => readKeys(this.#space, this.#keys, this.#call);
+
+    // A function that outlasts its reservation would delay the other threads again, and gain nothing.
+    const isFast = this.#changeMs < reservationMsMax;
+    this.#reservation = isFast ? this.#space.connection.embedding?.reserve(this.#ids) : undefined;
+    if (this.#reservation === undefined) return read();
+
+    // A call with a short timeout must still get its attempt behind a process that is stopped.
+    const wait = pause(remainingMs(this.#call.deadlineMs) / 2, undefined, this.#reservation.granted);
+    return this.#wait(wait, "it was waiting for the updates of other processes").then(read);
+  }
+
+  async #runChange(change: Change, found: Found): ReturnType<Change> {
+    const startedMs = performance.now();
+    const result = change(found);
     const timer = setInterval(() => this.#admitWaiters(), this.#holdMs);
     try {
       return await this.#wait(result, "its function had not returned");
     } finally {
       clearInterval(timer);
+      this.#changeMs = performance.now() - startedMs;
     }
   }
 
@@ -116,6 +138,8 @@ export class Update {
   }
 
   async #backOff(): Promise<void> {
+    this.#reservation?.release();
+
     const { deadlineMs, signal } = this.#call;
     const delayMs = Math.random() * Math.min(conflictDelayMsMax, 2 ** this.#conflicts);
     if (delayMs >= remainingMs(deadlineMs)) throw this.#timeoutError("other writers kept changing it");
@@ -145,7 +169,9 @@ export class Update {
 
   #timeoutError(cause: string): TimeoutError {
     const effort = `${this.#call.timeoutMs} ms and ${this.#conflicts} conflicts`;
-    return new TimeoutError(`${this.#name} timed out after ${effort}: ${cause}`);
+    const { isConnected, connectError } = this.#space.rpc.channel;
+    const outage = isConnected || connectError === undefined ? "" : `; ${plainText(connectError)}`;
+    return new TimeoutError(`${this.#name} timed out after ${effort}: ${cause}${outage}`);
   }
 
   get #name(): string {

@@ -19,12 +19,14 @@ import {
   toJson,
 } from "./frames.ts";
 import { outcomePath, serveOutcome, traceablePaths } from "./pending-writes.ts";
+import { type Reservations, reservePath } from "./reservations.ts";
 
 /** A `guestWriteId` has 48 bits. The upper half of that range is left for the IDs of the calls. */
 const baseIdLimit = 2 ** 47;
 
 export class GuestConnections {
   readonly #greeting: Greeting;
+  readonly #reservations: Reservations;
   readonly #logger: Logger;
   readonly #onLeft: () => void;
   readonly #sockets = new Set<FrameSocket>();
@@ -37,8 +39,14 @@ export class GuestConnections {
   #onEmpty: (() => void) | undefined;
 
   /** `onLeft` is called when the connection of a guest with an owner has ended. */
-  constructor(store: Pick<Greeting, "identity" | "fingerprint">, logger: Logger, onLeft: () => void) {
+  constructor(
+    store: Pick<Greeting, "identity" | "fingerprint">,
+    reservations: Reservations,
+    logger: Logger,
+    onLeft: () => void,
+  ) {
     this.#greeting = { version: sharingVersion, pid: process.pid, ...store };
+    this.#reservations = reservations;
     this.#logger = logger;
     this.#onLeft = onLeft;
   }
@@ -87,10 +95,13 @@ export class GuestConnections {
 
   /** The member serves at each call, because guests are dismissed whenever it stops to. */
   #serviceOf(embedded: EmbeddedMember, baseId: number): Service {
+    const reserve = this.#reservations.forThread();
+
     return (id, head, listener) => {
       const { path, metadata } = head;
       if (path === fetchPath) return new ServedFetch(embedded, head, listener);
       if (path === outcomePath) return serveOutcome(embedded.member.server.guestWrites!, listener);
+      if (path === reservePath) return reserve(head, listener);
 
       const guestWriteId = traceablePaths.has(path) ? baseId + id : undefined;
       return embedded.openNow({ path, metadata, guestWriteId }, listener)!;

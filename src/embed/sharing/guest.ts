@@ -131,6 +131,11 @@ export class Guest implements Role {
     return this.#isWelcome;
   }
 
+  /** A holder of 0.2.0 has neither queries nor reservations. */
+  get needsReservations(): boolean {
+    return this.#firstQuery !== undefined;
+  }
+
   failure(): undefined {}
 
   openNow({ path, metadata, deadlineMs }: CallHead, listener: StreamListener): OpenCall | undefined {

@@ -17,6 +17,7 @@ import { OwnerMonitor } from "./owner-monitor.ts";
 import { outcomePath, serveOutcome } from "./pending-writes.ts";
 import type { ProcessesDir } from "./processes-dir.ts";
 import { Publication } from "./publication.ts";
+import { Reservations, reservePath } from "./reservations.ts";
 
 /** How long the revocation of leases may delay a start. */
 const revokeWaitMsMax = 2_000;
@@ -41,6 +42,8 @@ export class Holder implements Role {
   readonly holderPid = process.pid;
   readonly #options: HolderOptions;
   readonly #guests: GuestConnections;
+  readonly #reservations = new Reservations(systemClock);
+  readonly #reserve = this.#reservations.forThread();
   readonly #publication: Publication;
   /** @see OwnerMonitorOptions.predecessor */
   readonly #predecessor: string | undefined;
@@ -56,7 +59,7 @@ export class Holder implements Role {
     this.#options = options;
 
     const store = { identity: dir.identity, fingerprint: settings.fingerprint };
-    this.#guests = new GuestConnections(store, logger, () => void this.#monitor?.check());
+    this.#guests = new GuestConnections(store, this.#reservations, logger, () => void this.#monitor?.check());
     const onSocket = settings.isExclusive ? undefined : (socket: Duplex) => this.#guests.accept(socket);
     this.#publication = new Publication({ dir, owner, logger, onSocket });
 
@@ -100,6 +103,10 @@ export class Holder implements Role {
     return this.#guests.size > 0;
   }
 
+  get needsReservations(): boolean {
+    return this.hasGuests;
+  }
+
   failure(): Error | undefined {
     return this.#embedded!.failure();
   }
@@ -107,6 +114,7 @@ export class Holder implements Role {
   openNow(head: CallHead, listener: StreamListener): OpenCall | undefined {
     if (!this.isServing) return undefined;
     if (head.path === outcomePath) return serveOutcome(this.member.server.guestWrites!, listener);
+    if (head.path === reservePath) return this.#reserve(head, listener);
 
     return this.#embedded!.openNow(head, listener);
   }
