@@ -10,11 +10,11 @@ import { put } from "../methods/kv.ts";
 import { leaseGrant, leaseTimeToLive } from "../methods/lease.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { pause, remainingMs } from "../waiting.ts";
-import type { ExpiringWrite, Keyspace, Written } from "./keyspace.ts";
+import type { ExpiringWrite, Expiry, Keyspace, Written } from "./keyspace.ts";
 import { cleanupWaitMs, revokeOnce } from "./leases.ts";
 
 /** Makes one attempt, counted from 0. Resolves with undefined if it has written nothing. */
-type Attempt = (attempt: number) => Promise<Written | undefined>;
+type Attempt<Result> = (attempt: number) => Promise<Result | undefined>;
 
 /** @throws OutcomeUnknownError if the key may have been written. It then expires as requested. */
 export function putExpiring(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> {
@@ -24,8 +24,26 @@ export function putExpiring(space: Keyspace, write: ExpiringWrite, call: Request
   return withAnyLease(() => putWithNewLease(space, write, randomLeaseId(write.key), call));
 }
 
+/**
+ * Runs `create`, a transaction that attaches a new key to `lease` if it succeeds.
+ * @throws OutcomeUnknownError if the key may have been written. It then expires as requested.
+ */
+export function createExpiring(
+  space: Keyspace,
+  expiry: Expiry,
+  call: RequestOptions,
+  create: (lease: bigint) => Promise<wire.TxnResponse>,
+): Promise<wire.TxnResponse> {
+  return withAnyLease(async (attempt) => {
+    const lease = space.connection.embedding?.timedLeaseId(expiry, attempt) ?? randomLeaseId(expiry.key);
+    const response = await grantAndWrite(space, { ...expiry, lease }, call, () => create(lease));
+    if (!response.succeeded) await discard(space, lease, call);
+    return response;
+  });
+}
+
 /** Tries lease IDs until the put can use one. */
-export async function withAnyLease(tryPut: Attempt): Promise<Written> {
+export async function withAnyLease<Result>(tryPut: Attempt<Result>): Promise<Result> {
   for (let attempt = 0; ; attempt++) {
     try {
       const written = await tryPut(attempt);
@@ -47,27 +65,38 @@ export async function putWithNewLease(
   lease: bigint,
   call: RequestOptions,
 ): Promise<Written> {
-  await space.call(leaseGrant, { ID: lease, TTL: BigInt(ttlSeconds) }, call);
-
   const send = (prev_kv: boolean) => space.call(put, { key, value, lease, prev_kv }, call);
-  let response: wire.PutResponse;
-  try {
-    response = await send(true).catch((error: unknown) => {
+  const write = () =>
+    send(true).catch((error: unknown) => {
       // A user who may only write cannot request the previous key.
       if (hasReason(error, "permissionDenied")) return send(false);
       throw error;
     });
-  } catch (error) {
-    const mayHaveKey = error instanceof OutcomeUnknownError;
-    if (!mayHaveKey) await discard(space, lease, call);
-    throw error;
-  }
+  const response = await grantAndWrite(space, { lease, ttlSeconds }, call, write);
 
   const replaced = response.prev_kv?.lease ?? 0n;
   const belongsToKey =
     isLeaseOf(LeaseKind.key, key, replaced) || isLeaseOf(LeaseKind.timedKey, key, replaced);
   if (belongsToKey) await discard(space, replaced, call);
   return response;
+}
+
+/** Leaves no lease if the write is rejected. */
+async function grantAndWrite<Response>(
+  space: Keyspace,
+  { lease, ttlSeconds }: { readonly lease: bigint; readonly ttlSeconds: number },
+  call: RequestOptions,
+  write: () => Promise<Response>,
+): Promise<Response> {
+  await space.call(leaseGrant, { ID: lease, TTL: BigInt(ttlSeconds) }, call);
+
+  try {
+    return await write();
+  } catch (error) {
+    const mayHaveKey = error instanceof OutcomeUnknownError;
+    if (!mayHaveKey) await discard(space, lease, call);
+    throw error;
+  }
 }
 
 /** Revokes a lease unless it has keys. Never rejects, because a lease that remains still expires. */

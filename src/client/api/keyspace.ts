@@ -82,10 +82,13 @@ export interface CallTracker {
   drain(): Promise<void>;
 }
 
-export interface ExpiringWrite {
+export interface Expiry {
   readonly key: Uint8Array;
-  readonly value: Uint8Array;
   readonly ttlSeconds: number;
+}
+
+export interface ExpiringWrite extends Expiry {
+  readonly value: Uint8Array;
 }
 
 export type Written = Pick<PutResponse, "header">;
@@ -110,6 +113,8 @@ export interface Embedding {
   reserve(ids: readonly string[]): Reservation | undefined;
   /** Puts with a TTL, which is a time of expiry. */
   readonly timedPuts: { put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> };
+  /** Returns a lease ID that carries the time of expiry, if it can. Each further attempt gets another. */
+  timedLeaseId(expiry: Expiry, attempt: number): bigint | undefined;
   /** Grants the leases that the client renews, which end with its process. */
   sessionGrant(call: RequestOptions): Grant;
   /** A leader's work may outlast `close`, and no other may start until it ends or its lease expires. */

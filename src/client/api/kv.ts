@@ -6,7 +6,7 @@ import { concatBytes } from "../../lib/bytes.ts";
 import * as methods from "../methods/kv.ts";
 import type { Bytes } from "../text.ts";
 import { check, checkOptions, int64Of, jsonOf, type LeaseId, numberOf, rule } from "./arguments.ts";
-import { putExpiring } from "./expiring-put.ts";
+import { createExpiring, putExpiring } from "./expiring-put.ts";
 import type { KeyValue } from "./key-value.ts";
 import { type CallOptions, callRules, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 import {
@@ -51,10 +51,14 @@ export interface DeleteOptions extends CallOptions, KeyRange {}
 export interface UpdateOptions extends CallOptions {
   /** Attaches the key to this lease; "0" detaches it. By default, the key keeps its lease. */
   readonly lease?: LeaseId | undefined;
+  /**
+   * As for `put`, but only if this call creates the key. A key that exists keeps its expiry, or stays without
+   * one. Not allowed with `lease`.
+   */
+  readonly ttlSeconds?: number | undefined;
 }
 
-const updateRules = { ...callRules, ...leaseRules };
-const putRules = { ...updateRules, ttlSeconds: rule.positive };
+const writeRules = { ...callRules, ...leaseRules, ttlSeconds: rule.positive };
 const getRules = { ...callRules, ...revisionRules, serializable: rule.boolean };
 const listRules = { ...getRules, ...selectionRules };
 const scanRules = {
@@ -93,17 +97,15 @@ export class KeyValues {
    * @throws OutcomeUnknownError if the write may have been applied.
    */
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<number> {
-    checkOptions(options, putRules);
+    checkWriteOptions(options);
     const space = this.#space;
     const request = putRequest(space, key, value, options);
-    const { ttlSeconds, lease } = options;
+    const { ttlSeconds } = options;
     if (ttlSeconds === undefined) {
       const { header } = await space.call(methods.put, request, space.start(options));
       return numberOf(header!.revision);
     }
 
-    if (lease !== undefined)
-      throw new TypeError("expected either options.ttlSeconds or options.lease, got both");
     // The put is sent later, and the caller may reuse its arrays.
     const write = { key: new Uint8Array(request.key), value: new Uint8Array(request.value), ttlSeconds };
     const { header } = await putExpiring(space, write, space.start(options));
@@ -240,7 +242,8 @@ export class KeyValues {
    * undefined if there is none. If another writer changes the key first, `change` is called again. If it
    * returns undefined, nothing is written. Returns the key as it is afterwards. One client's updates of a key
    * run in order, so `change` must be fast and must not update that key. After 1 s, the others proceed and
-   * `onRetry` is notified.
+   * `onRetry` is notified. In an embedded store, that holds for all clients of a thread, and the threads and
+   * processes alternate.
    * @throws TimeoutError if earlier updates, conflicts or `change` take until the timeout.
    * @throws OutcomeUnknownError if the write may have been applied.
    */
@@ -249,20 +252,29 @@ export class KeyValues {
     change: (current: KeyValue | undefined) => Bytes | undefined | Promise<Bytes | undefined>,
     options: UpdateOptions = {},
   ): Promise<KeyValue | undefined> {
-    checkOptions(options, updateRules);
+    checkWriteOptions(options);
     check("change", change, rule.function);
     const space = this.#space;
     const keys = this.#storedKeys([key]);
     const read = { key: keys[0]! };
+    const { ttlSeconds } = options;
+    const call = space.start(options);
 
     let current: KeyValue | undefined;
-    const response = await new Update(space, keys, space.start(options)).run(async ([found]) => {
+    const response = await new Update(space, keys, call).run(async ([found]) => {
       current = found && space.keyValue(found);
       const value = await change(current);
       if (value === undefined) return undefined;
 
-      const write = putRequest(space, key, value, { lease: options.lease ?? found?.lease });
-      return [{ request_put: { ...write, ...read } }, { request_range: read }];
+      const write = { ...putRequest(space, key, value, { lease: options.lease ?? found?.lease }), ...read };
+      const operationsOf = (put: typeof write) => [{ request_put: put }, { request_range: read }];
+      if (found !== undefined || ttlSeconds === undefined) return (commit) => commit(operationsOf(write));
+
+      // The value is sent after the grant, and the caller may reuse its array.
+      const copy = { ...write, value: new Uint8Array(write.value) };
+      const expiry = { key: read.key, ttlSeconds };
+      return (commit) =>
+        createExpiring(space, expiry, call, (lease) => commit(operationsOf({ ...copy, lease })));
     });
     if (response === undefined) return current;
 
@@ -311,7 +323,8 @@ export class KeyValues {
         check("the result of change", result, listRule);
         for (const operation of result) check("each element that change returns", operation, operationRule);
         operations = [...result];
-        return operations.map(({ request }) => request(space));
+        const requests = operations.map(({ request }) => request(space));
+        return (commit) => commit(requests);
       },
     );
     if (response === undefined) return undefined;
@@ -342,6 +355,13 @@ export class KeyValues {
     checkOptions(options, callRules);
     const request = { revision: int64Of("revision", revision) };
     await this.#space.call(methods.compact, request, this.#space.start(options));
+  }
+}
+
+function checkWriteOptions(options: PutOptions | UpdateOptions): void {
+  checkOptions(options, writeRules);
+  if (options.ttlSeconds !== undefined && options.lease !== undefined) {
+    throw new TypeError("expected either options.ttlSeconds or options.lease, got both");
   }
 }
 

@@ -13,7 +13,7 @@ import { type RequestOptions, throwIfContextDone } from "../rpc-client.ts";
 import { toByteString } from "../text.ts";
 import { pause, remainingMs } from "../waiting.ts";
 import { putWithNewLease, randomLeaseId, withAnyLease } from "./expiring-put.ts";
-import type { ExpiringWrite, Keyspace, Written } from "./keyspace.ts";
+import type { ExpiringWrite, Expiry, Keyspace, Written } from "./keyspace.ts";
 
 /** The LEASE value of `Compare.CompareTarget`. */
 const leaseTarget = 4;
@@ -115,7 +115,7 @@ async function putAlone(
  * A key has one ID per second, so each attempt names a later time: by 0 s, 1 s, 2 to 3 s, 4 to 7 s and so on.
  * The TTL still applies. Returns undefined if the clock is not set, or if an ID cannot hold the time.
  */
-function timedLeaseId({ key, ttlSeconds }: ExpiringWrite, attempt: number): bigint | undefined {
+export function timedLeaseId({ key, ttlSeconds }: Expiry, attempt: number): bigint | undefined {
   const nowMs = Date.now();
   const delaySeconds = Math.floor(2 ** (attempt - 1) * (1 + Math.random()));
   const expiryMs = nowMs + (ttlSeconds + delaySeconds) * 1000;

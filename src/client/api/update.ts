@@ -12,8 +12,10 @@ import { closedError, type Keyspace, plainText, type Reservation, reservationMsM
 import { type Found, foundIn, readKeys } from "./read-keys.ts";
 
 type Requests = PlainInit<wire.RequestOp>[];
-/** Returns the operations to run if the keys are still as they were found, or undefined to run none. */
-type Change = (found: Found) => Promise<Requests | undefined>;
+/** Runs the operations if the keys are still as they were found. */
+type Commit = (success: Requests) => Promise<wire.TxnResponse>;
+/** Returns a function that commits the change, or undefined to write nothing. */
+type Change = (found: Found) => Promise<((commit: Commit) => Promise<wire.TxnResponse>) | undefined>;
 
 /** The delay after a conflict is random, up to a limit that doubles from 1 ms to this value. */
 const conflictDelayMsMax = 200;
@@ -62,10 +64,10 @@ export class Update {
         if (this.#ticket === undefined) await this.#enterQueue();
 
         found ??= await this.#reserveAndRead();
-        const success = await this.#runChange(change, found);
-        if (success === undefined) return undefined;
+        const write = await this.#runChange(change, found);
+        if (write === undefined) return undefined;
 
-        const response = await this.#commit(found, success);
+        const response = await write(this.#commit.bind(this, found));
         if (response.succeeded) return response;
 
         // Every other retry is immediate and needs no read. Otherwise, a client that never pauses would
