@@ -44,6 +44,10 @@ export function encodeTxnResponse(header: HeaderFields, response: TxnResponse): 
   return checkFilled(buffer, writeTxn(buffer, 0, header, response, { sizes, next: 0 }));
 }
 
+/** Returns the length of the result of `encodeTxnResponse`. */
+export const txnResponseSize = (header: HeaderFields, response: TxnResponse): number =>
+  txnSize(header, response, []);
+
 /** Whether the response can be encoded in well under a millisecond. */
 export function isSmallTxnResponse(response: TxnResponse): boolean {
   return estimateTxnSize(response) <= singlePassBytesMax;
@@ -141,7 +145,7 @@ function writeResponse(buffer: Uint8Array, at: number, op: ResponseOp, state: Wr
   }
 }
 
-export function estimateTxnSize(response: TxnResponse): number {
+function estimateTxnSize(response: TxnResponse): number {
   let size = response.responses.length * opOverheadBytes;
   for (const op of response.responses) {
     if (size > singlePassBytesMax) break;

@@ -47,7 +47,7 @@ export interface Greeting {
   /** @see ProcessesDir.identity */
   readonly identity: string;
   readonly fingerprint: Fingerprint;
-  /** The query for a write of this guest, once the ID of its call is added to `id`. Version 0.2.0 lacks it. */
+  /** The query for a write of this guest, once its call ID is added to `id`. Version 0.2.0 lacks it. */
   readonly firstQuery?: OutcomeQuery;
 }
 

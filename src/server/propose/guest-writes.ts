@@ -6,7 +6,7 @@ import { encodeDeleteRangeResponse, estimateDeleteRangeSize } from "../../codec/
 import type { HeaderFields } from "../../codec/header.ts";
 import type { DeleteRangeResponse, PutResponse, TxnResponse } from "../../codec/kv.ts";
 import { encodePutResponse, putResponseSize } from "../../codec/put.ts";
-import { encodeTxnResponse, estimateTxnSize, hasOmittedRows } from "../../codec/txn-response.ts";
+import { encodeTxnResponse, hasOmittedRows, txnResponseSize } from "../../codec/txn-response.ts";
 import type { Done } from "../../state/apply/proposal.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
@@ -33,7 +33,7 @@ export class GuestWrites {
   readonly #storedRevision: number;
   readonly #header: () => HeaderFields;
   readonly #sealListeners = new Set<() => void>();
-  /** The replayed writes that may have changed a key. It is far smaller than the entries that a start loads. */
+  /** The replayed writes that may have changed a key. Far smaller than the entries that a start loads. */
   readonly #effective = new Set<number>();
   /** The responses to the last writes that were replayed. */
   readonly #responses = new Map<number, Uint8Array>();
@@ -107,7 +107,7 @@ function encodeIfSmall(kind: unknown, header: HeaderFields, result: unknown): Ui
 
   if (kind === requestKinds.txn) {
     const response = result as TxnResponse;
-    const fits = !hasOmittedRows(response) && estimateTxnSize(response) <= keptBytesMax;
+    const fits = !hasOmittedRows(response) && txnResponseSize(header, response) <= keptBytesMax;
     return fits ? encodeTxnResponse(header, response) : undefined;
   }
 
