@@ -42,6 +42,8 @@ const expectations: Readonly<Record<string, readonly [output: RegExp, isEndless?
   "fencing token $": [/^lock acquired, fencing token \d+$/m],
   "leader/web": [/^leading$/m, true],
   "config/mode": [/^created$/m],
+  "isAllowed(": [/^allowed$/m],
+  "alerts/disk-full": [/^sending the alert$/m],
   "view.get(": [/'10\.0\.0\.5:80'/, true],
   "term.signal": [/^serving$/m, true],
   "kv.scan(": [/^users\/ada admin$/m],
