@@ -48,6 +48,15 @@ describe("a put with a TTL in an embedded store", () => {
     Date.now = realNow;
   });
 
+  it("has an equivalent in an update, whose key keeps its first time of expiry", slow, async () => {
+    const dataDir = await written(startMs, async ({ kv }) => {
+      await kv.update("k", () => "1", { ttlSeconds: 600 });
+      await kv.update("k", () => "2", { ttlSeconds: 6_000 });
+    });
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + 9 * minuteMs), ["k"]);
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + 11 * minuteMs), []);
+  });
+
   it("expires while the store is closed, unlike other leases", slow, async () => {
     const dataDir = await written(startMs, async ({ kv, lease }, etcd) => {
       await kv.put("own", "v", { ttlSeconds: 600 });

@@ -50,6 +50,18 @@ describe("the key-value API", { timeout: 60_000 }, () => {
     assert.deepEqual(await leaseIds(), earlier);
   });
 
+  it("leaves no lease if another writer creates the key of an update with a TTL", async () => {
+    const earlier = await leaseIds();
+    await using client = await connect(etcd.endpoint);
+    intercept(client, "Txn", 1, (send) => etcd.client.kv.put("raced", "1").then(send));
+
+    assert.equal(
+      await client.kv.updateJson<number>("raced", (count = 0) => count + 1, { ttlSeconds: 60 }),
+      2,
+    );
+    assert.deepEqual(await leaseIds(), earlier);
+  });
+
   it("keeps the lease of a put that may still be applied", async () => {
     await using client = await connect(etcd.endpoint);
     let delayed: Send | undefined;

@@ -248,6 +248,36 @@ describe("several instances in one thread", () => {
   });
 });
 
+describe("starts that overlap in one thread", () => {
+  it("share one role", slow, async () => {
+    const dataDir = newDataDir();
+    const instances = await Promise.all([1, 2, 3].map(() => Etcd.start({ dataDir })));
+    try {
+      for (const etcd of instances) assert.match(etcd.metrics(), /etcd_server_has_leader/);
+    } finally {
+      await Promise.all(instances.map((etcd) => etcd.close()));
+    }
+  });
+
+  it("each end with their own signal", slow, async () => {
+    const dataDir = newDataDir();
+    await using holder = await StoreProcess.start({ dataDir, maxTxnOps: 1 });
+    const waiting = Promise.withResolvers<string>();
+    const cancels = [1, 2, 3].map(() => new AbortController());
+    const starts = cancels.map(({ signal }) => Etcd.start({ dataDir, signal, onLog: waiting.resolve }));
+    await waiting.promise;
+
+    for (const at of [1, 0]) {
+      cancels[at]!.abort(new Error(`start ${at}`));
+      await assert.rejects(starts[at]!, { message: `start ${at}` });
+    }
+
+    await holder.kill();
+    await using etcd = await starts[2]!;
+    assert.equal(await etcd.client.kv.put("k", "v"), 2);
+  });
+});
+
 describe("the `fetch` of a guest", () => {
   it("responds as the holder's does", slow, async () => {
     const dataDir = newDataDir();

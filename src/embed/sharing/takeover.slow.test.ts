@@ -68,7 +68,7 @@ describe("a guest", () => {
     assert.deepEqual(await puts, [2, 3]);
   });
 
-  it("fails only the writes in flight when its holder is killed, and repeats none", slow, async () => {
+  it("neither loses nor repeats a write when its holder is killed", slow, async () => {
     const dataDir = newDataDir();
     await using holder = await StoreProcess.start({ dataDir });
     await using guest = await StoreProcess.start({ dataDir });
@@ -79,19 +79,6 @@ describe("a guest", () => {
     assert.deepEqual(rest, { lost: [], repeated: [] });
     assert.ok(failed.length <= 16, `${failed.length} writes have failed`);
     for (const name of failed) assert.equal(name, "OutcomeUnknownError");
-  });
-
-  it("does not repeat a write whose response was lost with the holder", slow, async () => {
-    const dataDir = newDataDir();
-    await using holder = await StoreProcess.start({ dataDir });
-    await using etcd = await Etcd.start({ dataDir });
-    await holder.run(`
-      const events = (await client.watch("k"))[Symbol.asyncIterator]();
-      events.next().then(() => process.kill(process.pid, "SIGKILL"));`);
-
-    const { kv } = etcd.client;
-    await assert.rejects(kv.put("k", "", { timeoutMs: 100_000 }), { name: "OutcomeUnknownError" });
-    assert.equal((await kv.get("k", { timeoutMs: 100_000 }))?.version, 1);
   });
 
   it("gets the response to a slow call from a holder that closes", slow, async () => {

@@ -52,6 +52,24 @@ export const applicationCases: Cases = {
     await rejection(kv.put("k", "v", { ttlSeconds: 0 }), TypeError, /ttlSeconds must be a positive/);
   },
 
+  async "applies the TTL of an update only to a key that it creates"({ kv, lease }) {
+    const created = (await kv.update("k", () => "1", { ttlSeconds: 600 }))!.lease!;
+    equal((await kv.update("k", () => "2", { ttlSeconds: 60 }))?.lease, created);
+    ok((await lease.timeToLive(created)) > 500, "the first TTL applies");
+
+    await kv.delete("k");
+    equal(await kv.updateJson("k", () => 3, { ttlSeconds: 600 }), 3);
+    ok((await kv.get("k"))?.lease !== undefined, "the key has a lease again");
+
+    await kv.put("plain", "1");
+    equal((await kv.update("plain", () => "2", { ttlSeconds: 60 }))?.lease, undefined);
+    await rejection(
+      kv.update("k", () => "v", { ttlSeconds: 1, lease: created }),
+      TypeError,
+      /got both/,
+    );
+  },
+
   async "never revokes a replaced lease that the application uses"({ kv, lease }) {
     const granted = await lease.grant(60);
     await kv.put("k", "1", { lease: granted });

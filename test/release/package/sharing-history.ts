@@ -26,7 +26,9 @@ export function checkHistory(lines: readonly Line[]): string {
     [],
   );
 
-  checkCalls(lines, checkWatches(lines));
+  const values = checkWatches(lines);
+  checkCalls(lines, values);
+  checkCounts(lines, values);
   checkUnknownOutcomes(lines);
   checkTerms(lines);
   return `${count("end")} calls, ${count("unknown")} unknown, ${count("killed")} kills, ${count("elected")} terms`;
@@ -67,6 +69,27 @@ function checkCalls(lines: readonly Line[], watched: ReadonlyMap<number, string>
   for (const key of history.keys) {
     const verdict = checkLinearizable(history.of(key));
     assert.equal(verdict.kind, "linearizable", `${key}: ${JSON.stringify(verdict)}`);
+  }
+}
+
+/** Each write has a value of its own. The store has it once if it succeeded, and never twice. */
+function checkCounts(lines: readonly Line[], values: ReadonlyMap<number, string>): void {
+  const revisions = Map.groupBy(values, ([, value]) => value);
+  const open = new Map<string, RegisterOp>();
+
+  for (const line of lines) {
+    if (line.type !== "begin" && line.type !== "end") continue;
+    if (line.type === "begin") open.set(callerOf(line), line.op);
+
+    const op = open.get(callerOf(line))!;
+    if (op.kind !== "put" && op.kind !== "cas") continue;
+
+    const count = revisions.get(op.value)?.length ?? 0;
+    assert.ok(count <= 1, `the write of ${op.value} was applied ${count} times`);
+    if (line.type === "begin") continue;
+
+    const isRejected = line.result.kind === "cas" && !line.result.succeeded;
+    assert.equal(count, isRejected ? 0 : 1, `the number of writes of ${op.value}`);
   }
 }
 

@@ -92,6 +92,20 @@ process.stdin.resume().on("end", async () => {
 });
 `;
 
+/** Records the entire history of the store, after the last process has ended. */
+const audit = `import { appendFileSync } from "node:fs";
+import { Etcd } from "etclite";
+
+const etcd = await Etcd.start({ dataDir: "app.etcd" });
+const last = await etcd.client.kv.put("end", "");
+for await (const { kv } of await etcd.client.watch("", { prefix: true, startRevision: 2 })) {
+  if (kv.modRevision === last) break;
+  const line = { type: "event", name: "audit", revision: kv.modRevision, key: kv.key, value: kv.value };
+  appendFileSync("history", JSON.stringify(line) + "\\n");
+}
+await etcd.close();
+`;
+
 /** Prints the size of each file of the package that a holder has loaded, and then the same for a guest. */
 const loader = `import { statSync } from "node:fs";
 import { registerHooks } from "node:module";
@@ -170,7 +184,7 @@ class Run {
 
   async complete(): Promise<void> {
     this.#cwd = await projectWith();
-    write(this.#cwd, { "app.js": application, history: "" });
+    write(this.#cwd, { "app.js": application, "audit.js": audit, history: "" });
 
     try {
       for (let count = 0; count < faultCount; count++) {
@@ -188,6 +202,9 @@ class Run {
     } finally {
       for (const { child } of this.#workers) child.kill("SIGKILL");
     }
+
+    const [command, ...args] = this.#commands[0]!;
+    await mustExec(command!, [...args, "audit.js"], { cwd: this.#cwd });
     console.log(`  ${checkHistory(this.#read())}`);
   }
 
