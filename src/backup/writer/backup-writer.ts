@@ -31,7 +31,7 @@ import { FileGoneError } from "./upload.ts";
 /** How often the member records what it has applied, which is the resolution of a restore to a time. */
 const pollIntervalMsMax = 1000;
 const pollIntervalMsMin = 100;
-/** How long shutdown waits for the last entries to be uploaded. */
+/** How long a shutdown, or the start of an embedded store, waits for entries to be uploaded. */
 const stopTimeoutMs = 1000;
 /** A backup that is this much older than `--backup-delay` allows is a problem. */
 const lateAfterMs = 300_000;
@@ -64,6 +64,8 @@ export class BackupWriter {
   #followedAtMs: number;
   /** What `startNow` has left of the time that `stop` may take. */
   #stopTimeoutMs = stopTimeoutMs;
+  /** The entries up to this index do not wait for `--backup-delay`. */
+  #overdueIndex = 0;
   #isStopping = false;
   #hasStopped = false;
 
@@ -174,6 +176,23 @@ export class BackupWriter {
     const ms =
       first.recordedMs === undefined ? clock.wallMs() - first.atMs : clock.monotonicMs() - first.recordedMs;
     return Math.abs(ms) + this.#pollIntervalMs;
+  }
+
+  /**
+   * Uploads what a leader has applied so far, and a snapshot if one is due. Resolves when that is done or has
+   * failed, or after the time that a stop may take. The upload then continues. Never rejects.
+   */
+  async catchUp(): Promise<void> {
+    const { clock, server } = this.#deps;
+    this.#overdueIndex = server.applied.index;
+    await waitAtMost(clock, stopTimeoutMs, this.#completeNewRound());
+  }
+
+  async #completeNewRound(): Promise<void> {
+    await this.#round;
+    this.#poll();
+    await this.#round;
+    await this.#timeline?.snapshotSettled();
   }
 
   /**
@@ -357,7 +376,7 @@ export class BackupWriter {
 
     const timeline = this.#timeline;
     try {
-      await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs);
+      await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs, this.#overdueIndex);
     } catch (error) {
       if (!timeline.isEnded) throw error;
       await this.#endTimeline(timeline, error as Error);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { parseName } from "../names.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { TestMember } from "./testing/test-member.ts";
 
@@ -33,5 +34,49 @@ describe("a backup writer that has no timeline yet", () => {
     permission.resolve(false);
     await member.advance(1000);
     assert.equal(member.positionText, positionText);
+  });
+});
+
+describe("a backup writer that catches up", () => {
+  it("uploads the writes of an earlier run at once, and later ones after the delay", async () => {
+    const member = await TestMember.start(new MemoryTarget());
+    await member.write(5);
+    await member.startWriter();
+    await member.writer.catchUp();
+    assert.deepEqual(await member.chains(), [[5, 5]]);
+    await member.writer.stop();
+
+    await member.write(3);
+    await member.startWriter();
+    await member.writer.catchUp();
+    assert.deepEqual(await member.chains(), [[5, 8]]);
+
+    await member.write(1);
+    await member.advance(3000);
+    assert.deepEqual(await member.chains(), [[5, 8]]);
+  });
+
+  it("waits one second for a slow snapshot, which then continues", async () => {
+    const target = new MemoryTarget();
+    const create = target.create.bind(target);
+    const resumed = Promise.withResolvers<void>();
+    target.create = async (name, ...rest) => {
+      if (parseName(name)?.kind === "snapshot") await resumed.promise;
+      return create(name, ...rest);
+    };
+    const member = await TestMember.start(target);
+    await member.write(5);
+    await member.startWriter();
+
+    let hasReturned = false;
+    void member.writer.catchUp().then(() => (hasReturned = true));
+    await member.advance(500);
+    assert.equal(hasReturned, false);
+    await member.advance(500);
+    assert.equal(hasReturned, true);
+
+    resumed.resolve();
+    await member.writer.stop();
+    assert.deepEqual(await member.chains(), [[5, 5]]);
   });
 });

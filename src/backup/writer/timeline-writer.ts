@@ -256,15 +256,17 @@ export class TimelineWriter {
 
   /**
    * Uploads full files at once, and other entries when the oldest has waited for `waitMs`.
+   * @param overdueIndex The entries up to this index do not wait.
    * @throws the error of the target or the log. The call may be repeated, unless `isEnded` is true.
    */
-  async sendEntries(waitMs: number): Promise<void> {
+  async sendEntries(waitMs: number, overdueIndex = 0): Promise<void> {
     const { deps, points } = this.#context;
 
     // No snapshot starts during this loop, so under steady writes it must reach a file that is not due.
     for (;;) {
       this.#rotateIfDue();
-      const file = this.#entries.state === "sending" ? this.#entries.file : await this.#nextFile(waitMs);
+      const dueMs = this.sentIndex < overdueIndex ? 0 : waitMs;
+      const file = this.#entries.state === "sending" ? this.#entries.file : await this.#nextFile(dueMs);
       if (file === undefined) return;
 
       this.#entries = { state: "sending", file };
