@@ -27,19 +27,27 @@ export interface BackgroundOptions extends Watched {
   readonly trustBackup: BackupRecords | undefined;
 }
 
-export function startBackground(options: BackgroundOptions): { stop(): void } {
+export interface Background {
+  /** Does nothing without auto-compaction. @see ScheduledCompactor.compactNow */
+  compactNow(): Promise<void>;
+  stop(): void;
+}
+
+export function startBackground(options: BackgroundOptions): Background {
   const { config, logger, server, tls, metrics, trust, trustBackup } = options;
+  const compactor = startAutoCompaction(config.autoCompaction, {
+    clock: systemClock,
+    logger: logger.at("mvcc"),
+    revision: () => server.store.revision,
+    compactRevision: () => server.store.compactRevision,
+    isLeader: () => server.isLeader,
+    compact: (revision) => server.maintenance.compact(revision),
+    revisionAt: (timeMs) => retainedRevisionAt(server, timeMs),
+  });
   const started = [
     watchProblems(logger.problems!, options),
     watchBitnami({ config, logger, clock: systemClock, isAuthEnabled: () => server.auth.state.enabled }),
-    startAutoCompaction(config.autoCompaction, {
-      clock: systemClock,
-      logger: logger.at("mvcc"),
-      revision: () => server.store.revision,
-      isLeader: () => server.isLeader,
-      compact: (revision) => server.maintenance.compact(revision),
-      revisionAt: (timeMs) => retainedRevisionAt(server, timeMs),
-    }),
+    compactor,
     watchQuota({
       clock: server.tickTimers,
       logger: logger.at("mvcc"),
@@ -62,7 +70,10 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       metrics,
     }),
   ];
-  return { stop: () => started.forEach((work) => void work?.stop()) };
+  return {
+    compactNow: async () => compactor?.compactNow(),
+    stop: () => started.forEach((work) => void work?.stop()),
+  };
 }
 
 /** Returns the quota usage and the operations that near-quota compaction needs. */

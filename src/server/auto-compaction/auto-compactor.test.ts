@@ -17,6 +17,7 @@ function setUp() {
     clock,
     logger: silentLogger,
     revision: () => state.revision,
+    compactRevision: () => compacted.at(-1) ?? 0,
     isLeader: () => state.isLeader,
     compact: async (revision: number) => {
       if (state.failure) throw state.failure;
@@ -108,5 +109,27 @@ describe("revision compaction", () => {
     await clock.advance(5 * minuteMs);
     await clock.advance(5 * minuteMs);
     assert.deepEqual(compacted, [50]);
+  });
+});
+
+describe("a compaction before the first check", () => {
+  it("happens only on request, and keeps the retention", async () => {
+    const { clock, compacted, options, earlier } = setUp();
+    earlier.push({ timeMs: clock.wallMs() - 61 * minuteMs, revision: 5 });
+    earlier.push({ timeMs: clock.wallMs() - 30 * minuteMs, revision: 9 });
+    const compactor = startPeriodicCompactor(options, 60 * minuteMs);
+    await clock.advance(5 * minuteMs);
+    assert.deepEqual(compacted, []);
+
+    await compactor.compactNow();
+    assert.deepEqual(compacted, [5]);
+  });
+
+  it("is not repeated by the next start", async () => {
+    const { compacted, state, options } = setUp();
+    state.revision = 30;
+    await startRevisionCompactor(options, 10).compactNow();
+    await startRevisionCompactor(options, 10).compactNow();
+    assert.deepEqual(compacted, [20]);
   });
 });

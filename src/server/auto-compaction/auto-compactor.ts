@@ -14,6 +14,7 @@ export interface AutoCompactorOptions {
   readonly logger: Logger;
   /** The current revision. */
   readonly revision: () => number;
+  readonly compactRevision: () => number;
   readonly isLeader: () => boolean;
   /** Proposes a compaction. */
   readonly compact: (revision: number) => Promise<void>;
@@ -26,6 +27,11 @@ export interface AutoCompactorOptions {
 
 export interface AutoCompactor {
   stop(): void;
+}
+
+export interface ScheduledCompactor extends AutoCompactor {
+  /** Discards what exceeds the retention, without waiting for the first check. Never rejects. */
+  compactNow(): Promise<void>;
 }
 
 const hourMs = 3_600_000;
@@ -41,7 +47,10 @@ const revisionIntervalMs = 5 * 60_000;
  * retention. etclite queries the store for the age of the revisions that existed at startup. Their age is
  * based on the wall clock at startup, so moving the clock forward later does not age them.
  */
-export function startPeriodicCompactor(options: AutoCompactorOptions, retentionMs: number): AutoCompactor {
+export function startPeriodicCompactor(
+  options: AutoCompactorOptions,
+  retentionMs: number,
+): ScheduledCompactor {
   const { clock, logger } = options;
   const intervalMs = Math.min(retentionMs, hourMs);
   const recordMs = intervalMs / recordsPerInterval;
@@ -57,15 +66,20 @@ export function startPeriodicCompactor(options: AutoCompactorOptions, retentionM
     const uptimeMs = clock.monotonicMs() - startMs;
     return uptimeMs >= retentionMs ? records[0] : options.revisionAt(startWallMs + uptimeMs - retentionMs);
   };
-  task.start(async () => {
+  const compactIfDue = async () => {
     const revision = clock.monotonicMs() >= dueAtMs && options.isLeader() ? oldEnough() : undefined;
-    if (revision !== undefined && revision !== lastRevision) {
-      const fields = { revision, "compact-period": `${retentionMs / 1000}s` };
-      if (await tryCompact(options, "periodic", revision, fields)) {
-        lastRevision = revision;
-        dueAtMs = clock.monotonicMs() + intervalMs;
-      }
-    }
+    if (revision === undefined || revision === lastRevision) return;
+
+    const fields = { revision, "compact-period": `${retentionMs / 1000}s` };
+    const isCompacted = await tryCompact(options, "periodic", revision, fields);
+    if (!isCompacted) return;
+
+    lastRevision = revision;
+    dueAtMs = clock.monotonicMs() + intervalMs;
+  };
+
+  task.start(async () => {
+    await compactIfDue();
     records.push(options.revision());
     if (records.length > recordsKept) records.shift();
   });
@@ -73,24 +87,31 @@ export function startPeriodicCompactor(options: AutoCompactorOptions, retentionM
     "auto-compaction-mode": "periodic",
     "auto-compaction-retention": `${retentionMs / 1000}s`,
   });
-  return task;
+  return { compactNow: compactIfDue, stop: () => task.stop() };
 }
 
 /** Retains the latest `retention` revisions. Checks every five minutes. */
-export function startRevisionCompactor(options: AutoCompactorOptions, retention: number): AutoCompactor {
+export function startRevisionCompactor(options: AutoCompactorOptions, retention: number): ScheduledCompactor {
   const task = new RepeatingTask(options.clock, revisionIntervalMs);
   let lastRevision = 0;
-  task.start(async () => {
+  const compactIfDue = async () => {
     const revision = options.revision() - retention;
     if (revision <= 0 || revision === lastRevision || !options.isLeader()) return;
     const fields = { revision, "revision-compaction-retention": retention };
     if (await tryCompact(options, "revision", revision, fields)) lastRevision = revision;
-  });
+  };
+  const compactNow = async () => {
+    // Each start of an unchanged store would otherwise propose a compaction that fails.
+    const hasExcess = options.revision() - retention > options.compactRevision();
+    if (hasExcess) await compactIfDue();
+  };
+
+  task.start(compactIfDue);
   options.logger.info("enabled auto-compaction", {
     "auto-compaction-mode": "revision",
     "auto-compaction-retention": retention,
   });
-  return task;
+  return { compactNow, stop: () => task.stop() };
 }
 
 /** Returns true if `revision` is compacted, by this call or an earlier one. */
@@ -148,7 +169,7 @@ class RepeatingTask implements AutoCompactor {
 export function startAutoCompaction(
   config: AutoCompaction | undefined,
   options: AutoCompactorOptions,
-): AutoCompactor | undefined {
+): ScheduledCompactor | undefined {
   if (!config) return undefined;
   return config.mode === "periodic"
     ? startPeriodicCompactor(options, config.retentionMs)
