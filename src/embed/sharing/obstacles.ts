@@ -14,8 +14,10 @@ export const obstacles = {
   exclusive: `it has listeners or a cluster, so it cannot be shared; ${remedy}`,
   ownExclusive: `this start has listeners or a cluster, so it cannot share it; remove those options, or ${remedy}`,
   notEmbedded: `the binary, its tools and version 0.1.0 accept no guests; ${remedy}`,
-  unreachable: `its socket cannot be reached, as from another user or container; ${remedy}`,
   unpublished: `its holder accepts no guests yet, as on a full disk; free some space, or ${remedy}`,
+  unreachable:
+    "its socket cannot be reached, as from another user or container; containers on one host can share a " +
+    `store if their TMPDIR is on its volume, at the same path in each; otherwise, ${remedy}`,
   silent: "it does not respond, because it is blocked or still starting; pass a signal to wait longer",
   version: `it runs a version of etclite that cannot be shared with this one; ${remedy}`,
   settings: (fields: readonly string[]) =>
