@@ -38,7 +38,10 @@ import { StartError } from "./start-error.ts";
 import { whileStarting } from "./startup/startup-probes.ts";
 
 export interface SuperviseOptions
-  extends Pick<MemberOptions, "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults"> {
+  extends Pick<
+    MemberOptions,
+    "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults" | "startKind"
+  > {
   /** Requests a shutdown. */
   readonly signal: AbortSignal;
   /**
@@ -148,7 +151,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const config = this.#config;
     const isTargetEmpty = policyOf(config).onEmpty === "ignore" ? undefined : this.#backup?.isTargetEmpty;
     const { isUnlisted } = this.#members;
-    return { ...this.#options, config, isTargetEmpty, isUnlisted, restored: this.#backup?.restored };
+    const restored = this.#backup?.restored;
+    const isBackupLagging = () => this.#backup?.isKnownToLag === true;
+    return { ...this.#options, config, isTargetEmpty, isUnlisted, restored, isBackupLagging };
   }
 
   onServing(member: RunningMember, isReady: boolean): void {

@@ -183,6 +183,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       proposer: this.#proposer,
       auth: this.auth,
       scheduler: machine.scheduler,
+      isSoleVoter: () => cluster.voters().length === 1,
       forwardRenewal: (id, done) => this.leaseCalls.renew(id, done),
       onFatal: (error) => this.#failed(error),
     });

@@ -50,6 +50,8 @@ const loadRestore = () => import("../../backup/restore/automatic-restore.ts");
 export class BackupRecovery {
   /** Set once this process has restored the backup. */
   restored: AutomaticRestore | undefined;
+  /** Whether the last comparison has found, in time, that the backup does not end where the data does. */
+  isKnownToLag = false;
   readonly #environment: Environment;
   readonly #dirs: MemberDirs;
 
@@ -60,10 +62,17 @@ export class BackupRecovery {
 
   async askBackup(data: VoterData, history: HistoryState, signal: AbortSignal): Promise<Comparison | string> {
     const { config } = this.#environment;
+    this.isKnownToLag = false;
+
     // A comparison restores nothing, so it may read files from before the backup was encrypted.
     const isUnreferenced = config.library !== undefined;
     const target = await openTarget(config.backupTo, config.backupKeyFile, true, { isUnreferenced });
-    return compareAtStart({ config, target, history }, data, signal);
+    const result = await compareAtStart({ config, target, history }, data, signal);
+    if (signal.aborted) return result;
+
+    const histories = typeof result === "string" ? [] : result.ofCluster;
+    this.isKnownToLag = !histories.some(({ end }) => end.index === data.index);
+    return result;
   }
 
   /** False if the target has a history or does not respond. Rejects only if its settings are invalid. */

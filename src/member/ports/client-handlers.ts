@@ -2,6 +2,7 @@
 
 import { callTimes } from "../../api/grpc/call-times.ts";
 import { createAuthenticator } from "../../api/grpc/caller.ts";
+import { delayRoutes } from "../../api/grpc/delay-routes.ts";
 import { HealthStatus } from "../../api/grpc/health/health-status.ts";
 import type { BackupSource } from "../../api/grpc/method.ts";
 import { withRedirects } from "../../api/grpc/redirect/policy.ts";
@@ -77,7 +78,10 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   if (config.enablePprof) logger.info("pprof is enabled", { path: "/debug/pprof" });
   const health = healthStatusOf(server);
   const plainRoutes = createRoutes(server, health, metrics, { backups, renewConnections });
-  const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
+  const untraced = server.settings.hasExpiryTimes
+    ? delayRoutes(plainRoutes, systemClock, () => server.leases.beforeCall())
+    : plainRoutes;
+  const routes = tracer ? traceRoutes(untraced, tracer) : untraced;
   const times = callTimes({
     metrics,
     logger: logger.at("grpc"),

@@ -33,6 +33,24 @@ async function setUp(options: TestServerOptions = {}) {
   };
 }
 
+/** A server with an expired key, whose WAL no longer completes a write. */
+async function setUpStalled() {
+  let isStalled = false;
+  const openWal = newWal({
+    sizeBytes: 0,
+    save(_batch, done) {
+      if (!isStalled) queueMicrotask(() => done());
+    },
+    release() {},
+    close: async () => {},
+  });
+  const test = await setUp({ openWal });
+  await test.putTimed("k", 60);
+  test.setClock(hourMs);
+  isStalled = true;
+  return test;
+}
+
 describe("a lease with a time of expiry", () => {
   it("is not extended by a promotion, unlike other leases", async () => {
     const test = await setUp();
@@ -91,6 +109,8 @@ describe("a lease with a time of expiry", () => {
       await test.putTimed("short", 60);
       await test.putTimed("long", 7200);
       test.setClock(Date.UTC(year, 0) - test.clock.wallMs());
+      void test.server.leases.beforeCall();
+      await test.run();
       test.server.leases.promote(undefined);
       await test.pass(1200);
       assert.deepEqual(test.existing("short", "long"), ["short", "long"]);
@@ -102,27 +122,83 @@ describe("a lease with a time of expiry", () => {
   }
 
   it("delays a start by 2 s if its revocation stalls", async () => {
-    let isStalled = false;
-    const openWal = newWal({
-      sizeBytes: 0,
-      save(_batch, done) {
-        if (!isStalled) queueMicrotask(() => done());
-      },
-      release() {},
-      close: async () => {},
-    });
-    const test = await setUp({ openWal });
-    await test.putTimed("k", 60);
-    test.setClock(hourMs);
-    isStalled = true;
+    const test = await setUpStalled();
 
     let hasStarted = false;
-    void test.server.leases.revokeExpiredAtStart().then(() => {
+    void test.server.leases.revokeOverdue().then(() => {
       hasStarted = true;
     });
     await test.pass(1900);
     assert.equal(hasStarted, false);
     await test.pass(100);
     assert.equal(hasStarted, true);
+  });
+});
+
+describe("a call after a pause", () => {
+  type Test = Awaited<ReturnType<typeof setUp>>;
+  const pauses: Record<string, (test: Test) => void> = {
+    "of the process": (test) => test.clock.pause(hourMs),
+    "in which the monotonic clock stops": (test) => test.setClock(hourMs),
+    "that a tick notices first": (test) => {
+      test.clock.pause(hourMs);
+      test.server.leases.tick();
+    },
+  };
+
+  for (const [name, pause] of Object.entries(pauses)) {
+    it(`${name} finds only the keys that have not expired`, async () => {
+      const test = await setUp();
+      await test.putTimed("short", 60);
+      await test.putTimed("long", 7200);
+      await test.putTimed("ordinary", 60, LeaseKind.key);
+      pause(test);
+
+      const found = test.server.leases.beforeCall()?.then(() => test.existing("short", "long", "ordinary"));
+      await test.run();
+      assert.deepEqual(await found, ["long", "ordinary"]);
+      assert.equal(test.server.leases.beforeCall(), undefined);
+    });
+  }
+
+  it("does not wait without leases, after an idle time, or after a step back", async () => {
+    const test = await setUp();
+    const { leases } = test.server;
+    test.clock.pause(hourMs);
+    assert.equal(leases.beforeCall(), undefined);
+
+    await test.putTimed("k", 60);
+    await test.pass(3000);
+    assert.equal(leases.beforeCall(), undefined);
+
+    test.setClock(-hourMs);
+    assert.equal(leases.beforeCall(), undefined);
+  });
+
+  it("revokes nothing in a cluster, which may have another leader by now", async () => {
+    const test = await setUp();
+    await test.putTimed("k", 60);
+    const { cluster, leases } = test.server;
+    const voters = cluster.voters();
+    cluster.voters = () => [...voters, ...voters];
+    test.setClock(hourMs);
+
+    void leases.beforeCall();
+    await test.run();
+    assert.deepEqual(test.existing("k"), ["k"]);
+  });
+
+  it("waits until 2 s after the latest pause if the revocation stalls", async () => {
+    const test = await setUpStalled();
+    const { leases } = test.server;
+    assert.ok(leases.beforeCall());
+    await test.pass(1000);
+
+    test.setClock(2 * hourMs);
+    assert.ok(leases.beforeCall());
+    await test.pass(1900);
+    assert.ok(leases.beforeCall());
+    await test.pass(100);
+    assert.equal(leases.beforeCall(), undefined);
   });
 });

@@ -19,6 +19,8 @@ export interface ExpiryTimesOptions {
   /** Returns the current store. */
   readonly store: () => Pick<MvccStore, "soleKeyOfLease">;
   readonly clock: Pick<Clock, "wallMs">;
+  /** The interval between ticks while a lease can expire. */
+  readonly tickMs: number;
   /** @see LeaseClock.nowMs */
   readonly leaseClockMs: () => number;
   readonly scheduler: Pick<CooperativeScheduler, "run">;
@@ -29,6 +31,8 @@ export class ExpiryTimes {
   readonly #options: ExpiryTimesOptions;
   /** The wall clock less the lease clock when the last scan started. Undefined if a scan is due. */
   #scannedOffsetMs: number | undefined;
+  /** The wall clock when the process was last known to run. */
+  #awakeMs = 0;
   #isScanning = false;
   #isStopped = false;
 
@@ -39,7 +43,20 @@ export class ExpiryTimes {
   /** Call after a promotion, which gives every lease more time. */
   promoted(): void {
     this.#scannedOffsetMs = undefined;
+    this.#awakeMs = this.#options.clock.wallMs();
     this.poll();
+  }
+
+  /**
+   * Returns true once after each pause. Call it at every tick on the leader, and whenever the result matters.
+   * It reads only the wall clock, because the monotonic one stops while the host is suspended. A step forward
+   * therefore counts as a pause.
+   */
+  detectPause(): boolean {
+    const { clock, tickMs } = this.#options;
+    const previousMs = this.#awakeMs;
+    this.#awakeMs = clock.wallMs();
+    return this.#awakeMs - previousMs >= tickMs + resolutionMs;
   }
 
   /** Call after a renewal, which gives the lease its full TTL. */
@@ -82,9 +99,16 @@ export class ExpiryTimes {
 
   *#collectExpired(expired: LeaseId[]): Steps<void> {
     const { lessor, clock, leaseClockMs } = this.#options;
-    for (const id of lessor.ids()) {
-      if (expiryMsOf(id) <= clock.wallMs()) yield* this.#shorten(id);
-      if (lessor.isExpired(id, leaseClockMs())) expired.push(id);
+    const wallMs = clock.wallMs();
+    if (!isInPayloadRange(wallMs)) return;
+
+    const candidates = yield* lessor.find(({ id }) => expiryMsOf(id) <= wallMs);
+    for (const id of candidates) {
+      const isTimed = yield* this.#isTimed(id);
+      if (isTimed) {
+        lessor.shorten(id, leaseClockMs());
+        expired.push(id);
+      }
       yield;
     }
   }
@@ -97,13 +121,16 @@ export class ExpiryTimes {
   }
 
   *#shorten(id: LeaseId): Steps<void> {
-    const { lessor, store } = this.#options;
     if (!this.#mayShorten(id)) return;
 
+    const isTimed = yield* this.#isTimed(id);
+    if (isTimed) this.#options.lessor.shorten(id, this.#deadlineMs(id));
+  }
+
+  *#isTimed(id: LeaseId): Steps<boolean> {
     // Each further key would be another chance to mistake an ordinary lease.
-    const key = yield* store().soleKeyOfLease(id);
-    const isTimed = key !== undefined && isLeaseOf(LeaseKind.timedKey, key, id);
-    if (isTimed) lessor.shorten(id, this.#deadlineMs(id));
+    const key = yield* this.#options.store().soleKeyOfLease(id);
+    return key !== undefined && isLeaseOf(LeaseKind.timedKey, key, id);
   }
 
   /** False for most ordinary leases, whose IDs read as times in the far future. That saves reading keys. */

@@ -38,8 +38,8 @@ const revocationsMax = 512;
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
-/** How long `revokeExpiredAtStart` may delay a start. */
-const startWaitMsMax = 2000;
+/** How long `revokeOverdue` may delay a start, or the calls after a pause. */
+const overdueWaitMsMax = 2000;
 
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
@@ -53,6 +53,7 @@ export interface LeaseManagerOptions {
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
   readonly scheduler: CooperativeScheduler;
+  readonly isSoleVoter: () => boolean;
   readonly random64: () => bigint;
   /** Forwards a renewal to the current leader. */
   readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
@@ -73,6 +74,8 @@ export class LeaseManager {
   readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
   readonly #expiryTimes: ExpiryTimes | undefined;
+  /** The revocations after the latest pause, while calls must wait for them. */
+  #overdue: Promise<void> | undefined;
   #nextPollMs = 0;
   #isStopped = false;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
@@ -91,7 +94,8 @@ export class LeaseManager {
     const isLogStalled = () => log.stallsBlockReads === true && log.stalledMs > electionTimeoutMs(settings);
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });
     if (settings.hasExpiryTimes) {
-      this.#expiryTimes = new ExpiryTimes({ ...options, leaseClockMs: () => this.nowMs() });
+      const { tickMs } = settings;
+      this.#expiryTimes = new ExpiryTimes({ ...options, tickMs, leaseClockMs: () => this.nowMs() });
     }
   }
 
@@ -126,14 +130,35 @@ export class LeaseManager {
 
   /**
    * Revokes the leases whose time of expiry has passed, without the rate limit. Resolves when that is done,
-   * when a revocation has failed, or after `startWaitMsMax`. Only the sole voter may call it, because it does
-   * not confirm its leadership.
+   * when a revocation has failed, or after `overdueWaitMsMax`. Does nothing unless this member is the sole
+   * voter, because it does not confirm its leadership.
    */
-  async revokeExpiredAtStart(): Promise<void> {
-    if (this.#expiryTimes === undefined) return;
+  async revokeOverdue(): Promise<void> {
+    if (this.#expiryTimes === undefined || !this.#options.isSoleVoter()) return;
 
     const revoked = this.#expiryTimes.findExpired().then((ids) => this.#revokeAll(ids));
-    await waitAtMost(this.#options.clock, startWaitMsMax, revoked);
+    await waitAtMost(this.#options.clock, overdueWaitMsMax, revoked);
+  }
+
+  /**
+   * Returns what a call must wait for, so that it sees no key that has expired during a pause: see
+   * `revokeOverdue`. Undefined if it may proceed. Reads the clock once.
+   */
+  beforeCall(): Promise<void> | undefined {
+    this.#revokeIfPaused();
+    return this.#overdue;
+  }
+
+  /** Either a tick or a call can be the first to run after a pause. */
+  #revokeIfPaused(): void {
+    const hasGap = this.#expiryTimes?.detectPause() === true;
+    // A member without leases skips ticks.
+    if (!hasGap || !this.needsEveryTick) return;
+
+    const overdue = this.revokeOverdue().then(() => {
+      if (this.#overdue === overdue) this.#overdue = undefined;
+    });
+    this.#overdue = overdue;
   }
 
   /** Resolves with the leases whose IDs pass `test`. Never settles if the server stops first. */
@@ -193,6 +218,7 @@ export class LeaseManager {
     if (!lessor.isPrimary) return;
 
     revocations.scan();
+    this.#revokeIfPaused();
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#renewWaiting();

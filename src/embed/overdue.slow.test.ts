@@ -1,0 +1,170 @@
+/** What an embedded store does first after a pause, and at a start. */
+import assert from "node:assert/strict";
+import { mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, it } from "node:test";
+import { readCatalog } from "../backup/catalog.ts";
+import { revisionOf } from "../backup/compare.ts";
+import { DirectoryTarget } from "../backup/directory-target.ts";
+import { BackupWriter } from "../backup/writer/backup-writer.ts";
+import { connect } from "../client/entry/client.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
+import { eventually } from "../lib/testing/eventually.ts";
+import { Etcd, type EtcdOptions } from "./index.ts";
+import { newDataDir, newDir, StoreProcess } from "./testing/store-process.ts";
+
+const slow = { timeout: 120_000 };
+const hourMs = 3_600_000;
+const { now } = Date;
+const { after } = systemClock;
+const { catchUp } = BackupWriter.prototype;
+
+/** As after a suspension of the host, the monotonic clock does not move. */
+function advanceClock(byMs: number): void {
+  const before = Date.now;
+  Date.now = () => before() + byMs;
+}
+
+/** Resolves with the revision of the last of two puts. */
+async function writeAndCrash(options: EtcdOptions): Promise<number> {
+  await using run = await StoreProcess.start(options);
+  return await run.run('await kv.put("k", "1"); return kv.put("k", "2")');
+}
+
+function withBackup() {
+  const backupTo = join(newDir(), "backup");
+  mkdirSync(backupTo);
+  return { dataDir: newDataDir(), backupTo, backupDelayMs: hourMs };
+}
+
+async function revisionInBackup(backupTo: string): Promise<number> {
+  const { histories } = await readCatalog(new DirectoryTarget(backupTo));
+  return Math.max(0, ...histories.filter(({ chains }) => chains.length > 0).map(revisionOf));
+}
+
+/** The put follows any compaction that the start has proposed. */
+async function readFirstValue({ client: { kv } }: Etcd): Promise<string | undefined> {
+  await kv.put("other", "");
+  return (await kv.get("k", { revision: 2 }))?.value;
+}
+
+describe("overdue work", () => {
+  beforeEach(() => {
+    // No time limit ends on a slow host, and no periodic task does the work instead.
+    systemClock.after = (delayMs, callback) => after(delayMs >= 1000 ? hourMs : delayMs, callback);
+  });
+
+  afterEach(() => {
+    Date.now = now;
+    systemClock.after = after;
+    BackupWriter.prototype.catchUp = catchUp;
+  });
+
+  it("deletes expired keys before the calls after a pause, and keeps their order", slow, async () => {
+    await using etcd = await Etcd.start({ dataDir: newDataDir() });
+    const { kv } = etcd.client;
+    await Promise.all(Array.from({ length: 600 }, (_, at) => kv.put(`k${at}`, "1", { ttlSeconds: 600 })));
+
+    advanceClock(hourMs);
+    const [listed, count, ...revisions] = await Promise.all([
+      kv.list("k1"),
+      kv.updateJson<number>("k599", (value = 0) => value + 1),
+      kv.put("order", "1"),
+      kv.put("order", "2"),
+    ]);
+    assert.deepEqual(listed, []);
+    assert.equal(count, 1);
+    assert.deepEqual(revisions, [1202, 1203]);
+  });
+
+  it("does so for `fetch` and for a port", slow, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    await using remote = await connect(etcd.endpoint);
+    const init = { method: "POST", body: JSON.stringify({ key: btoa("k") }) };
+    const url = `${etcd.endpoint}/v3/kv/range`;
+    const hasKey = async (response: Response) => (await response.text()).includes('"kvs"');
+    const readers = [
+      () => etcd.fetch(new Request(url, init)).then(hasKey),
+      () => fetch(url, init).then(hasKey),
+      () => remote.kv.get("k", { serializable: true }).then(Boolean),
+    ];
+
+    for (const read of readers) {
+      await etcd.client.kv.put("k", "v", { ttlSeconds: 600 });
+      assert.equal(await read(), true);
+      advanceClock(hourMs);
+      assert.equal(await read(), false);
+    }
+  });
+
+  it("does so for a guest", slow, async () => {
+    const dataDir = newDataDir();
+    await using _holder = await Etcd.start({ dataDir });
+    await using guest = await StoreProcess.start({ dataDir });
+    await guest.run('await kv.put("k", "v", { ttlSeconds: 600 })');
+
+    advanceClock(hourMs);
+    assert.equal(await guest.run('return kv.get("k")'), undefined);
+  });
+
+  it("uploads the writes of a crashed run before the start resolves", slow, async () => {
+    const options = withBackup();
+    for (let run = 0; run < 2; run++) {
+      const revision = await writeAndCrash(options);
+      await using _etcd = await Etcd.start(options);
+      assert.equal(await revisionInBackup(options.backupTo), revision);
+    }
+  });
+
+  it("does not wait for a backup that is complete or unreachable", slow, async () => {
+    const options = withBackup();
+    await (await Etcd.start(options)).close();
+    BackupWriter.prototype.catchUp = () => assert.fail("the start waits for the backup");
+    await (await Etcd.start(options)).close();
+
+    await writeAndCrash(options);
+    renameSync(options.backupTo, `${options.backupTo}-unmounted`);
+    writeFileSync(options.backupTo, "");
+    await (await Etcd.start(options)).close();
+  });
+
+  it("neither waits for the upload nor compacts in a takeover", slow, async () => {
+    const options = withBackup();
+    await using holder = await StoreProcess.start(options);
+    await holder.run('await kv.put("k", "1"); await kv.put("k", "2"); await etcd.close()');
+    await using next = await StoreProcess.start(options);
+    await using guest = await Etcd.start(options);
+    const revision = await guest.client.kv.put("k", "3");
+
+    BackupWriter.prototype.catchUp = function () {
+      return catchUp.call(this).then(() => new Promise(() => {}));
+    };
+    advanceClock(2 * hourMs);
+    await next.kill();
+    await guest.client.kv.get("k", { timeoutMs: 60_000 });
+    assert.equal(await readFirstValue(guest), "1");
+    await eventually("the upload", async () => (await revisionInBackup(options.backupTo)) >= revision);
+  });
+
+  it("compacts at a start what is older than the retention", slow, async () => {
+    const dataDir = newDataDir();
+    await writeAndCrash({ dataDir });
+    {
+      await using etcd = await Etcd.start({ dataDir });
+      assert.equal(await readFirstValue(etcd), "1");
+    }
+
+    advanceClock(2 * hourMs);
+    await using etcd = await Etcd.start({ dataDir });
+    await assert.rejects(readFirstValue(etcd), { name: "CompactedError" });
+  });
+
+  it("writes replayed revisions to the database at once, so that they age", slow, async () => {
+    const dataDir = newDataDir();
+    await writeAndCrash({ dataDir });
+
+    await using etcd = await Etcd.start({ dataDir });
+    const commit = /^etcd_disk_backend_commit_duration_seconds_count [1-9]/m;
+    await eventually("a write to the database", async () => commit.test(etcd.metrics()));
+  });
+});
