@@ -14,7 +14,7 @@ const posix = { timeout: 120_000, skip: process.platform === "win32" && "needs P
 const patient = { timeoutMs: 100_000 };
 const unknown = { name: "OutcomeUnknownError" };
 
-const walOf = (dataDir: string) => join(dataDir, "member", "wal", "etclite");
+const walOf = (dataDir: string) => join(dataDir, "member", "wal");
 const databaseOf = (dataDir: string) => join(dataDir, "member", "snap", "etclite", "store", "store.db");
 
 const isBackedUp = (metrics: string) =>
