@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
-import type { Prng } from "../lib/prng.ts";
 import { decodeCompactionRequest } from "./compaction.ts";
 import { decodeDeleteRangeRequest } from "./delete-range.ts";
 import { InternalRaftRequestSchema } from "./gen/etcdserverpb/raft_internal_pb.ts";
@@ -17,7 +16,7 @@ import { decodeRaftRequest } from "./raft-internal.ts";
 import { decodeConfState, decodeEntry, decodeHardState, decodeSnapshot } from "./raft-log.ts";
 import { decodeMessage } from "./raft-message.ts";
 import { decodeRangeRequest } from "./range.ts";
-import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
+import { forSeeds, mutate, randomMessage } from "./testing/random-message.ts";
 import { decodeTxnRequest } from "./txn-request.ts";
 import { decodeWatchRequest } from "./watch.ts";
 
@@ -39,32 +38,6 @@ const decoders: [DescMessage, (bytes: Uint8Array) => unknown][] = [
   [raftpb.SnapshotSchema, decodeSnapshot],
   [raftpb.MessageSchema, decodeMessage],
 ];
-
-/** Truncates or duplicates the input, inserts or overwrites a few bytes, or replaces it with random bytes. */
-function mutate(random: Prng, bytes: Uint8Array): Uint8Array {
-  const at = random.below(bytes.length + 1);
-  switch (random.below(5)) {
-    case 0:
-      return bytes.subarray(0, at);
-    case 1:
-      return Uint8Array.from([
-        ...bytes.subarray(0, at),
-        ...randomBytes(random, 1 + random.below(4)),
-        ...bytes.subarray(at),
-      ]);
-    case 2:
-      return Uint8Array.from([...bytes.subarray(0, at), ...bytes]);
-    case 3:
-      return randomBytes(random, random.below(40));
-    default: {
-      const changed = bytes.slice();
-      for (let i = random.below(4); i >= 0 && changed.length > 0; i--) {
-        changed[random.below(changed.length)] = random.pick([0, 0x7f, 0x80, 0xff, random.below(256)]);
-      }
-      return changed;
-    }
-  }
-}
 
 describe("malformed messages", () => {
   for (const [schema, decode] of decoders) {

@@ -8,6 +8,8 @@ import type { Reader } from "./protowire-read.ts";
 
 export interface Field {
   readonly number: number;
+  /** The position in `MessageType.fields`. */
+  readonly index: number;
   /** The name in the .proto file, and the one in the generated code. */
   readonly name: string;
   readonly localName: string;
@@ -21,6 +23,8 @@ export interface Field {
   readonly oneof: string | undefined;
   readonly isMessage: boolean;
   readonly isInteger: boolean;
+  /** The zero value of the type; undefined for a message. */
+  readonly zero: unknown;
 }
 
 export interface MessageType {
@@ -66,11 +70,23 @@ export function messageType(name: string): MessageType {
 
 function parseRow(row: string): MessageType {
   const [typeName, ...columns] = row.split(" ");
-  const fields = columns.map((column) => {
+  const fields = columns.map((column, index) => {
     const [number, name, localName, type, label, oneof] = column.split(":");
     const isMessage = scalars[type!] === undefined;
     const isInteger = !isMessage && type !== "string" && type !== "bytes";
-    return { number: Number(number), name, localName, type, label, oneof, isMessage, isInteger } as Field;
+    const zero = scalars[type!]?.zero;
+    return {
+      number: Number(number),
+      index,
+      name,
+      localName,
+      type,
+      label,
+      oneof,
+      isMessage,
+      isInteger,
+      zero,
+    } as Field;
   });
   return {
     typeName: typeName!,

@@ -12,6 +12,7 @@ import type { PlainMessages } from "./gen/plain.ts";
 // biome-ignore lint/correctness/useImportExtensions: the rule mistakes the declaration file for the module.
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { anyMessage, type Field, messageType, scalars } from "./message-fields.ts";
+import { readPlain } from "./plain-reader.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
@@ -81,8 +82,11 @@ function writeFields(writer: FieldWriter, name: string, source: Fields, memberOf
   for (const field of messageType(name).fields) {
     const value = memberOf(field, source);
     if (value === undefined || value === null) continue;
-    checkType(name, field, value);
 
+    const isOmittedDefault = field.label === undefined && value === field.zero;
+    if (isOmittedDefault) continue;
+
+    checkType(name, field, value);
     if (field.label === "map") writeMap(writer, field, value as Fields, memberOf);
     else if (field.label === "list") writeList(writer, field, value as unknown[], memberOf);
     else writeValue(writer, field, value, memberOf);
@@ -237,7 +241,7 @@ function emptyMessage(name: string): Fields {
  * Merges the reader's fields into `message`. Like protobuf-go, it skips a known field that has the wrong wire
  * type.
  */
-function readFields(reader: Reader, name: string, message: Fields, count?: (field: Field) => void): Fields {
+function readFields(reader: Reader, name: string, message: Fields, count: (field: Field) => void): Fields {
   const { byNumber } = messageType(name);
   while (reader.more()) {
     const tag = reader.tag();
@@ -263,9 +267,9 @@ function readFields(reader: Reader, name: string, message: Fields, count?: (fiel
   return message;
 }
 
-function readValue(reader: Reader, field: Field, message: Fields, count?: (field: Field) => void): void {
+function readValue(reader: Reader, field: Field, message: Fields, count: (field: Field) => void): void {
   const { localName, type, label, oneof } = field;
-  count?.(field);
+  count(field);
 
   let value: unknown;
   if (field.isMessage) {
@@ -303,23 +307,11 @@ export function encode(name: PlainName, message: unknown): Uint8Array {
 export function decode<T>(name: NameOf<T>, bytes: Uint8Array): T;
 export function decode<Name extends PlainName>(name: Name, bytes: Uint8Array): PlainMessages[Name];
 export function decode(name: PlainName, bytes: Uint8Array): unknown {
-  return toPlain(name, fromBinary(name, bytes));
+  // The message may outlive the buffer that it arrived in.
+  return readPlain(new Reader(new Uint8Array(bytes)), name);
 }
 
 /** Like `decode`, for a server's response, which can be large. `bytes` fields are views into the input. */
 export function decodeResponse<T>(name: NameOf<T>, bytes: Uint8Array): T {
-  return toPlain(name, readFields(new Reader(bytes), name, emptyMessage(name))) as T;
-}
-
-function toPlain(name: string, message: Fields): Fields {
-  const plain: Fields = {};
-  for (const field of messageType(name).fields) {
-    const { type, label } = field;
-    const value = generatedMember(field, message);
-    if (value === undefined || label === "map") continue;
-    if (!field.isMessage) plain[field.name] = value;
-    else if (label === "list") plain[field.name] = (value as Fields[]).map((item) => toPlain(type, item));
-    else plain[field.name] = toPlain(type, value as Fields);
-  }
-  return plain;
+  return readPlain(new Reader(bytes), name) as T;
 }

@@ -21,7 +21,7 @@ export class KeyValue {
   #valueBytes: Uint8Array | undefined;
 
   constructor(fields: KeyValueFields, prefixLength = 0) {
-    const key = fields.key.subarray(prefixLength);
+    const key = prefixLength === 0 ? fields.key : fields.key.subarray(prefixLength);
     this.key = toText(key);
     this.value = toText(fields.value);
     this.createRevision = numberOf(fields.create_revision);

@@ -114,3 +114,29 @@ export function forSeeds(count: number, check: (random: Prng) => void): void {
     }
   }
 }
+
+/** Truncates or duplicates the input, inserts or overwrites a few bytes, or replaces it with random bytes. */
+export function mutate(random: Prng, bytes: Uint8Array): Uint8Array {
+  const at = random.below(bytes.length + 1);
+  switch (random.below(5)) {
+    case 0:
+      return bytes.subarray(0, at);
+    case 1:
+      return Uint8Array.from([
+        ...bytes.subarray(0, at),
+        ...randomBytes(random, 1 + random.below(4)),
+        ...bytes.subarray(at),
+      ]);
+    case 2:
+      return Uint8Array.from([...bytes.subarray(0, at), ...bytes]);
+    case 3:
+      return randomBytes(random, random.below(40));
+    default: {
+      const changed = bytes.slice();
+      for (let i = random.below(4); i >= 0 && changed.length > 0; i--) {
+        changed[random.below(changed.length)] = random.pick([0, 0x7f, 0x80, 0xff, random.below(256)]);
+      }
+      return changed;
+    }
+  }
+}
