@@ -184,6 +184,8 @@ export class StateMachine {
       spareBytes: () => this.#storage.backend.sizes().spareBytes,
       measureSpare: () => this.#measureSpareSpace(),
       deletionBytes: () => this.#storage.backend.sizes().deletionBytes,
+      // The database holds each key of the overlay twice.
+      databaseBytes: () => this.#storage.backend.sizes().totalBytes + 2 * this.#storage.store.overlayBytes,
       reclaim: () => this.#reclaimDiskSpace(),
     });
   }
@@ -329,6 +331,7 @@ export class StateMachine {
     this.#source!.entriesApplied?.(index);
     this.#watches.applied();
     this.#storage.writer.applied();
+    this.#options.diskSpace.pollIfOutgrown();
   }
 
   /**

@@ -16,6 +16,15 @@ const takenBytes = (path: string) =>
   process.platform === "win32" ? statSync(path).size : statSync(path).blocks * 512;
 
 describe("a data disk", () => {
+  it("abandons the reserve that it is creating when space must be released", async () => {
+    const stores = mkdtempSync(join(tmpdir(), "etclite-disks-"));
+    const [disk] = await dataDisksOf({ stores, log: stores });
+
+    const results = await Promise.allSettled([disk!.createReserve(MiB, running), disk!.shrinkReserve(0)]);
+    rmSync(stores, { recursive: true });
+    assert.deepEqual(results[0], { status: "fulfilled", value: false });
+  });
+
   it("allocates a reserve that can be released partly or completely", async () => {
     // The WAL directory does not exist before the first start.
     const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "wal") });

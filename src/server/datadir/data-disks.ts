@@ -35,14 +35,27 @@ async function openDisk(dir: string): Promise<DataDisk> {
   const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reserveFraction));
   /** Set once the reserve was deleted, after which not even an empty file may fit. */
   let wasDeleted = false;
+  let releaseCount = 0;
 
   const createReserve: DataDisk["createReserve"] = async (bytes, signal) => {
+    // A release deletes the temporary file. Further writes to it would take the released space.
+    const releasesBefore = releaseCount;
+    const wasReleased = () => releaseCount !== releasesBefore;
+    const untilReleased = {
+      get aborted() {
+        return signal.aborted || wasReleased();
+      },
+    };
+
     try {
-      await preallocate(tempPath, bytes, signal);
+      await preallocate(tempPath, bytes, untilReleased);
+      if (wasReleased()) return false;
+
       if (!signal.aborted) await rename(tempPath, path);
       return true;
     } catch (error) {
-      if (!isNoSpaceError(error)) throw error;
+      const lacksSpace = wasReleased() || isNoSpaceError(error);
+      if (!lacksSpace) throw error;
       return false;
     } finally {
       await rm(tempPath, { force: true });
@@ -50,6 +63,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
   };
 
   const shrink = async (toBytes: number) => {
+    releaseCount++;
     await rm(tempPath, { force: true });
     const found = await stat(path).catch(() => undefined);
     if (found === undefined || found.size <= toBytes) return;

@@ -136,7 +136,8 @@ async function openLocked(
     if (cacheOf !== undefined) await markAsMember(memberDir);
 
     const disks = await dataDisksOf(paths);
-    const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
+    const growsReserve = config.library !== undefined;
+    const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks, { growsReserve });
     started = diskMonitor;
     await diskMonitor.start();
 
@@ -213,7 +214,8 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
       backlogBytes: () => memory().overlayBytes / 8,
       clock: systemClock,
       warmBytesMax: () => systemBytes() / 2,
-      // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
+      // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees. One
+      // that is still growing exceeds the entire database.
       walBytesMax: reserveBytes / 2,
       quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,
       sync: !config.unsafeNoFsync,

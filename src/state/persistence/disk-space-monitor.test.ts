@@ -330,3 +330,100 @@ describe("DiskSpaceMonitor", () => {
     assert.equal(monitor.isFull, false);
   });
 });
+
+describe("a reserve that grows", () => {
+  /** Starts with a reserve file of `reservedBytes`, or without one. */
+  async function startGrowing(reservedBytes?: number, othersBytes = 0) {
+    const clock = new FakeClock();
+    const disk = new TestDisk();
+    Object.assign(disk, {
+      hadReserve: reservedBytes !== undefined,
+      reserved: reservedBytes ?? 0,
+      othersBytes,
+    });
+    const monitor = new DiskSpaceMonitor(clock, recordingLogger(), [disk], { growsReserve: true });
+    await monitor.start();
+
+    let databaseBytes = 0;
+    monitor.subscribe({ databaseBytes: () => databaseBytes });
+    const resize = (bytes: number) => {
+      databaseBytes = bytes;
+      monitor.pollIfOutgrown();
+    };
+    return { clock, disk, monitor, resize };
+  }
+
+  it("follows the database at once, up to the limit, but not in a short-lived store", async () => {
+    const { clock, disk, monitor, resize } = await startGrowing();
+    resize(100 * MiB);
+    await clock.advance(4_000);
+    assert.equal(disk.reservesCreated, 0);
+
+    const sizes = [];
+    for (const databaseMiB of [0, 1, 1.1, 5, 500, 0]) {
+      resize(databaseMiB * MiB);
+      await clock.advance(1_000);
+      assert.equal(monitor.usesReserve, false);
+      sizes.push(disk.reserved / MiB);
+    }
+    assert.deepEqual([sizes, disk.reservesCreated], [[4, 4, 8, 32, 64, 64], 4]);
+  });
+
+  it("creates one file at a time, and then catches up with the database", async () => {
+    const { clock, disk, resize } = await startGrowing();
+    await clock.advance(5_000);
+
+    const slow = Promise.withResolvers<void>();
+    const create = disk.createReserve.bind(disk);
+    const attempts: number[] = [];
+    disk.createReserve = (bytes) => {
+      attempts.push(bytes / MiB);
+      return slow.promise.then(() => create(bytes));
+    };
+    for (const databaseMiB of [2, 4, 8]) {
+      resize(databaseMiB * MiB);
+      await clock.advance(10);
+    }
+
+    slow.resolve();
+    await settle();
+    await clock.advance(10);
+    assert.deepEqual(attempts, [8, 32]);
+  });
+
+  it("grows only as far as it leaves as much free, and lists no problem", async () => {
+    const { clock, disk, monitor, resize } = await startGrowing(4 * MiB, 980 * MiB);
+    resize(100 * MiB);
+    await clock.advance(60_000);
+    assert.deepEqual([disk.reserved, monitor.usesReserve, monitor.isFull], [16 * MiB, false, false]);
+  });
+
+  it("attempts a size that a hidden quota has rejected again only after a release", async () => {
+    const { clock, disk, monitor, resize } = await startGrowing(4 * MiB, 980 * MiB);
+    disk.reported = { availableBytes: 900 * MiB };
+    resize(100 * MiB);
+    await clock.advance(60_000);
+    assert.equal(disk.reserved, 32 * MiB);
+
+    await monitor.whenFull(full);
+    disk.othersBytes = 0;
+    await clock.advance(60_000);
+    assert.equal(disk.reserved, 64 * MiB);
+  });
+
+  it("distinguishes a small reserve from a used or released one at a start", async () => {
+    const states = [];
+    for (const reservedMiB of [4, 16, 64, 3, 12, 1]) {
+      const { monitor } = await startGrowing(reservedMiB * MiB, (1004 - reservedMiB) * MiB);
+      const use = monitor.usesReserve ? "used" : "complete";
+      states.push(monitor.isFull ? "full" : use);
+    }
+    assert.deepEqual(states, ["complete", "complete", "complete", "used", "used", "full"]);
+  });
+
+  it("replaces a released reserve with one for the database's size", async () => {
+    const { clock, disk, monitor } = await startGrowing(MiB, 1004 * MiB);
+    await clock.advance(1_000);
+    assert.deepEqual([disk.reserved, monitor.usesReserve, monitor.isFull], [4 * MiB, false, false]);
+  });
+});

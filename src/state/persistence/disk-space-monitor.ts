@@ -11,16 +11,33 @@
  * which leaves the released space to deletions and compactions. The remainder allows a restart even if
  * another process has used up all free space. Writes are accepted again as soon as the floor can be reserved
  * with some space to spare. The rest of the reserve follows when it fits.
+ *
+ * An embedded store's reserve starts small and grows with the database, because its directory ends up in
+ * container images and caches.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { DiskSpace } from "../../lib/disk.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
+import {
+  floorBytes,
+  isReserveComplete,
+  neededToResume,
+  neededToStart,
+  previousSize,
+  reserveForDatabase,
+  reserveOfFile,
+  restartBytes,
+  resumeBytes,
+  startBytes,
+  stepBytes,
+} from "./reserve-sizes.ts";
 
 /** A disk that holds some of the member's data. */
 export interface DataDisk {
   /** A directory on the disk, for log messages and metrics. */
   readonly dir: string;
+  /** The size of the reserve, or its limit if it grows. */
   readonly reserveBytes: number;
   /** Resolves to undefined if the operating system does not report disk space. */
   space(): Promise<DiskSpace | undefined>;
@@ -46,6 +63,8 @@ export interface DiskSpaceListener {
   measureSpare?(): Promise<void>;
   /** Returns the space that deleting every key would take, which `spareBytes` leaves free. */
   deletionBytes?(): number | undefined;
+  /** Returns the size that the database will have with the changes that are still in memory. */
+  databaseBytes?(): number;
   /** Called when a disk becomes full. */
   onFull?(): void;
   /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
@@ -55,17 +74,6 @@ export interface DiskSpaceListener {
 /** Delays creating the reserve file, so that short-lived servers never allocate it. */
 const firstPollDelayMs = 5_000;
 const pollIntervalMs = 10_000;
-/** Free space needed to start: SQLite creates one or two files when it opens a store. */
-const startBytes = 1024 * 1024;
-/** Free space, apart from the reserve, from which a member accepts writes again. */
-const resumeBytes = 4 * 1024 * 1024;
-/**
- * The floor must hold a checkpoint of SQLite's WAL, which can take half of the reserve and what the steps
- * have added.
- */
-const floorFraction = 3 / 4;
-/** The part above the floor is released in this many steps. */
-const releaseSteps = 16;
 /**
  * The part of the reserve that counts towards the space for deleting every key. The rest of the floor covers
  * the writes that turn out larger than estimated.
@@ -88,6 +96,10 @@ const noInodeText = "the file system has no free inode (see df -i), so delete fi
 interface MonitoredDisk {
   readonly disk: DataDisk;
   space: DiskSpace | undefined;
+  /** The size of the complete reserve. It differs from the disk's only if the reserve grows. */
+  reserveBytes: number;
+  /** The size to which the reserve has failed to grow although the space was free; otherwise Infinity. */
+  failedBytes: number;
   /** The size of the reserve file when it was last read; undefined if it was never created. */
   reservedBytes: number | undefined;
   warnedMs: number | undefined;
@@ -100,19 +112,28 @@ export class DiskSpaceMonitor {
   readonly #logger: Logger;
   readonly #disks: readonly MonitoredDisk[];
   readonly #listeners: DiskSpaceListener[] = [];
+  readonly #growsReserve: boolean;
+  /** `#wantedBytes` at the last poll. Undefined before the first, and while a poll is due or running. */
+  #polledWantedBytes: number | undefined;
   #isFull = false;
   #timer: Timer | undefined;
   /** Callbacks that wake the writers waiting to retry. */
   readonly #waits = new Set<() => void>();
   readonly #signal = { aborted: false };
 
-  /** The first of `disks` holds the store, and the last holds the WAL. */
-  constructor(clock: Clock, logger: Logger, disks: readonly DataDisk[]) {
+  /**
+   * The first of `disks` holds the store, and the last holds the WAL. With `growsReserve`, the reserves
+   * follow the size of the database.
+   */
+  constructor(clock: Clock, logger: Logger, disks: readonly DataDisk[], { growsReserve = false } = {}) {
+    this.#growsReserve = growsReserve;
     this.#clock = clock;
     this.#logger = logger;
     this.#disks = disks.map((disk) => ({
       disk,
       space: undefined,
+      reserveBytes: disk.reserveBytes,
+      failedBytes: Number.POSITIVE_INFINITY,
       reservedBytes: undefined,
       warnedMs: undefined,
       supportsReserve: true,
@@ -135,7 +156,7 @@ export class DiskSpaceMonitor {
    */
   get usesReserve(): boolean {
     return this.#disks.some(
-      ({ disk, reservedBytes }) => reservedBytes !== undefined && !isReserveComplete(disk, reservedBytes),
+      (each) => each.reservedBytes !== undefined && !isReserveComplete(each, each.reservedBytes),
     );
   }
 
@@ -146,7 +167,7 @@ export class DiskSpaceMonitor {
     const monitored = this.#disks[0];
     if (monitored === undefined) return 0;
 
-    return Math.max(0, (monitored.reservedBytes ?? 0) - restartBytes(monitored.disk));
+    return Math.max(0, (monitored.reservedBytes ?? 0) - restartBytes(monitored));
   }
 
   /**
@@ -161,7 +182,7 @@ export class DiskSpaceMonitor {
     if (monitored === undefined || monitored !== this.#disks[0]) return 0;
 
     const deletionBytes = Math.max(0, ...this.#listeners.map((each) => each.deletionBytes?.() ?? 0));
-    return Math.min(deletionBytes, monitored.disk.reserveBytes * deletionsFraction);
+    return Math.min(deletionBytes, monitored.reserveBytes * deletionsFraction);
   }
 
   /** Whether a write is waiting for disk space. */
@@ -193,13 +214,19 @@ export class DiskSpaceMonitor {
     if (this.#disks.length === 0) return;
     await this.measure();
     await this.#readReserves();
-    for (const { disk, space, reservedBytes } of this.#disks) {
-      const neededBytes = neededToStart(disk, reservedBytes);
-      const reason = shortageOf(disk, space, neededBytes);
+    if (this.#growsReserve) {
+      for (const each of this.#disks)
+        each.reserveBytes = reserveOfFile(each.reservedBytes, each.disk.reserveBytes);
+    }
+
+    for (const monitored of this.#disks) {
+      const { space, reservedBytes } = monitored;
+      const neededBytes = neededToStart(monitored, reservedBytes);
+      const reason = shortageOf(monitored, space, neededBytes);
       if (reason === undefined) continue;
 
       const hasReleased = await this.#releaseStep(reason, neededBytes);
-      const hasSpace = hasReleased && probe(disk, space) === undefined;
+      const hasSpace = hasReleased && probe(monitored, space) === undefined;
       if (hasSpace) continue;
 
       await this.#becomeFull(reason);
@@ -212,7 +239,7 @@ export class DiskSpaceMonitor {
   async #freeSpaceToStart(): Promise<void> {
     for (const monitored of this.#disks) {
       const space = await monitored.disk.space().catch(() => undefined);
-      const isShort = shortageOf(monitored.disk, space, startBytes) !== undefined;
+      const isShort = shortageOf(monitored, space, startBytes) !== undefined;
       if (isShort) await this.#shrinkReserve(monitored, 0);
     }
   }
@@ -303,8 +330,8 @@ export class DiskSpaceMonitor {
     for (const monitored of this.#disks) {
       const { disk } = monitored;
       const reserved = (await disk.reservedBytes()) ?? 0;
-      const toBytes = reserved - Math.max(stepBytes(disk), bytesMin);
-      if (toBytes < floorBytes(disk)) return false;
+      const toBytes = reserved - Math.max(stepBytes(monitored), bytesMin);
+      if (toBytes < floorBytes(monitored)) return false;
       targets.push([monitored, toBytes]);
     }
     if (targets.length === 0) return false;
@@ -324,7 +351,7 @@ export class DiskSpaceMonitor {
   async #becomeFull(reason: string): Promise<void> {
     this.#isFull = true;
     await this.#logShortage("disk is full; rejecting requests that add data", reason);
-    for (const monitored of this.#disks) await this.#shrinkReserve(monitored, restartBytes(monitored.disk));
+    for (const monitored of this.#disks) await this.#shrinkReserve(monitored, restartBytes(monitored));
     for (const listener of this.#listeners) listener.onFull?.();
     this.#schedulePoll(reclaimPollIntervalMs);
   }
@@ -337,12 +364,41 @@ export class DiskSpaceMonitor {
     this.#logger.error(message, { error, dirs: this.#dirs });
   }
 
+  /**
+   * Call after entries were applied. Within one poll interval, a burst of writes could add more than a
+   * small reserve covers.
+   */
+  pollIfOutgrown(): void {
+    if (this.#polledWantedBytes === undefined) return;
+
+    const isOutgrown = this.#wantedBytes(this.#disks[0]!) > this.#polledWantedBytes;
+    if (!isOutgrown) return;
+
+    this.#polledWantedBytes = undefined;
+    this.#schedulePoll(0);
+  }
+
+  /** The size that the reserve should have. It stays as it is until the database is open. */
+  #wantedBytes({ disk, reserveBytes }: MonitoredDisk): number {
+    if (!this.#growsReserve) return reserveBytes;
+
+    const databaseBytes = this.#listeners.findLast((each) => each.databaseBytes)?.databaseBytes?.();
+    return databaseBytes === undefined ? reserveBytes : reserveForDatabase(databaseBytes, disk.reserveBytes);
+  }
+
   #schedulePoll(delayMs = this.#isFull ? fullPollIntervalMs : pollIntervalMs): void {
     this.#timer?.cancel();
     if (this.#signal.aborted || this.#disks.length === 0) return;
     this.#timer = this.#clock.after(delayMs, () => {
+      const wantedBytes = this.#wantedBytes(this.#disks[0]!);
+      this.#polledWantedBytes = undefined;
+
       this.#poll().then(
-        (reclaimed) => this.#schedulePoll(reclaimed ? reclaimPollIntervalMs : undefined),
+        (reclaimed) => {
+          this.#schedulePoll(reclaimed ? reclaimPollIntervalMs : undefined);
+          this.#polledWantedBytes = wantedBytes;
+          this.pollIfOutgrown();
+        },
         (error: Error) => {
           this.#logger.warn("failed to reclaim disk space", { error: error.message });
           this.#schedulePoll();
@@ -404,28 +460,56 @@ export class DiskSpaceMonitor {
   async #createReserve(monitored: MonitoredDisk): Promise<boolean> {
     const { disk, space } = monitored;
     const reserved = await disk.reservedBytes();
-    if (isReserveComplete(disk, reserved)) return true;
-
     const availableBytes = space?.availableBytes ?? Number.POSITIVE_INFINITY;
     const freeBytes = Math.min(availableBytes, this.#spareBytes(monitored));
-    const leftBytes = freeBytes + (reserved ?? 0) - disk.reserveBytes;
-    if (leftBytes >= disk.reserveBytes) {
+    if (isReserveComplete(monitored, reserved)) {
+      await this.#growReserve(monitored, freeBytes);
+      return true;
+    }
+
+    // The file is replaced in any case. One that still has its floor keeps its size until it is complete.
+    const hasFloor = reserved !== undefined && reserved >= floorBytes(monitored);
+    if (!hasFloor) monitored.reserveBytes = this.#wantedBytes(monitored);
+    monitored.failedBytes = Number.POSITIVE_INFINITY;
+
+    const leftBytes = freeBytes + (reserved ?? 0) - monitored.reserveBytes;
+    if (leftBytes >= monitored.reserveBytes) {
       // A quota may allow less than is free.
-      const isCreated = await disk.createReserve(disk.reserveBytes, this.#signal);
+      const isCreated = await disk.createReserve(monitored.reserveBytes, this.#signal);
       if (isCreated) return true;
       if (this.isWaiting) return false;
     }
 
     // The disk has never had space for a reserve.
-    if (reserved === undefined) return freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes);
-    if (reserved >= floorBytes(disk)) return true;
+    if (reserved === undefined) return freeBytes >= Math.min(monitored.reserveBytes / 2, resumeBytes);
+    if (hasFloor) return true;
 
     const spareWithFloorBytes = this.#spareBytes(monitored) + this.#reservableForDeletionsBytes(monitored);
-    const hasSpace = Math.min(availableBytes, spareWithFloorBytes) >= neededToResume(disk);
+    const hasSpace = Math.min(availableBytes, spareWithFloorBytes) >= neededToResume(monitored);
 
     // A write that still waits needs more than is free, and would make the disk full again at once.
     const mayResume = hasSpace && !this.isWaiting;
-    return mayResume && disk.createReserve(floorBytes(disk), this.#signal);
+    return mayResume && disk.createReserve(floorBytes(monitored), this.#signal);
+  }
+
+  /** Enlarges a complete reserve towards the wanted size, as far as that leaves as much again free. */
+  async #growReserve(monitored: MonitoredDisk, freeBytes: number): Promise<void> {
+    const { disk, reserveBytes, failedBytes } = monitored;
+    const fits = (bytes: number) => bytes < failedBytes && 2 * bytes <= freeBytes + reserveBytes;
+
+    let bytes = this.#wantedBytes(monitored);
+    while (bytes > reserveBytes && !fits(bytes)) bytes = previousSize(bytes);
+    if (bytes <= reserveBytes) return;
+
+    const isCreated = await disk.createReserve(bytes, this.#signal);
+    if (!isCreated) {
+      // A quota may allow less than is free, and each further attempt would use it up again.
+      monitored.failedBytes = bytes;
+      return;
+    }
+
+    monitored.reserveBytes = bytes;
+    monitored.reservedBytes = bytes;
   }
 
   /** Describes the disks that had little space at the last measurement. */
@@ -465,46 +549,25 @@ export class DiskSpaceMonitor {
   }
 }
 
-const floorBytes = ({ reserveBytes }: DataDisk): number => Math.floor(reserveBytes * floorFraction);
-const stepBytes = (disk: DataDisk): number =>
-  Math.floor((disk.reserveBytes - floorBytes(disk)) / releaseSteps);
-/** The part of the reserve that a full disk keeps for a restart. */
-const restartBytes = ({ reserveBytes }: DataDisk): number => Math.min(startBytes, reserveBytes / 8);
-
-/**
- * The size of the reserve follows that of a small disk, which some file systems report with slight changes.
- */
-const isReserveComplete = (disk: DataDisk, reserved = 0): boolean =>
-  reserved > disk.reserveBytes - stepBytes(disk) / 2;
-
-/** The free space from which a full disk accepts writes again. */
-const neededToResume = (disk: DataDisk): number =>
-  floorBytes(disk) + Math.min(resumeBytes, disk.reserveBytes);
-
 /** The free space as `df` shows it. A warning must come before other users' programs fail. */
 export const shownBytes = (space: DiskSpace): number => space.unprivilegedBytes ?? space.availableBytes;
 
 const isLow = (space: DiskSpace): boolean =>
   shownBytes(space) < Math.min(space.totalBytes * lowFraction, lowBytesMax);
 
-/** Returns the free space that a member needs in order to accept writes at startup. */
-function neededToStart(disk: DataDisk, reserved: number | undefined): number {
-  // A new member on a shared disk accepts writes for as long as possible.
-  if (reserved === undefined) return restartBytes(disk);
-  // A released floor means that the disk was full before, so the remaining space may be all that is left
-  // for deletions and compactions.
-  return reserved >= floorBytes(disk) ? restartBytes(disk) : neededToResume(disk);
-}
-
 /** Writes half of what a start releases, because the file system takes a part of that. */
-function probe(disk: DataDisk, space: DiskSpace | undefined): Error | undefined {
+function probe(monitored: MonitoredDisk, space: DiskSpace | undefined): Error | undefined {
   // The probe needs a new file, and most of a member's writes do not.
   if (space?.lacksInodes) return undefined;
-  return disk.probe?.(Math.floor(restartBytes(disk) / 2));
+  return monitored.disk.probe?.(Math.floor(restartBytes(monitored) / 2));
 }
 
 /** Describes why a start would lack space on `disk`; undefined if it would not. */
-function shortageOf(disk: DataDisk, space: DiskSpace | undefined, neededBytes: number): string | undefined {
-  if (space === undefined || space.availableBytes >= neededBytes) return probe(disk, space)?.message;
-  return `only ${humanBytes(space.availableBytes)} free in ${disk.dir}`;
+function shortageOf(
+  monitored: MonitoredDisk,
+  space: DiskSpace | undefined,
+  neededBytes: number,
+): string | undefined {
+  if (space === undefined || space.availableBytes >= neededBytes) return probe(monitored, space)?.message;
+  return `only ${humanBytes(space.availableBytes)} free in ${monitored.disk.dir}`;
 }

@@ -16,6 +16,7 @@ import { scratchDir } from "../../framework/scratch.ts";
 import { checkCpus } from "./cpus.ts";
 import { checkExamples } from "./examples.ts";
 import { checkFrameworks } from "./frameworks.ts";
+import { checkFullDisk } from "./full-disk.ts";
 import { checkGuides } from "./guides.ts";
 import { librarySample, typedSample } from "./library.ts";
 import { lintPackage } from "./lint.ts";
@@ -220,6 +221,7 @@ for (const { tool, args, message } of unsupported) {
 
 await checkCpus(dir, report);
 await checkExamples(dir, report);
+await checkFullDisk(dir, report);
 await checkGuides(dir, report);
 await checkLoaders(dir, report);
 await checkReadme(report);
