@@ -1,18 +1,35 @@
 /** A call to a member in this thread. It invokes the same handlers as the network listeners. */
 import type { OpenCall, StreamListener } from "../client/call-channel.ts";
+import { range } from "../client/methods/kv.ts";
 import { EtcdError } from "../codec/errors/etcd-error.ts";
+import { KV } from "../codec/gen/services.ts";
+import { methodsOf } from "../codec/services.ts";
+import { concatBytes } from "../lib/bytes.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../transport/grpc.ts";
-import { joinParts, LocalCall } from "../transport/local/local-call.ts";
+import {
+  joinParts,
+  LocalCall,
+  type MessageParts,
+  type ResponseMessage,
+} from "../transport/local/local-call.ts";
 import type { CallHead } from "./role.ts";
 
 const peer: Peer = { address: "in-process", secure: true };
+
+/** The frequent unary methods. Their calls need none of the promises of a stream. */
+const invokedPaths = new Set(
+  methodsOf(KV)
+    .filter(({ kind }) => kind === "unary")
+    .map(({ path }) => path),
+);
 
 /** Adapts a `LocalCall` to the listener interface that network calls use. */
 export class MemberCall implements OpenCall {
   /** Whether the call has a stream of requests, like a watch or a renewal. Those resume on any member. */
   readonly isDuplex: boolean;
   readonly #call: LocalCall;
+  readonly #isInvoked: boolean;
   readonly #listener: StreamListener;
   readonly #onFinished: (call: MemberCall) => void;
   /** Resolves when all messages sent so far have reached the handler. */
@@ -27,22 +44,50 @@ export class MemberCall implements OpenCall {
     onFinished: (call: MemberCall) => void,
   ) {
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
+    this.#isInvoked = invokedPaths.has(path);
     this.#call = new LocalCall(routes, {
       path,
       metadata: metadataOf(metadata),
       peer,
       timeoutMs,
       guestWriteId,
+      isInvoked: this.#isInvoked,
     });
     this.isDuplex = routes.get(path)?.kind === "stream";
     this.#listener = listener;
     this.#onFinished = onFinished;
-    void this.#deliver();
+    if (!this.#isInvoked) void this.#deliver();
   }
 
   send(message: Uint8Array, isLast = false): void {
+    if (this.#isInvoked) {
+      this.#invoke(message);
+      return;
+    }
+
     this.#sent = this.#forward(message, this.#sent);
     if (isLast) this.halfClose();
+  }
+
+  /** Runs a unary call, and yields first for the same reason as `#forward`. */
+  #invoke(message: Uint8Array): void {
+    // The log retains the request of a write, which would keep a whole pool in memory.
+    const request = this.#call.path === range.path ? pooled(message) : message;
+
+    const invoke = () => void this.#call.invoke(request, (outcome) => this.#respond(outcome));
+    if (systemClock.iterationBudget.isOver()) systemClock.nextIteration(invoke);
+    else invoke();
+  }
+
+  #respond(outcome: ResponseMessage | EtcdError): void {
+    if (outcome instanceof EtcdError) {
+      this.#end(outcome);
+    } else {
+      // The application may modify the bytes. Rows that the server keeps follow a part with the header, so
+      // they are copied here, and a response of one part was encoded for this call.
+      this.#listener.onMessage(concatBytes(outcome as MessageParts));
+      this.#end(undefined);
+    }
   }
 
   /**
@@ -56,6 +101,9 @@ export class MemberCall implements OpenCall {
   }
 
   halfClose(): void {
+    // The request may still wait for the next iteration, and the call would fail without it.
+    if (this.#isInvoked) return;
+
     if (this.#sent) void this.#sent.then(() => this.#call.halfClose());
     else this.#call.halfClose();
   }
@@ -91,6 +139,10 @@ export class MemberCall implements OpenCall {
     } catch (cause) {
       error = EtcdError.from(cause);
     }
+    this.#end(error);
+  }
+
+  #end(error: EtcdError | undefined): void {
     if (this.#isFinished) return;
     this.#finish();
     this.#listener.onEnd(error, false);
@@ -100,6 +152,15 @@ export class MemberCall implements OpenCall {
     this.#isFinished = true;
     this.#onFinished(this);
   }
+}
+
+/**
+ * Moves a short request into the runtime's pool of buffers. V8 keeps it in its heap, and would allocate a
+ * buffer for the handler's first view of it, which costs more than the rest of its decoding.
+ */
+function pooled(request: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.from(request);
+  return new Uint8Array(buffer, byteOffset, length);
 }
 
 function metadataOf(fields: CallHead["metadata"]): Metadata {

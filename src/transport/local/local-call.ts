@@ -58,6 +58,8 @@ export interface LocalCallOptions {
   readonly guestWriteId?: number | undefined;
   /** Set if the caller passes each response on in parts, so that a large one need not be in memory. */
   readonly acceptsBatches?: boolean;
+  /** Set if the caller will use `invoke`, which needs no timer if the handler responds at once. */
+  readonly isInvoked?: boolean;
 }
 
 export class LocalCall implements GrpcCall {
@@ -124,7 +126,7 @@ export class LocalCall implements GrpcCall {
     const { timeoutMs } = options;
     this.#deadlineMs = timeoutMs === undefined ? undefined : performance.now() + timeoutMs;
     if (timeoutMs !== undefined) {
-      this.#timer = setTimeout(() => this.#expire(), limitDelay(timeoutMs));
+      if (!options.isInvoked) this.#startTimer(timeoutMs);
       // A call whose deadline has already expired never reaches the handler.
       if (timeoutMs <= minTimeoutMs) this.#expire();
     }
@@ -168,6 +170,9 @@ export class LocalCall implements GrpcCall {
   ): T | Promise<T> {
     this.#deliver(message);
     if (this.isOver) return convert(this.#takeOutcome());
+
+    const { timeoutMs } = this;
+    if (timeoutMs !== undefined) this.#startTimer(timeoutMs);
     return new Promise((resolve, reject) => {
       this.#onOver = () => {
         try {
@@ -177,6 +182,10 @@ export class LocalCall implements GrpcCall {
         }
       };
     });
+  }
+
+  #startTimer(timeoutMs: number): void {
+    this.#timer ??= setTimeout(() => this.#expire(), limitDelay(timeoutMs));
   }
 
   #takeOutcome(): ResponseMessage | EtcdError {
