@@ -88,7 +88,8 @@ export function int64Of(name: string, value: number | LeaseId, kind: Rule = rule
 
 /** Converts a revision for a result. Only a restore with a huge `--bump-revision` can exceed the limit. */
 export function numberOf(revision: bigint): number {
-  if (revision <= Number.MAX_SAFE_INTEGER) return Number(revision);
+  const rounded = Number(revision);
+  if (rounded <= Number.MAX_SAFE_INTEGER) return rounded;
   throw new RangeError(`revision ${revision} exceeds 2^53; use client.raw, which returns bigints`);
 }
 
