@@ -91,6 +91,7 @@ export class FrameSocket {
   readonly #logger: Logger;
   #isEnding = false;
   #isClosed = false;
+  #awaitsPoll = false;
   #output: Uint8Array[] = [];
   #outputIdMax = 0;
   #unsentBytes = 0;
@@ -114,9 +115,8 @@ export class FrameSocket {
   send(type: FrameType, id: number, payload: Uint8Array = noBytes): void {
     if (this.#isClosed) return;
 
-    // The second iteration follows a poll for I/O. A process that was blocked then notices first that the
-    // other side has ended, and knows that these frames have not reached it.
-    if (this.#output.length === 0) setImmediate(() => setImmediate(() => this.flush()));
+    // The microtask lets concurrent calls share one write.
+    if (this.#output.length === 0) void Promise.resolve().then(() => this.flush());
 
     const header = Buffer.allocUnsafe(headerBytes);
     header.writeUInt32LE(payload.length, 0);
@@ -127,9 +127,25 @@ export class FrameSocket {
     this.#unsentBytes += headerBytes + payload.length;
   }
 
-  /** Writes the frames now. */
+  /**
+   * Writes no frame until the event loop has polled for I/O, which it has by its second iteration. A process
+   * that was blocked then notices first that the other side has ended, and knows that the frames have not
+   * reached it.
+   */
+  delayUntilPoll(): void {
+    if (this.#awaitsPoll) return;
+    this.#awaitsPoll = true;
+
+    const afterPoll = () => {
+      this.#awaitsPoll = false;
+      this.flush();
+    };
+    setImmediate(() => setImmediate(afterPoll));
+  }
+
+  /** Writes the frames now, unless they wait for a poll. */
   flush(): void {
-    if (this.#output.length === 0) return;
+    if (this.#output.length === 0 || this.#awaitsPoll) return;
 
     const bytes = Buffer.concat(this.#output);
     this.#output = [];

@@ -1,6 +1,7 @@
 /** The role of a thread whose store runs in another one. */
 import { connect } from "node:net";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
+import { range } from "../../client/methods/kv.ts";
 import { onAbort, remainingMs } from "../../client/waiting.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -146,6 +147,9 @@ export class Guest implements Role {
     const call = new GuestCall(requests, id, listener, this.#onCallFinished);
     if (traceablePaths.has(path)) call.precedingRevision = this.#firstQuery?.revision;
     this.#calls.set(id, call);
+
+    // A range is repeated even if a holder that has ended may have received it. Any other call could fail.
+    if (path !== range.path) requests.delayUntilPoll();
 
     // The holder does not get the deadline, because its timer would keep that process alive.
     requests.send(FrameType.open, id, toJson({ path, metadata }));
