@@ -66,8 +66,15 @@ export class FieldWriter {
     this.#prefixBytes += varintSize(this.#tags[index]!) + varintSize(length);
   }
 
+  /** Returns the message if it has no nested one, and so needs none of the steps of `finish`. */
+  flat(): Uint8Array<ArrayBuffer> | undefined {
+    return this.#offsets.length === 0 ? this.#buffer.slice(0, this.#length) : undefined;
+  }
+
   *finish(): Steps<Uint8Array<ArrayBuffer>> {
-    if (this.#offsets.length === 0) return this.#buffer.slice(0, this.#length);
+    const flat = this.flat();
+    if (flat !== undefined) return flat;
+
     const message = new Uint8Array(this.#length + this.#prefixBytes);
     let from = 0;
     let at = 0;

@@ -65,7 +65,7 @@ export const toBinary = <Name extends MessageName>(
 function encodeFields(name: string, source: Fields, memberOf = generatedMember): Uint8Array<ArrayBuffer> {
   const writer = new FieldWriter();
   writeFields(writer, name, source, memberOf);
-  return finish(writer.finish());
+  return writer.flat() ?? finish(writer.finish());
 }
 
 /** Returns the value of a field in a message of the generated code's shape. */
@@ -289,6 +289,8 @@ function readValue(reader: Reader, field: Field, message: Fields, count: (field:
 
 // ---- plain messages ----
 
+const plainMember: MemberOf = (field, plain) => plain[field.name];
+
 /** Encodes a plain object that uses the field names of the .proto file. */
 export function encode<Name extends PlainName>(
   name: Name,
@@ -296,7 +298,7 @@ export function encode<Name extends PlainName>(
 ): Uint8Array;
 export function encode<T>(name: NameOf<T>, message: PlainInit<T>): Uint8Array;
 export function encode(name: PlainName, message: unknown): Uint8Array {
-  return encodeFields(name, message as Fields, (field, plain) => plain[field.name]);
+  return encodeFields(name, message as Fields, plainMember);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Decodes messages into plain objects, in one pass. Every client reads its responses with it. */
 import { noBytes } from "../lib/bytes.ts";
-import type { KeyValue, ResponseHeader } from "./gen/plain.ts";
+import type { KeyValue, RangeResponse, ResponseHeader } from "./gen/plain.ts";
 import { type Field, messageType, scalars } from "./message-fields.ts";
 import type { Mutable, Reader } from "./protowire-read.ts";
 
@@ -13,7 +13,8 @@ type Fields = Record<string, unknown>;
  * @throws DecodeError if the input is malformed.
  */
 export function readPlain(reader: Reader, name: string, earlier?: unknown): unknown {
-  // A response has many of the first, and every response has the second. These need no table lookups.
+  // The messages of a read avoid the table's lookups.
+  if (name === "RangeResponse") return readRange(reader, earlier as RangeResponse | undefined);
   if (name === "KeyValue") return readKeyValue(reader, earlier as KeyValue | undefined);
   if (name === "ResponseHeader") return readHeader(reader, earlier as ResponseHeader | undefined);
 
@@ -86,6 +87,33 @@ function readValue(reader: Reader, { type, isMessage }: Field, earlier?: unknown
   const message = readPlain(reader, type, earlier);
   reader.leave(outer);
   return message;
+}
+
+function readRange(reader: Reader, earlier: RangeResponse | undefined): Partial<RangeResponse> {
+  let header = earlier?.header;
+  const kvs = (earlier?.kvs ?? []) as KeyValue[];
+  let more = earlier?.more ?? false;
+  let count = earlier?.count ?? 0n;
+
+  while (reader.more()) {
+    const tag = reader.tag();
+    if (tag === 0x0a) {
+      const outer = reader.enter();
+      header = readHeader(reader, header);
+      reader.leave(outer);
+    } else if (tag === 0x12) {
+      const outer = reader.enter();
+      kvs.push(readKeyValue(reader, undefined));
+      reader.leave(outer);
+    } else if (tag === 0x18) {
+      more = reader.bool();
+    } else if (tag === 0x20) {
+      count = reader.bigInt();
+    } else {
+      reader.skip(tag);
+    }
+  }
+  return header === undefined ? { kvs, more, count } : { header, kvs, more, count };
 }
 
 function readKeyValue(reader: Reader, earlier: KeyValue | undefined): KeyValue {
