@@ -203,21 +203,9 @@ export class RpcClient {
   }
 
   /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
-  #attempt(path: string, request: Uint8Array, options: CallOptions): Promise<Uint8Array | Failure> {
+  #attempt(path: string, request: Uint8Array, options: CallOptions): Promise<AttemptResult> {
     return new Promise((resolve) => {
-      let response: Uint8Array | undefined;
-      const listener: StreamListener = {
-        onMessage: (message) => {
-          response = message;
-          return true;
-        },
-        onEnd: (error, isUnprocessed) => {
-          if (error === undefined && response !== undefined) resolve(response);
-          else if (isUnprocessed)
-            resolve(Promise.resolve().then(() => this.#attempt(path, request, options)));
-          else resolve({ error: error ?? noResponse(), isSent: true });
-        },
-      };
+      const listener = new AttemptListener(resolve, () => this.#attempt(path, request, options));
       const send = (call: OpenCall): void => call.send(request, true);
       const fail = (cause: unknown): void => resolve({ error: EtcdError.from(cause), isSent: false });
       this.channel.latest = undefined;
@@ -409,6 +397,34 @@ function callOptionsOf(
     deadlineMs,
     signal: options.signal,
   };
+}
+
+type AttemptResult = Uint8Array | Failure;
+
+/**
+ * Collects the result of one attempt. It is not an object literal: after a burst of slow calls, V8 would
+ * allocate those in the old generation, and each would keep its response until a full garbage collection.
+ */
+class AttemptListener implements StreamListener {
+  readonly #resolve: (result: AttemptResult | Promise<AttemptResult>) => void;
+  readonly #resend: () => Promise<AttemptResult>;
+  #response: Uint8Array | undefined;
+
+  constructor(resolve: (result: AttemptResult | Promise<AttemptResult>) => void, resend: () => Promise<AttemptResult>) {
+    this.#resolve = resolve;
+    this.#resend = resend;
+  }
+
+  onMessage(message: Uint8Array): boolean {
+    this.#response = message;
+    return true;
+  }
+
+  onEnd(error: EtcdError | undefined, isUnprocessed: boolean): void {
+    if (error === undefined && this.#response !== undefined) this.#resolve(this.#response);
+    else if (isUnprocessed) this.#resolve(Promise.resolve().then(this.#resend));
+    else this.#resolve({ error: error ?? noResponse(), isSent: true });
+  }
 }
 
 const noResponse = () => new EtcdError(GrpcCode.internal, "cardinality violation: no response message");

@@ -47,7 +47,7 @@ export class MemberCall implements OpenCall {
     this.#isInvoked = invokedPaths.has(path);
     this.#call = new LocalCall(routes, {
       path,
-      metadata: metadataOf(metadata),
+      metadata: new CallMetadata(metadata),
       peer,
       timeoutMs,
       guestWriteId,
@@ -163,9 +163,18 @@ function pooled(request: Uint8Array): Uint8Array {
   return new Uint8Array(buffer, byteOffset, length);
 }
 
-function metadataOf(fields: CallHead["metadata"]): Metadata {
-  return {
-    get: (name) => fields.find(([known]) => known === name)?.[1],
-    entries: () => fields,
-  };
+class CallMetadata implements Metadata {
+  readonly #fields: CallHead["metadata"];
+
+  constructor(fields: CallHead["metadata"]) {
+    this.#fields = fields;
+  }
+
+  get(name: string): string | undefined {
+    return this.#fields.find(([known]) => known === name)?.[1];
+  }
+
+  entries(): CallHead["metadata"] {
+    return this.#fields;
+  }
 }
