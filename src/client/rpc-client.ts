@@ -410,7 +410,10 @@ class AttemptListener implements StreamListener {
   readonly #resend: () => Promise<AttemptResult>;
   #response: Uint8Array | undefined;
 
-  constructor(resolve: (result: AttemptResult | Promise<AttemptResult>) => void, resend: () => Promise<AttemptResult>) {
+  constructor(
+    resolve: (result: AttemptResult | Promise<AttemptResult>) => void,
+    resend: () => Promise<AttemptResult>,
+  ) {
     this.#resolve = resolve;
     this.#resend = resend;
   }

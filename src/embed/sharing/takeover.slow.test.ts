@@ -95,6 +95,25 @@ describe("a guest", () => {
     assert.match(await (await response).text(), /"key":/);
   });
 
+  it("loses no call that it makes before it has noticed that its holder was killed", slow, async () => {
+    const dataDir = newDataDir();
+    const [blocked, resume] = [`${dataDir}.blocked`, `${dataDir}.resume`];
+    await using holder = await StoreProcess.start({ dataDir });
+    await using guest = await StoreProcess.start({ dataDir });
+
+    const revision = guest.run(`
+      process.getBuiltinModule("fs").writeFileSync(${JSON.stringify(blocked)}, "");
+      blockUntil(${JSON.stringify(resume)});
+      const options = { timeoutMs: 100_000 };
+      const calls = [kv.get("k", options), kv.put("k", "", options), kv.compact(1, options)];
+      return (await Promise.all(calls))[1];`);
+    await eventually("the guest blocks", () => existsSync(blocked));
+    await holder.kill();
+
+    writeFileSync(resume, "");
+    assert.equal(await revision, 2);
+  });
+
   it("takes over although a child of the holder is still running", posix, async () => {
     const dataDir = newDataDir();
     await using holder = await StoreProcess.start({ dataDir });

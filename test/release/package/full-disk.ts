@@ -35,7 +35,9 @@ const until = async (holds) => {
 };
 
 let etcd = await Etcd.start({ dataDir });
-const canPut = () => etcd.client.kv.put("probe", "v".repeat(20_000)).then(() => true, (error) => {
+// A compaction would keep freeing the versions of a single key.
+let probes = 0;
+const canPut = () => etcd.client.kv.put("probe" + probes++, "v".repeat(20_000)).then(() => true, (error) => {
   assert.match(error.message, /space|full/);
   return false;
 });
