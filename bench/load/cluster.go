@@ -33,13 +33,13 @@ type cluster struct {
 }
 
 // connect waits until every member serves linearizable reads, then creates the shared clients.
-func (c *cluster) connect(caFile string) (err error) {
+func (c *cluster) connect(caFile string, certificates ...tls.Certificate) (err error) {
 	if caFile != "" {
 		bundle, err := os.ReadFile(caFile)
 		if err != nil {
 			return err
 		}
-		c.tls = &tls.Config{RootCAs: x509.NewCertPool()}
+		c.tls = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: certificates}
 		if !c.tls.RootCAs.AppendCertsFromPEM(bundle) {
 			return fmt.Errorf("no certificates in %s", caFile)
 		}

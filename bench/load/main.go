@@ -7,6 +7,7 @@
 //	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
 //	load serial  -endpoint 127.0.0.1:2379                    latency of updates and gets, one at a time
 //	load steady  -endpoint 127.0.0.1:2379                    puts and gets, with watches and compaction
+//	load storm   -clients 2000 -urls URL -pids PID           clients that connect at once, with mutual TLS
 package main
 
 import (
@@ -26,7 +27,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: load application|fill|database|creates|kubernetes|serial|steady [flags]")
+		fail("usage: load application|fill|database|creates|kubernetes|serial|steady|storm [flags]")
 	}
 	var result any
 	var err error
@@ -45,6 +46,8 @@ func main() {
 		result, err = serial(os.Args[2:])
 	case "steady":
 		result, err = steady(os.Args[2:])
+	case "storm":
+		result, err = storm(os.Args[2:])
 	default:
 		fail("unknown command " + os.Args[1])
 	}

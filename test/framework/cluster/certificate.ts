@@ -21,5 +21,5 @@ export async function issueCertificate(dir: string) {
     `--peer-key-file=${keyFile}`,
     `--peer-trusted-ca-file=${caFile}`,
   ];
-  return { caFile, serverFlags };
+  return { caFile, certFile, keyFile, serverFlags };
 }
