@@ -63,6 +63,8 @@ const closedPerRequestMax = 32;
 const turnMs = 100;
 /** The longest wait for a turn. Shorter than the dial timeout of etcdctl. */
 const turnWaitMsMax = 1_500;
+/** The estimated memory of a connection whose protocol is still unknown. */
+const undecidedBytes = overheadBytes.connection / 2;
 const memoryShortReason = "too many connections for the member's memory (see --memory-limit)";
 
 export interface AdmissionLimits {
@@ -114,6 +116,8 @@ export class Admission implements AccountHost {
   readonly #arrivals = new Set<(isServed: boolean) => void>();
   #isSurplusAnonymous = false;
   #isTurnScheduled = false;
+  /** The undecided connections whose TLS handshake waits for its start. */
+  #waitingHellos = 0;
 
   constructor(
     limits: Partial<AdmissionLimits> = {},
@@ -285,7 +289,25 @@ export class Admission implements AccountHost {
    * Connections that have sent nothing take little memory, but each may start a TLS handshake at any time.
    */
   #fitsUndecided(count: number): boolean {
-    return this.makeFit((count * overheadBytes.connection) / 2);
+    return this.makeFit(count * undecidedBytes);
+  }
+
+  /** Records more waiting TLS hellos and their memory, or fewer if the numbers are negative. */
+  keepHellos(count: number, bytes: number): void {
+    this.#waitingHellos += count;
+    this.memory.keptBytes += bytes;
+  }
+
+  /**
+   * Whether the waiting hellos take at most half of what `admit` leaves to undecided connections. It closes
+   * the oldest of those, so without the other half, a flood would have each handshake closed as it starts.
+   */
+  fitsHellos(): boolean {
+    const undecided = 2 * this.#waitingHellos;
+    const established = this.requests.accounts.size + this.anonymous.accounts.size;
+    if (established + undecided > this.#connectionsMax) return false;
+
+    return this.memory.fits(undecided * undecidedBytes, this.memory.reserveBytes);
   }
 
   admitIdentified(): boolean {

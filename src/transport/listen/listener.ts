@@ -2,10 +2,12 @@ import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
 import { rawSocketOf, useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
 import { enableKeepAlive } from "../../lib/runtime/net/tcp-options.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { bind } from "./bind.ts";
+import { HandshakeQueue, type HelloBudget } from "./handshake-queue.ts";
 import { Handshakes } from "./handshakes.ts";
 import type { HeldSockets } from "./held-sockets.ts";
 import { IdleSockets } from "./idle-sockets.ts";
@@ -43,8 +45,8 @@ export interface ListenerOptions {
   readonly prefaceTimeoutMs?: number;
   /** Makes new connections wait. They also count as `undecided`. */
   readonly held?: HeldSockets | undefined;
-  /** Enforces the process-wide connection limit. */
-  readonly admission?: Pick<Admission, "admit" | "serveInTurn">;
+  /** Enforces the process-wide connection limit, and limits the waiting TLS hellos. */
+  readonly admission?: Pick<Admission, "admit" | "serveInTurn"> & HelloBudget;
 }
 
 /** As in etcd, TCP keepalive lets the kernel detect that an idle client's host is gone. */
@@ -64,6 +66,7 @@ const badRequest =
 export class Listener {
   readonly #server: Server;
   readonly #handshakes: Handshakes | undefined;
+  readonly #handshakeQueue: HandshakeQueue;
   readonly #gate: TlsGate | undefined;
   readonly #unsubscribe: (() => void) | undefined;
   readonly #options: ListenerOptions;
@@ -78,6 +81,9 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.undecided = new IdleSockets(options.timers);
+    this.#handshakeQueue = new HandshakeQueue(systemClock, options.admission, (socket, hello) =>
+      this.#startHandshake(socket, hello),
+    );
 
     this.#allowsPlain = options.addresses.some(({ secure }) => !secure);
     if (options.addresses.some(({ secure }) => secure)) {
@@ -222,17 +228,18 @@ export class Listener {
       if (protocol !== "tls") this.#onPlain(socket, protocol, first);
       else if (this.#handshakes === undefined)
         this.#onProtocolMismatch(socket, "tls: TLS is not enabled on this port");
-      else this.#startTls(socket, first);
+      else this.#onHello(socket, first);
     });
   }
 
-  #startTls(socket: Socket, first: Buffer): void {
-    void this.#gate!.refresh().then(() => {
-      if (socket.destroyed) return;
-      socket.unshift(first);
-      this.#handshakeOptions.set(socket, this.#gate!.serverOptions);
-      this.#handshakes!.start(socket);
-    });
+  #onHello(socket: Socket, first: Buffer): void {
+    void this.#gate!.refresh().then(() => this.#handshakeQueue.add(socket, first));
+  }
+
+  #startHandshake(socket: Socket, hello: Buffer): void {
+    socket.unshift(hello);
+    this.#handshakeOptions.set(socket, this.#gate!.serverOptions);
+    this.#handshakes!.start(socket);
   }
 
   #onPlain(socket: Socket, protocol: Protocol | "unknown", first: Buffer): void {

@@ -9,6 +9,7 @@ import { testCertificates as certificates } from "../testing/certificates.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { TestServer, testRoutes } from "../testing/test-server.ts";
 import { unaryPath } from "../testing/with-client.ts";
+import { plainGate, type TlsGate } from "./tls-gate.ts";
 
 /** Makes one unary call with node:http2 over TLS. */
 function callOver(port: number, tls: object, message = "over tls"): Promise<string> {
@@ -150,5 +151,76 @@ describe("TLS", () => {
     await garbage.closed();
     await eventually("a failure to be reported", () => failures.length > 0);
     await server.stop();
+  });
+});
+
+/** Returns a gate whose check of the files lasts until `release`, so that its hellos proceed together. */
+function createBurstGate() {
+  const checked = Promise.withResolvers<void>();
+  const counts = { hellos: 0, starts: 0 };
+  const gate: TlsGate = {
+    ...plainGate(server1, () => {}),
+    // The listener reads the options once when it opens, and then at the start of each handshake.
+    get serverOptions() {
+      if (counts.hellos > 0) counts.starts++;
+      return server1;
+    },
+    refresh() {
+      counts.hellos++;
+      return checked.promise;
+    },
+  };
+  return { gate, counts, release: checked.resolve };
+}
+
+describe("a burst of TLS connections", () => {
+  const clients = 20;
+  const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
+
+  /** Opens a port, and waits until it has received `count` hellos. */
+  async function connectAll({ server }: TestServer, count: number) {
+    const { gate, counts, release } = createBurstGate();
+    const listener = await server.listen("https://127.0.0.1:0", gate);
+    const get = () => getOver(listener.port!, { ca: certificates.authority }).catch(() => "failed");
+    const responses = Promise.all(Array.from({ length: count }, get));
+
+    await eventually("all hellos to arrive", () => counts.hellos === count);
+    return { listener, counts, release, responses };
+  }
+
+  it("is served completely, and delays neither the event loop nor another port", async () => {
+    const server = await TestServer.start();
+    try {
+      const burst = await connectAll(server, clients);
+      const lone = await connectAll(server, 1);
+      burst.release();
+      lone.release();
+
+      await nextIteration();
+      assert.ok(burst.counts.starts < clients / 2);
+      assert.equal(lone.counts.starts, 1);
+
+      assert.deepEqual(await burst.responses, Array(clients).fill("hello\n"));
+      assert.deepEqual(await lone.responses, ["hello\n"]);
+    } finally {
+      await server.stop();
+    }
+  });
+
+  it("counts against the memory limit, and is closed with its listener", async () => {
+    const server = await TestServer.start();
+    const { memory } = server.server.admission;
+    try {
+      const burst = await connectAll(server, clients);
+      burst.release();
+      await nextIteration();
+      assert.ok(memory.keptBytes > 0);
+
+      burst.listener.close();
+      assert.deepEqual(await burst.responses, Array(clients).fill("failed"));
+      await eventually("the memory to be released", () => memory.keptBytes === 0);
+    } finally {
+      await server.stop();
+    }
   });
 });

@@ -121,6 +121,8 @@ export class TlsPort {
       admission: {
         admit: () => listener.undecided.size < undecidedMax || listener.undecided.closeOldest(),
         serveInTurn: (done) => void done(true),
+        keepHellos: () => {},
+        fitsHellos: () => true,
       },
     });
     return new TlsPort(identity, lines, listener);
