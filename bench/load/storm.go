@@ -137,7 +137,12 @@ func prepareStorm(c *cluster, url string, clients int) (func(), error) {
 
 		served.Go(func() {
 			defer onPrepared()
-			if err := resumeSession(c.ctx, config, lease.ID, put.Header.Revision); err != nil {
+			// The connection stays open until the process exits.
+			client, err := clientv3.New(config)
+			if err == nil {
+				err = untilServed(c.ctx, func() error { return resumeSession(c.ctx, client, lease.ID, put.Header.Revision) })
+			}
+			if err != nil {
 				c.abort(fmt.Errorf("a new client: %w", err))
 			}
 		})
@@ -150,12 +155,18 @@ func prepareStorm(c *cluster, url string, clients int) (func(), error) {
 	}, nil
 }
 
-// resumeSession does what an application does after a failover, and leaves its connection open.
-func resumeSession(ctx context.Context, config clientv3.Config, lease clientv3.LeaseID, revision int64) error {
-	client, err := clientv3.New(config)
-	if err != nil {
-		return err
+// untilServed repeats calls that fail, as they do during an election. It returns the last error once ctx has ended.
+func untilServed(ctx context.Context, calls func() error) error {
+	for {
+		if err := calls(); err == nil || ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(time.Second)
 	}
+}
+
+// resumeSession does what an application does after a failover.
+func resumeSession(ctx context.Context, client *clientv3.Client, lease clientv3.LeaseID, revision int64) error {
 	if _, err := client.KeepAliveOnce(ctx, lease); err != nil {
 		return err
 	}
