@@ -39,7 +39,7 @@ before(async () => {
 after(async () => {
   // Hiding the page stops cluster polling.
   page.document.hidden = true;
-  await connection().client.close();
+  await connection().space.connection.close();
   Object.assign(globalThis, { fetch: originalFetch, WebSocket: originalSocket });
   await app?.stop();
 });

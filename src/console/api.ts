@@ -1,7 +1,6 @@
 /** The console's connection to the member that served the page, through the browser client. */
 import "../client/web/async-dispose.ts";
-import { EtcdClient } from "../client/api/etcd-client.ts";
-import { reworded } from "../client/api/keyspace.ts";
+import { Connection, Keyspace, reworded } from "../client/api/keyspace.ts";
 import { ClientError } from "../client/client-error.ts";
 import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
@@ -40,18 +39,18 @@ export const session = {
 export const serverUrl = (): string => new URL(".", location.href).href.slice(0, -1);
 
 let current:
-  | { readonly token: string | null; readonly client: EtcdClient; readonly watcher: WatchMultiplexer }
+  | { readonly token: string | null; readonly space: Keyspace; readonly watcher: WatchMultiplexer }
   | undefined;
 
-/** Returns the client for the current token, and a stream for watches that also work without a leader. */
-export function connection(): { readonly client: EtcdClient; readonly watcher: WatchMultiplexer } {
+/** Returns the keyspace for the current token, and a stream for watches that also work without a leader. */
+export function connection(): { readonly space: Keyspace; readonly watcher: WatchMultiplexer } {
   const { token } = session;
   if (current?.token !== token) {
-    const channel = current?.client.raw.channel ?? new WebChannel([serverUrl()]);
+    const channel = current?.space.rpc.channel ?? new WebChannel([serverUrl()]);
     const rpc = new RpcClient(channel, { token: token ?? undefined });
     current = {
       token,
-      client: new EtcdClient(rpc),
+      space: new Keyspace(new Connection(rpc)),
       watcher: new WatchMultiplexer(rpc, { requireLeader: false }),
     };
   }
@@ -85,7 +84,7 @@ export function explained(error: unknown, signal?: AbortSignal): unknown {
   if (!(error instanceof ClientError)) return error;
   if (error.reason === "noLeader")
     return reworded(error, "This operation requires a leader, and the cluster has none.");
-  const isUnreachable = !connection().client.raw.channel.isConnected;
+  const isUnreachable = !connection().space.rpc.channel.isConnected;
   return reworded(error, isUnreachable ? `the server cannot be reached: ${error.text}` : error.text);
 }
 
@@ -113,7 +112,7 @@ export async function call<Request, Response>(
   const signal = timeoutMs === undefined ? pending(own) : own;
   const options = { signal, timeoutMs, requireLeader: !isLocal };
   try {
-    return await connection().client.raw.unary(withRepeatable(method, false), request, options);
+    return await connection().space.rpc.unary(withRepeatable(method, false), request, options);
   } catch (error) {
     if (requiresLogin(error)) loginRequired.handle();
     throw explained(error, signal);

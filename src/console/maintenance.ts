@@ -26,7 +26,7 @@ const blobBytes = 8 * 1024 * 1024;
 export async function readSnapshot(running: Running): Promise<Blob> {
   const signal = pending(running.signal);
   try {
-    return await toBlob(await connection().client.raw.serverStream(snapshot, {}, { signal }), running);
+    return await toBlob(await connection().space.rpc.serverStream(snapshot, {}, { signal }), running);
   } catch (error) {
     throw explained(error, signal);
   }

@@ -1,6 +1,7 @@
 /** Key-value operations used by the views. */
 
 import { leaseIdOf } from "../client/api/arguments.ts";
+import { View } from "../client/api/view.ts";
 import { CompactedError } from "../client/client-error.ts";
 import { roleGet, userGet } from "../client/methods/auth.ts";
 import { range, txn } from "../client/methods/kv.ts";
@@ -86,7 +87,7 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
 export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
   // The client would retry several times a second.
   if (!cluster.hasLeader) throw new Error("the cluster has no leader");
-  const view = await connection().client.view(fromBinaryKey(key), { prefix: false, signal });
+  const view = await View.open(connection().space, fromBinaryKey(key), { prefix: false, signal });
   const close = () => view.close();
   const unlisten = cluster.listen(() => view.isLive || close());
   try {
