@@ -93,7 +93,7 @@ export interface ExpiringWrite extends Expiry {
 
 export type Written = Pick<PutResponse, "header">;
 
-/** An update's place among the threads that share an embedded store. */
+/** An update's position among the threads that share an embedded store. */
 export interface Reservation {
   /** Resolves when the update may run, or when the reservation has ended. Never rejects. */
   readonly granted: Promise<void>;

@@ -11,7 +11,7 @@ import { HolderRelay } from "../testing/holder-relay.ts";
 import { newDataDir, newDir, StoreProcess } from "../testing/store-process.ts";
 
 const posix = { timeout: 120_000, skip: process.platform === "win32" && "needs POSIX" };
-const patient = { timeoutMs: 100_000 };
+const longTimeout = { timeoutMs: 100_000 };
 const unknown = { name: "OutcomeUnknownError" };
 
 const walOf = (dataDir: string) => join(dataDir, "member", "wal");
@@ -50,7 +50,7 @@ async function setUp(settings: EtcdOptions = {}) {
 
   return {
     ...{ dataDir, options, holder, relay, kv, flush, dieAfterApplying },
-    versionOf: async (key: string) => (await kv.get(key, patient))?.version ?? 0,
+    versionOf: async (key: string) => (await kv.get(key, longTimeout))?.version ?? 0,
     async [Symbol.asyncDispose]() {
       await etcd.close();
       await holder.kill();
@@ -65,8 +65,8 @@ describe("a write that is in flight when its holder is killed", () => {
     const { kv } = test;
     await test.dieAfterApplying();
 
-    const txn = kv.txn().then(op.get("old"), op.put("old", "new")).commit(patient);
-    const others = [kv.delete("old", patient), kv.delete("k", patient), kv.put("k", "", patient)];
+    const txn = kv.txn().then(op.get("old"), op.put("old", "new")).commit(longTimeout);
+    const others = [kv.delete("old", longTimeout), kv.delete("k", longTimeout), kv.put("k", "", longTimeout)];
     await test.holder.exited;
     test.relay.cut();
 
@@ -82,21 +82,21 @@ describe("a write that is in flight when its holder is killed", () => {
     await test.flush();
 
     relay.dropsRequests = true;
-    const puts = [kv.put("k", "first", patient), kv.put("k", "second", patient)];
+    const puts = [kv.put("k", "first", longTimeout), kv.put("k", "second", longTimeout)];
     await eventually("the requests", () => relay.requests.includes("second"));
     await test.holder.kill();
 
     // With another holder, the query takes a round trip.
     await using _next = await StoreProcess.start(test.options);
     relay.cut();
-    puts.push(kv.put("k", "third", patient));
+    puts.push(kv.put("k", "third", longTimeout));
     assert.deepEqual(await Promise.all(puts), [4, 5, 6]);
   });
 
   it("gets its response long after the next holder has written it to its database", posix, async () => {
     await using test = await setUp();
     await test.dieAfterApplying();
-    const put = test.kv.put("k", "", patient);
+    const put = test.kv.put("k", "", longTimeout);
     await test.holder.exited;
 
     await using next = await StoreProcess.start(test.options);
@@ -110,7 +110,7 @@ describe("a write that is in flight when its holder is killed", () => {
   it("is applied without a response that needs a corrupt row", posix, async () => {
     await using test = await setUp();
     await test.dieAfterApplying();
-    const txn = test.kv.txn().then(op.get("old"), op.put("k", "")).commit(patient);
+    const txn = test.kv.txn().then(op.get("old"), op.put("k", "")).commit(longTimeout);
     await test.holder.exited;
 
     for (const path of [databaseOf(test.dataDir), `${databaseOf(test.dataDir)}-wal`].filter(fs.existsSync)) {
@@ -155,13 +155,13 @@ describe("a write that is in flight when its holder is killed", () => {
     it(`is neither repeated nor wrongly confirmed after ${name}`, posix, async () => {
       await using test = await setUp({ backupTo: newDir(), recovery: "automatic", backupDelayMs: 1_000 });
       await test.dieAfterApplying();
-      const put = test.kv.put("k", "in flight", patient).catch(({ name }: Error) => name);
+      const put = test.kv.put("k", "in flight", longTimeout).catch(({ name }: Error) => name);
       await test.holder.exited;
 
       await incident(test.dataDir, test.options);
       test.relay.cut();
       const outcome = await put;
-      const found = await test.kv.get("k", patient);
+      const found = await test.kv.get("k", longTimeout);
       assert.ok((found?.version ?? 0) <= 1, "the put was applied twice");
       if (outcome !== unknown.name) assert.equal(outcome, found?.modRevision);
     });
@@ -172,7 +172,7 @@ describe("a write whose connection ends while its holder continues", () => {
   it("stays unknown, and is not repeated", posix, async () => {
     await using test = await setUp();
     test.relay.dropsResponses = true;
-    const put = test.kv.put("k", "", patient);
+    const put = test.kv.put("k", "", longTimeout);
     await eventually("the put", () => test.holder.run('return (await kv.get("k")) !== undefined'));
 
     test.relay.cut();

@@ -44,7 +44,7 @@ export type Reserver = (head: CallHead, listener: StreamListener) => OpenCall;
 interface Queues {
   readonly clock: Pick<Clock, "after" | "monotonicMs">;
   readonly store: CallQueue;
-  /** Lets a thread have only one place per key in the store's queue, and none while it rests. */
+  /** Lets a thread have only one ticket per key in the store's queue, and none while it rests. */
   readonly thread: CallQueue;
 }
 

@@ -1,8 +1,14 @@
 /** Updates of one key by several processes. reservations.test.ts covers the times. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { reservationMsMax } from "../../client/api/keyspace.ts";
+import { pause } from "../../client/waiting.ts";
+import { EmbeddedStore } from "../embedded-store.ts";
 import { Etcd } from "../index.ts";
+import { inProcessClient } from "../local-channel.ts";
+import { storeSettingsOf } from "../store-settings.ts";
 import { newDataDir, StoreProcess } from "../testing/store-process.ts";
+import { reservePath } from "./reservations.ts";
 
 const posix = { timeout: 120_000, skip: process.platform === "win32" && "needs POSIX" };
 const increment = (count = 0) => count + 1;
@@ -47,5 +53,46 @@ describe("the updates of several clients in one thread", () => {
     );
     await Promise.all(updates);
     assert.deepEqual(order, [0, 1, 2, 3]);
+  });
+});
+
+/** Opens a store that seems to be shared. Its reservations end at once, or are never granted. */
+async function openWithReservations({ areGranted }: { readonly areGranted: boolean }) {
+  const user = { onLog: undefined, logLevel: "info", onFatal: undefined } as const;
+  const store = await EmbeddedStore.open(storeSettingsOf(true, {}), user, undefined);
+  const openNow = store.openNow.bind(store);
+  const ignore = () => {};
+  let count = 0;
+
+  Object.defineProperty(store, "needsReservations", { value: true });
+  store.openNow = (head, listener) => {
+    if (head.path !== reservePath) return openNow(head, listener);
+
+    count++;
+    if (areGranted) queueMicrotask(() => listener.onEnd(undefined, false));
+    return { send: ignore, halfClose: ignore, resume: ignore, cancel: ignore };
+  };
+
+  const client = inProcessClient(store, undefined);
+  const close = () => client.close().then(() => store.leave(user));
+  return { kv: client.kv, reservationCount: () => count, [Symbol.asyncDispose]: close };
+}
+
+describe("an update in a shared store", () => {
+  it("makes its attempt even if its reservation is never granted", posix, async () => {
+    await using store = await openWithReservations({ areGranted: false });
+    assert.equal(await store.kv.updateJson("n", increment, { timeoutMs: 6_000 }), 1);
+  });
+
+  it("reserves its key only once if its function is slow", posix, async () => {
+    await using store = await openWithReservations({ areGranted: true });
+    const result = await store.kv.updateJson<number>("n", async (count = 0) => {
+      if (count === 2) return 3;
+
+      await store.kv.putJson("n", count + 1);
+      await pause(1.1 * reservationMsMax);
+      return 0;
+    });
+    assert.deepEqual([result, store.reservationCount()], [3, 1]);
   });
 });
