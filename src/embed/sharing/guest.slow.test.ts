@@ -1,0 +1,79 @@
+/** A guest against a holder whose frames the test writes. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { put } from "../../client/methods/kv.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { silentLogger as logger } from "../../lib/logger.ts";
+import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { toPlainError } from "../role.ts";
+import { storeSettingsOf } from "../store-settings.ts";
+import { listenPrivately } from "./address.ts";
+import { FrameSocket, FrameType, type Greeting, sharingVersion, toJson } from "./frames.ts";
+import { Guest } from "./guest.ts";
+
+const ignore = () => {};
+const settings = storeSettingsOf(undefined, { dataDir: "unused" });
+const greeting: Greeting = {
+  version: sharingVersion,
+  pid: 1,
+  identity: "",
+  fingerprint: settings.fingerprint,
+  firstQuery: { run: 7, id: 100, revision: 10 },
+};
+
+/** The holder runs `respond` when two puts have arrived, and ends. Resolves with the guest's queries. */
+async function queriesAfter(respond: (responses: FrameSocket) => void) {
+  const sockets: FrameSocket[] = [];
+  const onFrame = (type: FrameType, id: number) => {
+    const responses = sockets[0]!;
+    if (type === FrameType.hello) responses.send(FrameType.greeting, 1, toJson(greeting));
+    if (type === FrameType.join) responses.send(FrameType.join, 0);
+    if (type !== FrameType.open || id !== 2) return;
+
+    respond(responses);
+    responses.end();
+  };
+
+  const releaseProcess = holdProcess();
+  const listening = await listenPrivately((socket) => {
+    sockets.push(new FrameSocket(socket, logger, { onFrame, onClose: ignore }));
+  });
+  try {
+    const guest = await Guest.attach({
+      address: listening.address,
+      identity: "",
+      isTrusted: async () => true,
+      settings,
+      owner: undefined,
+      listener: { onChange: ignore, onFatal: ignore },
+      logger,
+      signal: new AbortController().signal,
+    });
+    assert.ok(guest instanceof Guest);
+
+    for (const _ of [1, 2])
+      guest.openNow({ path: put.path, metadata: [] }, { onMessage: () => true, onEnd: ignore });
+    return (await guest.disconnected).map(({ query }) => query);
+  } finally {
+    listening.close();
+    releaseProcess();
+  }
+}
+
+describe("a guest whose holder has ended", { timeout: 120_000 }, () => {
+  it("names an announced revision only for the writes that the holder had not received", async () => {
+    const queries = await queriesAfter((responses) => responses.send(FrameType.revision, 1, toJson(11)));
+    assert.deepEqual(queries, [
+      { run: 7, id: 101, revision: 10 },
+      { run: 7, id: 102, revision: 11 },
+    ]);
+  });
+
+  it("queries a write that has failed only because the member stopped", async () => {
+    const queries = await queriesAfter((responses) => {
+      responses.send(FrameType.end, 1, toJson(toPlainError(errors.stopped())));
+      responses.send(FrameType.end, 2, toJson(toPlainError(errors.leaseNotFound())));
+    });
+    assert.deepEqual(queries, [{ run: 7, id: 101, revision: 10 }]);
+  });
+});
