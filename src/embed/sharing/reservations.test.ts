@@ -49,7 +49,7 @@ describe("the reservations of a key", () => {
   it("do not delay a slow thread that is alone, or among equals", async () => {
     assert.deepEqual(await countGrants([400]), [25]);
 
-    const [first, second] = await countGrants([200, 200]);
-    assert.equal(first! + second!, 50);
+    const [first, second] = await countGrants([120, 200]);
+    assert.ok(Math.abs(first! - second!) <= 2, `${first} and ${second} grants`);
   });
 });
