@@ -41,63 +41,68 @@ export function reserve(channel: CallChannel, ids: readonly string[]): Reservati
 /** Opens a call of `reservePath`. */
 export type Reserver = (head: CallHead, listener: StreamListener) => OpenCall;
 
-interface Queues {
+/** What the reservations of all threads have in common. */
+interface Shared {
   readonly clock: Pick<Clock, "after" | "monotonicMs">;
-  readonly store: CallQueue;
-  /** Lets a thread have only one ticket per key in the store's queue, and none while it rests. */
-  readonly thread: CallQueue;
+  readonly queue: CallQueue;
+  /** The length of the last reservation that another has waited for. */
+  lastHeldMs: number;
 }
 
 /** The holder's side. */
 export class Reservations {
-  readonly #clock: Queues["clock"];
-  readonly #queue = new CallQueue(1);
+  readonly #shared: Shared;
 
-  constructor(clock: Queues["clock"]) {
-    this.#clock = clock;
+  constructor(clock: Shared["clock"]) {
+    this.#shared = { clock, queue: new CallQueue(1), lastHeldMs: 0 };
   }
 
   /** Call once for the holder's own thread, and once for each guest. */
   forThread(): Reserver {
-    const queues = { clock: this.#clock, store: this.#queue, thread: new CallQueue(1) };
+    // A thread has only one ticket per key in the shared queue, and none while it rests.
+    const threadQueue = new CallQueue(1);
+
     return ({ metadata }, listener) => {
       const ids = metadata.map(([, id]) => id);
-      return new ServedReservation(queues, ids, listener);
+      return new ServedReservation(this.#shared, threadQueue.enter(ids), ids, listener);
     };
   }
 }
 
 class ServedReservation implements OpenCall {
-  readonly #queues: Queues;
+  readonly #shared: Shared;
   readonly #listener: StreamListener;
   readonly #threadTicket: Ticket;
-  #storeTicket: Ticket | undefined;
-  #grant: { readonly atMs: number; readonly waitedMs: number; readonly expiry: Timer } | undefined;
+  #sharedTicket: Ticket | undefined;
+  #grant: { readonly atMs: number; readonly fairMs: number; readonly expiry: Timer } | undefined;
   #hasEnded = false;
 
-  constructor(queues: Queues, ids: readonly string[], listener: StreamListener) {
-    this.#queues = queues;
+  constructor(shared: Shared, threadTicket: Ticket, ids: readonly string[], listener: StreamListener) {
+    this.#shared = shared;
     this.#listener = listener;
-    this.#threadTicket = queues.thread.enter(ids);
+    this.#threadTicket = threadTicket;
     void this.#wait(ids);
   }
 
   async #wait(ids: readonly string[]): Promise<void> {
-    const { clock, store } = this.#queues;
+    const { clock, queue } = this.#shared;
     await this.#threadTicket.admitted;
     if (this.#hasEnded) return;
 
-    const enteredMs = clock.monotonicMs();
-    this.#storeTicket = store.enter(ids);
-    await this.#storeTicket.admitted;
+    this.#sharedTicket = queue.enter(ids);
+    const { admitted } = this.#sharedTicket;
+    await admitted;
     if (this.#hasEnded) return;
 
-    const atMs = clock.monotonicMs();
+    // The predecessor is the measure, so no thread rests if all are slow, as on a slow disk.
+    const predecessorMs = admitted === undefined ? 0 : this.#shared.lastHeldMs;
+    const fairMs = Math.max(fastMsMax, 2 * predecessorMs);
+
     const expiry = clock.after(reservationMsMax, () => {
       this.cancel();
       this.#listener.onEnd(undefined, false);
     });
-    this.#grant = { atMs, waitedMs: atMs - enteredMs, expiry };
+    this.#grant = { atMs: clock.monotonicMs(), fairMs, expiry };
     this.#listener.onMessage(noBytes);
   }
 
@@ -105,24 +110,24 @@ class ServedReservation implements OpenCall {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
 
-    const restMs = restFactor * this.#excessMs();
-    this.#grant?.expiry.cancel();
-    this.#storeTicket?.leave();
+    const restMs = restFactor * this.#endGrant();
+    this.#sharedTicket?.leave();
 
-    if (restMs > 0) this.#queues.clock.after(restMs, this.#threadTicket.leave);
+    if (restMs > 0) this.#shared.clock.after(restMs, this.#threadTicket.leave);
     else this.#threadTicket.leave();
   }
 
-  /**
-   * How much longer than is fair this reservation has delayed others. Its own wait is the measure, so no
-   * thread rests if all are slow, as on a slow disk.
-   */
-  #excessMs(): number {
-    if (this.#grant === undefined || !this.#storeTicket!.hasWaiters()) return 0;
+  /** Returns how many milliseconds longer than is fair this reservation has delayed others. */
+  #endGrant(): number {
+    if (this.#grant === undefined) return 0;
 
-    const { atMs, waitedMs } = this.#grant;
-    const heldMs = Math.min(this.#queues.clock.monotonicMs() - atMs, reservationMsMax);
-    return heldMs - Math.max(fastMsMax, 2 * waitedMs);
+    const { atMs, fairMs, expiry } = this.#grant;
+    expiry.cancel();
+    if (!this.#sharedTicket!.hasWaiters()) return 0;
+
+    const heldMs = Math.min(this.#shared.clock.monotonicMs() - atMs, reservationMsMax);
+    this.#shared.lastHeldMs = heldMs;
+    return heldMs - fairMs;
   }
 
   send(): void {}
