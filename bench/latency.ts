@@ -9,7 +9,8 @@ const card = { syncDelayMs: 10, writeBytesPerSecond: 10_000_000 };
 const cardSeconds: Record<string, number> = { "put-beside-compaction": 10, "put-beside-load": 40 };
 
 const roundTripMs = 20;
-const networkSeconds = 5;
+/** In 5 s, the p99 would be the third slowest request. */
+const networkSeconds = 30;
 const networkWorkloads = ["get-at-leader", "get-at-follower", "put-at-leader", "put-at-follower"];
 
 const columns: readonly Column<keyof Measurement>[] = [
