@@ -41,9 +41,9 @@ describe("the reservations of a key", () => {
     assert.deepEqual(await countGrants([stopped, 10]), [1, 950]);
   });
 
-  it("leave a fast thread most of the time beside a slow one, which still proceeds", async () => {
+  it("leave a fast thread two thirds of the time beside a slow one, which still proceeds", async () => {
     const [slow, fast] = await countGrants([400, 10]);
-    assert.ok(slow! >= 5 && fast! >= 700, `${slow} and ${fast} grants`);
+    assert.ok(slow! >= 5 && fast! >= 666, `${slow} and ${fast} grants`);
   });
 
   it("do not delay a slow thread that is alone, or among equals", async () => {

@@ -94,8 +94,9 @@ class ServedReservation implements OpenCall {
     await admitted;
     if (this.#hasEnded) return;
 
-    // The predecessor is the measure, so no thread rests if all are slow, as on a slow disk.
-    const predecessorMs = admitted === undefined ? 0 : this.#shared.lastHeldMs;
+    // The predecessor is the measure, so no thread rests if all are slow, as on a slow disk. A slow
+    // thread without one will have one next time: the thread that it has delayed.
+    const predecessorMs = admitted === undefined ? Number.POSITIVE_INFINITY : this.#shared.lastHeldMs;
     const fairMs = Math.max(fastMsMax, 2 * predecessorMs);
 
     const expiry = clock.after(reservationMsMax, () => {
