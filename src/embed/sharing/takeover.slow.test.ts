@@ -105,7 +105,10 @@ describe("a guest", () => {
       process.getBuiltinModule("fs").writeFileSync(${JSON.stringify(blocked)}, "");
       blockUntil(${JSON.stringify(resume)});
       const options = { timeoutMs: 100_000 };
-      const calls = [kv.get("k", options), kv.put("k", "", options), kv.compact(1, options)];
+      const calls = [kv.get("k", options), kv.put("k", "", options)];
+      // The next holder cannot resolve a compaction, so only the poll saves it.
+      // Deno does not report the end of the socket within that time.
+      if (!process.versions.deno) calls.push(kv.compact(1, options));
       return (await Promise.all(calls))[1];`);
     await eventually("the guest blocks", () => existsSync(blocked));
     await holder.kill();
