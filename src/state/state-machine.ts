@@ -184,8 +184,8 @@ export class StateMachine {
       spareBytes: () => this.#storage.backend.sizes().spareBytes,
       measureSpare: () => this.#measureSpareSpace(),
       deletionBytes: () => this.#storage.backend.sizes().deletionBytes,
-      // The database holds each key of the overlay twice.
-      databaseBytes: () => this.#storage.backend.sizes().totalBytes + 2 * this.#storage.store.overlayBytes,
+      // The database holds each key twice, which the overlay's overhead covers for keys of up to 140 bytes.
+      databaseBytes: () => this.#storage.backend.sizes().totalBytes + this.#storage.store.overlayBytes,
       reclaim: () => this.#reclaimDiskSpace(),
     });
   }
@@ -242,6 +242,7 @@ export class StateMachine {
       onSeal: observer.onSeal,
       onWritten: (index) => {
         this.#source?.entriesWritten?.(index);
+        this.#options.diskSpace.pollIfOutgrown();
         // The proposal may have expired. If not, it is offered again.
         this.#isProposalWaiting = false;
         this.updatePacing();

@@ -365,8 +365,8 @@ export class DiskSpaceMonitor {
   }
 
   /**
-   * Call after entries were applied. Within one poll interval, a burst of writes could add more than a
-   * small reserve covers.
+   * Call after entries were applied or written. Within one poll interval, a burst of writes could add more
+   * than a small reserve covers.
    */
   pollIfOutgrown(): void {
     if (this.#polledWantedBytes === undefined) return;
