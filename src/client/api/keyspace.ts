@@ -232,6 +232,12 @@ export function timeoutCause({ cause }: ClientError, { connectError }: CallChann
   return plainText((cause as Error | undefined) ?? connectError ?? "no response");
 }
 
+/** The error of a wait that has timed out. During an outage, that is the more likely cause, and is added. */
+export function waitTimeoutError(problem: string, { isConnected, connectError }: CallChannel): TimeoutError {
+  if (isConnected || connectError === undefined) return new TimeoutError(problem);
+  return new TimeoutError(`${problem}; ${plainText(connectError)}`);
+}
+
 export class Keyspace {
   readonly connection: Connection;
   readonly rpc: RpcClient;

@@ -5,7 +5,7 @@
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { timerMsMax } from "../../lib/sleep.ts";
-import { ClientError, LeaseLostError, rejectionCodes, TimeoutError } from "../client-error.ts";
+import { ClientError, LeaseLostError, rejectionCodes } from "../client-error.ts";
 import { Queue, QueueEntry } from "../concurrency/queue.ts";
 import { createdAt } from "../concurrency/waiter-keys.ts";
 import type { RequestOptions } from "../rpc-client.ts";
@@ -13,7 +13,7 @@ import { type Bytes, toByteString, toText } from "../text.ts";
 import { childController, onAbort, pause, repeat } from "../waiting.ts";
 import { bytesOf, check, checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
-import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";
+import { type CallOptions, callRules, closedError, type Keyspace, waitTimeoutError } from "./keyspace.ts";
 import { cleanupWaitMs, HeldLease, type OwnedSession, openSession } from "./leases.ts";
 import type { Comparison } from "./txn.ts";
 
@@ -68,10 +68,10 @@ export async function acquire(
   const valueBytes = bytesOf("value", value);
   const { ttlSeconds = defaultTtlSeconds, timeoutMs = Number.POSITIVE_INFINITY, signal } = options;
   const wait = childController(signal);
-  const onTimeout = () =>
-    wait.abort(
-      new TimeoutError(`${toText(queue.prefix).slice(0, -1)} was not acquired within ${timeoutMs} ms`),
-    );
+  const onTimeout = () => {
+    const problem = `${toText(queue.prefix).slice(0, -1)} was not acquired within ${timeoutMs} ms`;
+    wait.abort(waitTimeoutError(problem, space.rpc.channel));
+  };
   const timer = timeoutMs <= timerMsMax ? setTimeout(onTimeout, timeoutMs) : undefined;
   let owned: OwnedSession | undefined;
   let acquired: Acquired | undefined;

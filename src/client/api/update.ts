@@ -2,13 +2,19 @@
 import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { timerMsMax } from "../../lib/sleep.ts";
-import { TimeoutError } from "../client-error.ts";
+import type { TimeoutError } from "../client-error.ts";
 import type { Ticket } from "../concurrency/call-queue.ts";
 import { txn } from "../methods/kv.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { toByteString, toText } from "../text.ts";
 import { onAbort, pause, remainingMs } from "../waiting.ts";
-import { closedError, type Keyspace, plainText, type Reservation, reservationMsMax } from "./keyspace.ts";
+import {
+  closedError,
+  type Keyspace,
+  type Reservation,
+  reservationMsMax,
+  waitTimeoutError,
+} from "./keyspace.ts";
 import { type Found, foundIn, readKeys } from "./read-keys.ts";
 
 type Requests = PlainInit<wire.RequestOp>[];
@@ -171,9 +177,7 @@ export class Update {
 
   #timeoutError(cause: string): TimeoutError {
     const effort = `${this.#call.timeoutMs} ms and ${this.#conflicts} conflicts`;
-    const { isConnected, connectError } = this.#space.rpc.channel;
-    const outage = isConnected || connectError === undefined ? "" : `; ${plainText(connectError)}`;
-    return new TimeoutError(`${this.#name} timed out after ${effort}: ${cause}${outage}`);
+    return waitTimeoutError(`${this.#name} timed out after ${effort}: ${cause}`, this.#space.rpc.channel);
   }
 
   get #name(): string {

@@ -53,6 +53,10 @@ describe("a takeover that fails", () => {
 
       const health = 'return (await etcd.fetch(new Request("http://localhost/health"))).status';
       assert.equal(await test.guest.run(health), 503);
+      await assert.rejects(
+        test.guest.run('await client.lock("l", { timeoutMs: 50 })'),
+        /cannot take over yet/,
+      );
 
       repair();
       assert.equal(await test.guest.run(read), "v");

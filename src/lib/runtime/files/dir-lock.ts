@@ -52,6 +52,7 @@ function holderAndRemedy(pid: number | undefined, explanation: string | undefine
   if (pid !== undefined) return `: ${remedy} (process ${pid})`;
 
   // SQLite reports ENOLCK as it does a lock that is held.
+  if (explanation !== undefined) return ` (or its file system has no locks): ${explanation}`;
   return `, or its file system has no locks: ${remedy}`;
 }
 
