@@ -175,6 +175,19 @@ describe("a call after a pause", () => {
     assert.equal(leases.beforeCall(), undefined);
   });
 
+  it("does not wait while every iteration is a pause, until a tick is on time", async () => {
+    const { clock, server, pass } = await setUpStalled();
+    for (let count = 0; count < 6; count++) {
+      clock.pause(1200);
+      await clock.advance(0);
+    }
+    assert.equal(server.leases.beforeCall(), undefined);
+
+    await pass(300);
+    clock.pause(hourMs);
+    assert.notEqual(server.leases.beforeCall(), undefined);
+  });
+
   it("revokes nothing in a cluster, which may have another leader by now", async () => {
     const test = await setUp();
     await test.putTimed("k", 60);

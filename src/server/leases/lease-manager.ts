@@ -76,6 +76,9 @@ export class LeaseManager {
   readonly #expiryTimes: ExpiryTimes | undefined;
   /** The revocations after the latest pause, while calls must wait for them. */
   #overdue: Promise<void> | undefined;
+  /** How many pauses have interrupted such revocations since a tick was last on time. */
+  #interruptions = 0;
+  #hasPausedSinceTick = false;
   #nextPollMs = 0;
   #isStopped = false;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
@@ -155,6 +158,11 @@ export class LeaseManager {
     // A member without leases skips ticks.
     if (!hasGap || !this.needsEveryTick) return;
 
+    // An application that keeps blocking its event loop would make every call wait. Its keys expire as usual.
+    this.#hasPausedSinceTick = true;
+    if (this.#overdue !== undefined) this.#interruptions++;
+    if (this.#interruptions > 1) return;
+
     const overdue = this.revokeOverdue().then(() => {
       if (this.#overdue === overdue) this.#overdue = undefined;
     });
@@ -219,6 +227,9 @@ export class LeaseManager {
 
     revocations.scan();
     this.#revokeIfPaused();
+    if (!this.#hasPausedSinceTick) this.#interruptions = 0;
+    this.#hasPausedSinceTick = false;
+
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
     this.#renewWaiting();
