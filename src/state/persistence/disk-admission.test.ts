@@ -16,13 +16,19 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
   const diskSpace = {
     isFull: false,
     reservedForDeletionsBytes,
+    unmeasuredBytesMax: undefined as number | undefined,
+    freeBytes: { store: Number.POSITIVE_INFINITY, wal: 0 },
+    measure: async () => {},
     whenFull: async () => void Object.assign(diskSpace, { isFull: true }),
   };
   const flush = async () => {
     spareBytes -= store.overlayBytes;
     store.overlayBytes = 0;
   };
-  const backend = { sizes: () => ({ totalBytes: 0, inUseBytes: 0, spareBytes }), sync: async () => {} };
+  const sync = async () => {
+    spareBytes = Math.min(spareBytes, diskSpace.freeBytes.store);
+  };
+  const backend = { sizes: () => ({ totalBytes: 0, inUseBytes: 0, spareBytes }), sync };
   const admission = new DiskAdmission({
     backend,
     store,
@@ -45,7 +51,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     await new Promise((resolve) => setImmediate(resolve));
     return admission.admit(entries, 0);
   };
-  return { admission, store, errors, putOf, revoke, offer };
+  return { admission, diskSpace, store, errors, putOf, revoke, offer };
 }
 
 it("makes writes wait for the earlier ones, and rejects none that fits", async () => {
@@ -71,4 +77,14 @@ it("lets new data take the space for deletions that the reserve holds", async ()
   assert.equal(admission.admit([putOf(5_000)], 0), 1);
   assert.equal(await offer([putOf(60_000)]), 0);
   assert.deepEqual(errors, ["noSpace"]);
+});
+
+it("measures the free space before it admits more than a small reserve could take", async () => {
+  const { admission, diskSpace, putOf, offer } = setUp(1e9);
+  diskSpace.unmeasuredBytesMax = 100_000;
+  assert.equal(await offer([putOf(1_000_000), putOf(1_000_000)]), 2);
+
+  diskSpace.freeBytes.store = 0;
+  assert.equal(admission.admit([putOf(60_000)], 0), 1);
+  assert.equal(await offer([putOf(60_000)]), 0);
 });

@@ -22,7 +22,10 @@ export interface DiskAdmissionOptions {
   readonly backend: Pick<Backend, "sizes" | "sync">;
   readonly store: { readonly overlayBytes: number };
   readonly writer: { flush(): Promise<void> };
-  readonly diskSpace: Pick<DiskSpaceMonitor, "isFull" | "reservedForDeletionsBytes" | "whenFull">;
+  readonly diskSpace: Pick<
+    DiskSpaceMonitor,
+    "isFull" | "reservedForDeletionsBytes" | "whenFull" | "unmeasuredBytesMax" | "measure" | "freeBytes"
+  >;
   readonly proposals: Pick<Proposals, "failEntries">;
   /** Returns the error for a proposal that is rejected before it has reached the log. */
   readonly diskFullError: (proposal: Proposal) => EtcdError;
@@ -36,9 +39,12 @@ function addedBytesOf({ decoded }: Entry): number {
 export class DiskAdmission {
   readonly #options: DiskAdmissionOptions;
   #isChecking = false;
+  /** How many more bytes may be added before the free space is measured again. */
+  #allowedBytes: number;
 
   constructor(options: DiskAdmissionOptions) {
     this.#options = options;
+    this.#allowedBytes = options.diskSpace.unmeasuredBytesMax ?? 0;
   }
 
   /**
@@ -46,6 +52,39 @@ export class DiskAdmission {
    * not applied yet. On a full disk, fails the proposals that add data.
    */
   admit(entries: readonly Entry[], pendingBytes: number): number {
+    const fitting = this.#countFitting(entries, pendingBytes);
+    const { unmeasuredBytesMax } = this.#options.diskSpace;
+    if (unmeasuredBytesMax === undefined) return fitting;
+
+    for (let count = 0; count < fitting; count++) {
+      const bytes = addedBytesOf(entries[count]!);
+      if (bytes > this.#allowedBytes) {
+        const waitingBytes = entries
+          .slice(count, fitting)
+          .reduce((sum, entry) => sum + addedBytesOf(entry), 0);
+        if (!this.#isChecking) void this.#allow(waitingBytes + unmeasuredBytesMax, pendingBytes);
+        return count;
+      }
+      this.#allowedBytes -= bytes;
+    }
+    return fitting;
+  }
+
+  /** Allows `bytes` once it is known whether another process has filled the disk. Never rejects. */
+  async #allow(bytes: number, pendingBytes: number): Promise<void> {
+    const { backend, store, diskSpace } = this.#options;
+    this.#isChecking = true;
+    await diskSpace.measure();
+
+    // A sync updates the spare space, which then decides. The writer reports its failure.
+    const isShort = diskSpace.freeBytes.store < worstFactor * (store.overlayBytes + pendingBytes + bytes);
+    if (isShort) await backend.sync().catch(() => {});
+
+    this.#allowedBytes = bytes;
+    this.#isChecking = false;
+  }
+
+  #countFitting(entries: readonly Entry[], pendingBytes: number): number {
     const { store, diskSpace, proposals, diskFullError } = this.#options;
     const count = this.#countSureToFit(entries, pendingBytes);
     if (count > 0 || entries.length === 0) return count;

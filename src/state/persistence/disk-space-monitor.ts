@@ -74,6 +74,8 @@ export interface DiskSpaceListener {
 /** Delays creating the reserve file, so that short-lived servers never allocate it. */
 const firstPollDelayMs = 5_000;
 const pollIntervalMs = 10_000;
+/** This part of the reserve fits above its floor, in the WAL, in SQLite's WAL and in the database. */
+const unmeasuredFraction = 1 / 16;
 /**
  * The part of the reserve that counts towards the space for deleting every key. The rest of the floor covers
  * the writes that turn out larger than estimated.
@@ -183,6 +185,16 @@ export class DiskSpaceMonitor {
 
     const deletionBytes = Math.max(0, ...this.#listeners.map((each) => each.deletionBytes?.() ?? 0));
     return Math.min(deletionBytes, monitored.reserveBytes * deletionsFraction);
+  }
+
+  /**
+   * How much new data may be admitted on one measurement of the free space. If another process has filled the
+   * disk since, the reserve has to take it. Undefined once the reserve has its full size.
+   */
+  get unmeasuredBytesMax(): number | undefined {
+    const monitored = this.#disks[0];
+    const isGrowing = monitored !== undefined && monitored.reserveBytes < monitored.disk.reserveBytes;
+    return isGrowing ? monitored.reserveBytes * unmeasuredFraction : undefined;
   }
 
   /** Whether a write is waiting for disk space. */
