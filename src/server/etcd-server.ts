@@ -566,6 +566,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       corruptWrite: (...failure) => this.corruption.detected(...failure),
       proposalCompleted: (proposal, error, result) => this.#proposalCompleted(proposal, error, result),
       onGuestReplay: this.guestWrites?.replaying.bind(this.guestWrites),
+      onGuestWrite: (id) => this.guestWrites?.unapplied.delete(id),
       onSeal: () => this.guestWrites?.sealed(),
       leaseClockMs: () => this.leases.nowMs(),
       leaseRevoked: (id) => this.leases.revoked(id),

@@ -85,6 +85,7 @@ export interface StateObserver {
   /** Called when a local proposal completes, before its caller is notified. */
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
   readonly onGuestReplay?: ApplyContext["onGuestReplay"];
+  readonly onGuestWrite?: ApplyContext["onGuestWrite"];
   readonly onSeal?: PersistentStoreOptions["onSeal"];
   /** @see ApplyState.leaseClockMs */
   leaseClockMs?(): number;
@@ -202,6 +203,7 @@ export class StateMachine {
       proposals: this.proposals,
       rejections: observer.rejections,
       onGuestReplay: observer.onGuestReplay,
+      onGuestWrite: observer.onGuestWrite,
       logger,
       leaseClockMs: () => observer.leaseClockMs?.() ?? 0,
       hasSpaceFor: (bytes) => observer.hasSpaceFor?.(bytes) ?? true,

@@ -34,8 +34,8 @@ export const FrameType = {
   /** From the holder, which starts no call after the one with this ID. */
   goodbye: 10,
   /**
-   * From the holder, before it writes to its database. The payload is a revision in JSON, which precedes all
-   * calls after the one with this ID. Version 0.2.0 ignores it.
+   * From the holder, before it writes to its database. The payload is an `Announcement`, and the ID that of
+   * the last call that it has received. Version 0.2.0 ignores it.
    */
   revision: 11,
 } as const;
@@ -49,6 +49,12 @@ export interface Greeting {
   readonly fingerprint: Fingerprint;
   /** The query for a write of this guest, once its call ID is added to `id`. Version 0.2.0 lacks it. */
   readonly firstQuery?: OutcomeQuery;
+}
+
+export interface Announcement {
+  /** It precedes all calls that the holder has not received, and those in `unappliedIds`. */
+  readonly revision: number;
+  readonly unappliedIds: readonly number[];
 }
 
 export interface Join {

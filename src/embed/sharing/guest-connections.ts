@@ -5,10 +5,12 @@ import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { GuestWrites } from "../../server/propose/guest-writes.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
 import { type CallHead, toPlainError } from "../role.ts";
 import { fetchPath, ServedFetch } from "./fetch-call.ts";
 import {
+  type Announcement,
   creditBytes,
   FrameSocket,
   FrameType,
@@ -19,7 +21,7 @@ import {
   toJson,
 } from "./frames.ts";
 import { outcomePath, serveOutcome, traceablePaths } from "./pending-writes.ts";
-import { type Reservations, reservePath } from "./reservations.ts";
+import { type Reservations, type Reserver, reservePath } from "./reservations.ts";
 
 /** A `guestWriteId` has 48 bits. The upper half of that range is left for the IDs of the calls. */
 const baseIdLimit = 2 ** 47;
@@ -82,8 +84,11 @@ export class GuestConnections {
     const { guestWrites, store } = this.#member.member.server;
     const firstQuery = { run: guestWrites!.run, id: randomInt(baseIdLimit), revision: store.revision };
 
+    const reserve = this.#reservations.forThread();
+    const service = { embedded: this.#member, writes: guestWrites!, baseId: firstQuery.id, reserve };
+
     const id = ++this.#lastId;
-    const connection = new GuestConnection(this.#serviceOf(this.#member, firstQuery.id), responses, () => {
+    const connection = new GuestConnection(service, responses, () => {
       this.#connections.delete(id);
       if (connection.owner) this.#onLeft();
       if (this.size === 0) this.#onEmpty?.();
@@ -91,21 +96,6 @@ export class GuestConnections {
     this.#sockets.delete(responses);
     this.#connections.set(id, connection);
     responses.send(FrameType.greeting, id, toJson({ ...this.#greeting, firstQuery } satisfies Greeting));
-  }
-
-  /** The member serves at each call, because guests are dismissed whenever it stops to. */
-  #serviceOf(embedded: EmbeddedMember, baseId: number): Service {
-    const reserve = this.#reservations.forThread();
-
-    return (id, head, listener) => {
-      const { path, metadata } = head;
-      if (path === fetchPath) return new ServedFetch(embedded, head, listener);
-      if (path === outcomePath) return serveOutcome(embedded.member.server.guestWrites!, listener);
-      if (path === reservePath) return reserve(head, listener);
-
-      const guestWriteId = traceablePaths.has(path) ? baseId + id : undefined;
-      return embedded.openNow({ path, metadata, guestWriteId }, listener)!;
-    };
   }
 
   #onJoin(requests: FrameSocket, { id, owner }: Join): void {
@@ -161,8 +151,15 @@ export class GuestConnections {
   }
 }
 
-/** Opens the call with this ID of one guest. */
-type Service = (id: number, head: CallHead, listener: StreamListener) => OpenCall;
+/** What the calls of one guest go to. */
+interface Service {
+  /** It serves at each call, because guests are dismissed whenever it stops to. */
+  readonly embedded: EmbeddedMember;
+  readonly writes: GuestWrites;
+  /** Added to the ID of a call, it gives the `guestWriteId`. */
+  readonly baseId: number;
+  readonly reserve: Reserver;
+}
 
 class GuestConnection {
   /** The tag of the guest's owner, once it has joined. */
@@ -181,7 +178,7 @@ class GuestConnection {
       onFrame: () => {},
       onClose: () => {
         this.#requests?.destroy();
-        for (const { call } of this.#calls.values()) call.cancel();
+        for (const id of this.#calls.keys()) this.#cancel(id);
         onClosed();
       },
     };
@@ -201,8 +198,15 @@ class GuestConnection {
   announce(revision: number): void {
     if (this.#isDismissed || this.#responses.isFull) return;
 
+    const { writes, baseId } = this.#service;
+    const unappliedIds = [...this.#calls.keys()].filter((id) => writes.unapplied.has(baseId + id));
+
     // Another thread writes to the database, also if this one is blocked from now until its process ends.
-    this.#responses.send(FrameType.revision, this.#lastId, toJson(revision));
+    this.#responses.send(
+      FrameType.revision,
+      this.#lastId,
+      toJson({ revision, unappliedIds } satisfies Announcement),
+    );
     this.#responses.flush();
   }
 
@@ -236,16 +240,37 @@ class GuestConnection {
         served?.onCredit();
         return;
       case FrameType.cancel:
-        this.#calls.delete(id);
-        served?.call.cancel();
+        this.#cancel(id);
     }
   }
 
   #open(id: number, head: CallHead): void {
-    const open = (listener: StreamListener) => this.#service(id, head, listener);
+    const open = (listener: StreamListener) => this.#route(id, head, listener);
 
     this.#lastId = id;
-    this.#calls.set(id, new ServedCall(this.#responses, id, open, () => this.#calls.delete(id)));
+    this.#calls.set(id, new ServedCall(this.#responses, id, open, () => this.#forget(id)));
+  }
+
+  #route(id: number, { path, metadata }: CallHead, listener: StreamListener): OpenCall {
+    const { embedded, writes, baseId, reserve } = this.#service;
+    if (path === fetchPath) return new ServedFetch(embedded, { path, metadata }, listener);
+    if (path === outcomePath) return serveOutcome(writes, listener);
+    if (path === reservePath) return reserve({ path, metadata }, listener);
+
+    const guestWriteId = traceablePaths.has(path) ? baseId + id : undefined;
+    if (guestWriteId !== undefined) writes.unapplied.add(guestWriteId);
+    return embedded.openNow({ path, metadata, guestWriteId }, listener)!;
+  }
+
+  #cancel(id: number): void {
+    const served = this.#calls.get(id);
+    this.#forget(id);
+    served?.call.cancel();
+  }
+
+  #forget(id: number): void {
+    this.#calls.delete(id);
+    this.#service.writes.unapplied.delete(this.#service.baseId + id);
   }
 }
 

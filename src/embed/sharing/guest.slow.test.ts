@@ -61,12 +61,23 @@ async function queriesAfter(respond: (responses: FrameSocket) => void) {
 }
 
 describe("a guest whose holder has ended", { timeout: 120_000 }, () => {
-  it("names an announced revision only for the writes that the holder had not received", async () => {
-    const queries = await queriesAfter((responses) => responses.send(FrameType.revision, 1, toJson(11)));
+  it("names an announced revision for a write that the holder had not received", async () => {
+    const queries = await queriesAfter((responses) =>
+      responses.send(FrameType.revision, 1, toJson({ revision: 11, unappliedIds: [] })),
+    );
     assert.deepEqual(queries, [
       { run: 7, id: 101, revision: 10 },
       { run: 7, id: 102, revision: 11 },
     ]);
+  });
+
+  it("names it for a received write only if that had not been applied", async () => {
+    const announcement = toJson({ revision: 11, unappliedIds: [1] });
+    const queries = await queriesAfter((responses) => responses.send(FrameType.revision, 2, announcement));
+    assert.deepEqual(
+      queries.map(({ revision }) => revision),
+      [11, 10],
+    );
   });
 
   it("queries a write that has failed only because the member stopped", async () => {

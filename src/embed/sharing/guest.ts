@@ -15,6 +15,7 @@ import { type CallHead, fromPlainError, type PendingWrite, type Role, type RoleL
 import { differences, type StoreSettings } from "../store-settings.ts";
 import { forwardFetch } from "./fetch-call.ts";
 import {
+  type Announcement,
   creditBytes,
   FrameSocket,
   FrameType,
@@ -204,11 +205,12 @@ export class Guest implements Role {
     this.#greeting.resolve({ id, greeting });
   }
 
-  /** The holder had reached `revision` before it received any call after `lastId`. */
-  #onRevision(lastId: number, revision: number): void {
+  #onRevision(lastId: number, { revision, unappliedIds }: Announcement): void {
+    const unapplied = new Set(unappliedIds);
     this.#firstQuery = { ...this.#firstQuery!, revision };
     for (const [id, call] of this.#calls) {
-      if (id > lastId && call.isTraceable) call.precedingRevision = revision;
+      const isLater = id > lastId || unapplied.has(id);
+      if (isLater && call.isTraceable) call.precedingRevision = revision;
     }
   }
 

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { startTestServer, testSettings } from "../../../test/framework/test-server.ts";
 import { errors } from "../../codec/errors/table.ts";
+import { encode } from "../../codec/messages.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
@@ -45,5 +47,20 @@ describe("the outcome of a guest's write", () => {
     }
     assert.deepEqual([outcomeOf(1), outcomeOf(20_001)], ["unknown", "no effect"]);
     assert.ok(outcomeOf(15_000) instanceof Uint8Array);
+  });
+});
+
+describe("an open write of a guest", () => {
+  it("counts as unapplied only until its entry is applied", async () => {
+    const { server, run } = await startTestServer({ settings: { ...testSettings, mayHaveGuests: true } });
+    const { unapplied } = server.guestWrites!;
+    unapplied.add(1).add(2);
+
+    const kind = requestKinds.put;
+    const bytes = encode("PutRequest", { key: Uint8Array.of(1) });
+    const origin = { path: "", peer: { address: "" }, cancelled: false, guestWriteId: 1 };
+    server.propose({ kind, request: kind.decode(bytes), bytes, origin });
+    await run();
+    assert.deepEqual([...unapplied], [2]);
   });
 });

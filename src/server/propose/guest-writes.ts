@@ -20,7 +20,7 @@ export interface OutcomeQuery {
   readonly run: number;
   /** @see GrpcCall.guestWriteId */
   readonly id: number;
-  /** That member had reached this revision before it received the write. */
+  /** That member had reached this revision before it applied the write. */
   readonly revision: number;
 }
 
@@ -30,6 +30,8 @@ export type WriteOutcome = Uint8Array | "no effect" | "unknown";
 export class GuestWrites {
   /** A random number that identifies this run of the member. */
   readonly run: number;
+  /** The IDs of this run's open writes that have not reached apply. The holder adds them. */
+  readonly unapplied = new Set<number>();
   readonly #storedRevision: number;
   readonly #header: () => HeaderFields;
   readonly #sealListeners = new Set<() => void>();
@@ -61,6 +63,7 @@ export class GuestWrites {
   replaying(id: number, kind: ProposedRequest["kind"]): Done {
     const revisionBefore = this.#header().revision;
     this.#effective.add(id);
+    this.unapplied.delete(id);
 
     return (error, result) => {
       const header = this.#header();

@@ -99,6 +99,9 @@ export class Applier {
   }
 
   #applyRequest(applying: Applying): DiskSteps<void> | undefined {
+    const guestWriteId = applying.proposal?.request?.origin?.guestWriteId;
+    if (guestWriteId !== undefined) this.#context.onGuestWrite?.(guestWriteId);
+
     try {
       const rest = this.#start(applying);
       return rest && this.#continue(rest, applying);

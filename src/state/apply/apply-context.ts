@@ -51,6 +51,8 @@ export interface ApplyContext extends ApplyState, MembershipContext {
    * the result, unless that needs a corrupt row.
    */
   readonly onGuestReplay?: ((id: number, kind: ProposedRequest["kind"]) => Done) | undefined;
+  /** Called before the entry of a proposal with a `guestWriteId` is applied. */
+  readonly onGuestWrite?: ((id: number) => void) | undefined;
   /** Reports each applied request and its outcome, for metrics. */
   readonly onApplied: (applied: ProposedRequest, error: EtcdError | undefined, result: unknown) => void;
 }
