@@ -69,7 +69,7 @@ describe("a takeover that fails", () => {
       globalThis.descriptors = [];
       try { for (;;) descriptors.push(fs.openSync("/dev/null", "r")) } catch {}`);
     await test.holder.kill();
-    await test.untilCallsName(/cannot take over yet: .*too many open files/i);
+    await test.untilCallsName(/cannot take over yet: .*too many open files.*processes/i);
 
     await test.guest.run("for (const descriptor of descriptors) fs.closeSync(descriptor)");
     assert.equal(await test.guest.run(read), "v");
@@ -98,24 +98,24 @@ describe("a takeover that fails", () => {
     assert.equal(await test.guest.run("return (await fatal).reason"), "lostData");
   });
 
-  it(
-    "ends the store beside a tool, but outwaits a holder that cannot record its address",
-    posix,
-    async () => {
-      await using waiting = await setUp();
-      const holderLock = await waiting.killHolder(() => {
-        fs.rmSync(join(waiting.dataDir, "processes", "holder"));
-        return lockDir(join(waiting.dataDir, "processes"));
-      });
-      await waiting.untilCallsName(/accepts no guests yet/);
+  it("ends the store after 15 s, but outwaits a holder that cannot record its address", posix, async () => {
+    await using waiting = await setUp();
+    const holderLock = await waiting.killHolder(() => {
+      fs.rmSync(join(waiting.dataDir, "processes", "holder"));
+      return lockDir(join(waiting.dataDir, "processes"));
+    });
+    await waiting.untilCallsName(/accepts no guests yet/);
 
-      await using failing = await setUp();
-      const toolLock = await failing.killHolder(() => lockDir(join(failing.dataDir, "member")));
-      assert.equal(await failing.guest.run("return (await fatal).name"), "DirInUseError");
-      toolLock.release();
+    await using obstructed = await setUp();
+    await obstructed.killHolder(() => obstruct(obstructed.dataDir, "member"));
 
-      holderLock.release();
-      assert.equal(await waiting.guest.run(read), "v");
-    },
-  );
+    await using failing = await setUp();
+    const toolLock = await failing.killHolder(() => lockDir(join(failing.dataDir, "member")));
+    assert.equal(await failing.guest.run("return (await fatal).name"), "DirInUseError");
+    toolLock.release();
+    assert.equal(await obstructed.guest.run("return (await fatal).name"), "StartError");
+
+    holderLock.release();
+    assert.equal(await waiting.guest.run(read), "v");
+  });
 });

@@ -43,7 +43,10 @@ export interface Obstacle {
    */
   readonly kind: "unshared" | "unready" | "failed";
   readonly reason: string;
-  /** What to throw if the obstacle lasts. Default: a `DirInUseError` with the reason. */
+  /**
+   * What to throw if the obstacle lasts. Default: a `DirInUseError` with the reason. A takeover repeats a
+   * failure without one for ever.
+   */
   readonly error?: Error;
 }
 
