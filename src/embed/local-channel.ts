@@ -48,8 +48,8 @@ export function inProcessClient(store: LocalStore, user: User | undefined): Etcd
   return new EtcdClient(rpc, undefined, {
     calls: rpc.calls,
     updates: store.updates,
-    reserve: (ids) =>
-      store.needsReservations && !rpc.closed.aborted ? reserve(rpc.channel, ids) : undefined,
+    reserve: (ids, changeMs) =>
+      store.needsReservations && !rpc.closed.aborted ? reserve(rpc.channel, ids, changeMs) : undefined,
     timedPuts: new TimedPuts(),
     timedLeaseId,
     sessionGrant: (call) => ownedGrant(store, rpc, call),

@@ -97,6 +97,8 @@ export type Written = Pick<PutResponse, "header">;
 export interface Reservation {
   /** Resolves when the update may run, or when the reservation has ended. Never rejects. */
   readonly granted: Promise<void>;
+  /** False if it was granted at once. */
+  hasWaited(): boolean;
   /** Idempotent. */
   release(): void;
 }
@@ -109,8 +111,11 @@ export interface Embedding {
   readonly calls: CallTracker;
   /** The queue of updates that all clients of the store in this thread use. */
   readonly updates: Pick<CallQueue, "enter"> | undefined;
-  /** Returns undefined if no other thread uses the store. `ids` are keys as byte strings. */
-  reserve(ids: readonly string[]): Reservation | undefined;
+  /**
+   * Returns undefined if no other thread uses the store. `ids` are keys as byte strings, and `changeMs` is
+   * how long the update's function takes.
+   */
+  reserve(ids: readonly string[], changeMs: number): Reservation | undefined;
   /** Puts with a TTL, which is a time of expiry. */
   readonly timedPuts: { put(space: Keyspace, write: ExpiringWrite, call: RequestOptions): Promise<Written> };
   /** Returns a lease ID that carries the time of expiry, if it can. Each further attempt gets another. */

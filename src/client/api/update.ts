@@ -69,9 +69,15 @@ export class Update {
       for (;;) {
         if (this.#ticket === undefined) await this.#enterQueue();
 
-        found ??= await this.#reserveAndRead();
+        found ??= await readKeys(this.#space, this.#keys, this.#call);
         const write = await this.#runChange(change, found);
         if (write === undefined) return undefined;
+
+        const changed: Found | undefined = await this.#reserve(found);
+        if (changed !== undefined) {
+          found = changed;
+          continue;
+        }
 
         const response = await write(this.#commit.bind(this, found));
         if (response.succeeded) return response;
@@ -95,17 +101,27 @@ export class Update {
     if (admitted) await this.#wait(admitted, "it was waiting for earlier updates");
   }
 
-  #reserveAndRead(): Promise<Found> {
-    const read = () => readKeys(this.#space, this.#keys, this.#call);
+  /**
+   * Waits for the updates of other threads, if there are any. It follows the function's first run, so an
+   * update that writes nothing delays none. Resolves with the keys if they have changed during the wait.
+   */
+  async #reserve(found: Found): Promise<Found | undefined> {
+    // A function that outlasts its reservation would delay the other threads, and gain nothing.
+    if (this.#reservation !== undefined || this.#changeMs >= reservationMsMax) return undefined;
 
-    // A function that outlasts its reservation would delay the other threads again, and gain nothing.
-    const isFast = this.#changeMs < reservationMsMax;
-    this.#reservation = isFast ? this.#space.connection.embedding?.reserve(this.#ids) : undefined;
-    if (this.#reservation === undefined) return read();
+    const reservation = this.#space.connection.embedding?.reserve(this.#ids, this.#changeMs);
+    if (reservation === undefined) return undefined;
+    this.#reservation = reservation;
 
     // A call with a short timeout must still get its attempt behind a process that is stopped.
-    const wait = pause(remainingMs(this.#call.deadlineMs) / 2, undefined, this.#reservation.granted);
-    return this.#wait(wait, "it was waiting for the updates of other processes").then(read);
+    const wait = pause(remainingMs(this.#call.deadlineMs) / 2, undefined, reservation.granted);
+    await this.#wait(wait, "it was waiting for the updates of other processes");
+    if (!reservation.hasWaited()) return undefined;
+
+    // A read costs less than a transaction that fails.
+    const latest = await readKeys(this.#space, this.#keys, this.#call);
+    const hasChanged = latest.some((kv, at) => kv?.mod_revision !== found[at]?.mod_revision);
+    return hasChanged ? latest : undefined;
   }
 
   async #runChange(change: Change, found: Found): ReturnType<Change> {
@@ -147,6 +163,7 @@ export class Update {
 
   async #backOff(): Promise<void> {
     this.#reservation?.release();
+    this.#reservation = undefined;
 
     const { deadlineMs, signal } = this.#call;
     const delayMs = Math.random() * Math.min(conflictDelayMsMax, 2 ** this.#conflicts);

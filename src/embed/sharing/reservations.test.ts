@@ -6,7 +6,7 @@ import { Reservations, reservePath } from "./reservations.ts";
 const stopped = Number.POSITIVE_INFINITY;
 
 /** Each thread reserves one key again and again for its time in `holdsMs`. Returns their grants in 10 s. */
-async function countGrants(holdsMs: readonly number[]): Promise<number[]> {
+async function countGrants(holdsMs: readonly number[], slowFunctions = 0): Promise<number[]> {
   const clock = new FakeClock();
   const reservations = new Reservations(clock);
   const counts = holdsMs.map(() => 0);
@@ -22,7 +22,10 @@ async function countGrants(holdsMs: readonly number[]): Promise<number[]> {
         });
         return true;
       };
-      const call = open({ path: reservePath, metadata: [["key", "k"]] }, { onMessage, onEnd: () => {} });
+      const call = open(
+        { path: reservePath, metadata: [[at < slowFunctions ? "slow" : "key", "k"]] },
+        { onMessage, onEnd: () => {} },
+      );
     };
     reserve();
   }
@@ -44,6 +47,11 @@ describe("the reservations of a key", () => {
   it("leave a fast thread two thirds of the time beside a slow one, which still proceeds", async () => {
     const [slow, fast] = await countGrants([400, 10]);
     assert.ok(slow! >= 5 && fast! >= 666, `${slow} and ${fast} grants`);
+  });
+
+  it("leave it as much beside several slow functions", async () => {
+    const counts = await countGrants([400, 400, 400, 10], 3);
+    assert.ok(Math.min(...counts) >= 2 && counts[3]! >= 666, `${counts} grants`);
   });
 
   it("do not delay a slow thread that is alone, or among equals", async () => {

@@ -5,37 +5,46 @@
 import { type Reservation, reservationMsMax } from "../../client/api/keyspace.ts";
 import type { CallChannel, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { CallQueue, type Ticket } from "../../client/concurrency/call-queue.ts";
-import { noBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { CallHead } from "../role.ts";
 
-/** The metadata has the keys. One empty message grants the reservation, and either side ends the call. */
+/**
+ * The metadata has the keys, under the name "slow" if the update's function is. A message grants the
+ * reservation, and its byte is 1 after a wait. Either side ends the call.
+ */
 export const reservePath = "/etclite.Sharing/Reserve";
 
-/** A reservation of up to this length never counts as slow. */
+/** A function or a reservation of up to this length never counts as slow. */
 const fastMsMax = 50;
 /** After a slow reservation, the other threads go first for this multiple of the excess. */
 const restFactor = 3;
 
 /** The client's side. Returns undefined if the store cannot take a call now. */
-export function reserve(channel: CallChannel, ids: readonly string[]): Reservation | undefined {
+export function reserve(
+  channel: CallChannel,
+  ids: readonly string[],
+  changeMs: number,
+): Reservation | undefined {
   const { promise: granted, resolve } = Promise.withResolvers<void>();
+  let hasWaited = true;
   const listener: StreamListener = {
-    onMessage: () => {
+    onMessage: ([flag]) => {
+      hasWaited = flag === 1;
       resolve();
       return true;
     },
     onEnd: () => resolve(),
   };
 
-  const call = channel.openNow(reservePath, listener, { metadata: ids.map((id) => ["key", id]) });
+  const name = changeMs > fastMsMax ? "slow" : "key";
+  const call = channel.openNow(reservePath, listener, { metadata: ids.map((id) => [name, id]) });
   if (call === undefined) return undefined;
 
   const release = () => {
     call.cancel();
     resolve();
   };
-  return { granted, release };
+  return { granted, hasWaited: () => hasWaited, release };
 }
 
 /** Opens a call of `reservePath`. */
@@ -52,6 +61,8 @@ interface Shared {
 /** The holder's side. */
 export class Reservations {
   readonly #shared: Shared;
+  /** Slow functions count as one thread, so that their number does not matter to the fast ones. */
+  readonly #slowQueue = new CallQueue(1);
 
   constructor(clock: Shared["clock"]) {
     this.#shared = { clock, queue: new CallQueue(1), lastHeldMs: 0 };
@@ -64,7 +75,8 @@ export class Reservations {
 
     return ({ metadata }, listener) => {
       const ids = metadata.map(([, id]) => id);
-      return new ServedReservation(this.#shared, threadQueue.enter(ids), ids, listener);
+      const queue = metadata[0]?.[0] === "slow" ? this.#slowQueue : threadQueue;
+      return new ServedReservation(this.#shared, queue.enter(ids), ids, listener);
     };
   }
 }
@@ -104,7 +116,9 @@ class ServedReservation implements OpenCall {
       this.#listener.onEnd(undefined, false);
     });
     this.#grant = { atMs: clock.monotonicMs(), fairMs, expiry };
-    this.#listener.onMessage(noBytes);
+
+    const hasWaited = admitted !== undefined || this.#threadTicket.admitted !== undefined;
+    this.#listener.onMessage(Uint8Array.of(Number(hasWaited)));
   }
 
   cancel(): void {

@@ -34,7 +34,11 @@ describe("the updates of a guest", () => {
     await using _holder = await StoreProcess.start({ dataDir });
     await using other = await StoreProcess.start({ dataDir });
     await using etcd = await Etcd.start({ dataDir });
-    await other.run('await new Promise((entered) => kv.update("n", () => new Promise(() => entered())))');
+
+    // The function's second run has the reservation.
+    await other.run(`
+      const conflict = () => kv.put("n", "0").then(() => "0");
+      await new Promise((entered) => kv.update("n", (found) => (found ? new Promise(() => entered()) : conflict())));`);
     other.signal("SIGSTOP");
 
     assert.equal(await etcd.client.kv.updateJson("n", increment, { timeoutMs: Infinity }), 1);
@@ -84,15 +88,10 @@ describe("an update in a shared store", () => {
     assert.equal(await store.kv.updateJson("n", increment, { timeoutMs: 6_000 }), 1);
   });
 
-  it("reserves its key only once if its function is slow", posix, async () => {
+  it("reserves nothing if it writes nothing, or if its function is too slow", posix, async () => {
     await using store = await openWithReservations({ areGranted: true });
-    const result = await store.kv.updateJson<number>("n", async (count = 0) => {
-      if (count === 2) return 3;
-
-      await store.kv.putJson("n", count + 1);
-      await pause(1.1 * reservationMsMax);
-      return 0;
-    });
-    assert.deepEqual([result, store.reservationCount()], [3, 1]);
+    await store.kv.update("k", () => undefined);
+    await store.kv.update("k", () => pause(1.1 * reservationMsMax).then(() => "v"));
+    assert.equal(store.reservationCount(), 0);
   });
 });
