@@ -7,7 +7,7 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { isNoSpaceError } from "../../lib/disk.ts";
 import { rename, rm, truncate, writeFile } from "../../lib/runtime/disk/claimed-files.ts";
-import { diskSpace, probeSpace } from "../../lib/runtime/disk/disk-space.ts";
+import { diskSpace, diskSpaceBlocking, probeSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { preallocate } from "../../lib/runtime/disk/preallocate.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
 import type { DataDisk } from "../../state/persistence/disk-space-monitor.ts";
@@ -88,6 +88,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
     dir,
     reserveBytes,
     space: () => diskSpace(dir),
+    spaceBlocking: () => diskSpaceBlocking(dir),
     probe: (bytes) => probeSpace(tempPath, bytes),
     async reservedBytes() {
       const found = await stat(path).catch(() => undefined);

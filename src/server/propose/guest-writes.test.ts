@@ -58,7 +58,7 @@ describe("an open write of a guest", () => {
 
     const kind = requestKinds.put;
     const bytes = encode("PutRequest", { key: Uint8Array.of(1) });
-    const origin = { path: "", peer: { address: "" }, cancelled: false, guestWriteId: 1 };
+    const origin = { path: "", peer: { address: "" }, metadata: new Map(), guestWriteId: 1 };
     server.propose({ kind, request: kind.decode(bytes), bytes, origin });
     await run();
     assert.deepEqual([...unapplied], [2]);

@@ -17,8 +17,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     isFull: false,
     reservedForDeletionsBytes,
     unmeasuredBytesMax: undefined as number | undefined,
-    freeBytes: { store: Number.POSITIVE_INFINITY, wal: 0 },
-    measure: async () => {},
+    measureFreeBytes: () => Number.POSITIVE_INFINITY,
     whenFull: async () => void Object.assign(diskSpace, { isFull: true }),
   };
   const flush = async () => {
@@ -26,7 +25,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     store.overlayBytes = 0;
   };
   const sync = async () => {
-    spareBytes = Math.min(spareBytes, diskSpace.freeBytes.store);
+    spareBytes = Math.min(spareBytes, diskSpace.measureFreeBytes());
   };
   const backend = { sizes: () => ({ totalBytes: 0, inUseBytes: 0, spareBytes }), sync };
   const admission = new DiskAdmission({
@@ -82,9 +81,9 @@ it("lets new data take the space for deletions that the reserve holds", async ()
 it("measures the free space before it admits more than a small reserve could take", async () => {
   const { admission, diskSpace, putOf, offer } = setUp(1e9);
   diskSpace.unmeasuredBytesMax = 100_000;
-  assert.equal(await offer([putOf(1_000_000), putOf(1_000_000)]), 2);
+  assert.equal(admission.admit([putOf(1_000_000), putOf(1_000_000)], 0), 2);
 
-  diskSpace.freeBytes.store = 0;
+  diskSpace.measureFreeBytes = () => 0;
   assert.equal(admission.admit([putOf(60_000)], 0), 1);
   assert.equal(await offer([putOf(60_000)]), 0);
 });

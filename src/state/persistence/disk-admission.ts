@@ -24,7 +24,7 @@ export interface DiskAdmissionOptions {
   readonly writer: { flush(): Promise<void> };
   readonly diskSpace: Pick<
     DiskSpaceMonitor,
-    "isFull" | "reservedForDeletionsBytes" | "whenFull" | "unmeasuredBytesMax" | "measure" | "freeBytes"
+    "isFull" | "reservedForDeletionsBytes" | "whenFull" | "unmeasuredBytesMax" | "measureFreeBytes"
   >;
   readonly proposals: Pick<Proposals, "failEntries">;
   /** Returns the error for a proposal that is rejected before it has reached the log. */
@@ -40,11 +40,10 @@ export class DiskAdmission {
   readonly #options: DiskAdmissionOptions;
   #isChecking = false;
   /** How many more bytes may be added before the free space is measured again. */
-  #allowedBytes: number;
+  #allowedBytes = 0;
 
   constructor(options: DiskAdmissionOptions) {
     this.#options = options;
-    this.#allowedBytes = options.diskSpace.unmeasuredBytesMax ?? 0;
   }
 
   /**
@@ -53,33 +52,35 @@ export class DiskAdmission {
    */
   admit(entries: readonly Entry[], pendingBytes: number): number {
     const fitting = this.#countFitting(entries, pendingBytes);
-    const { unmeasuredBytesMax } = this.#options.diskSpace;
+    const { store, diskSpace } = this.#options;
+    const { unmeasuredBytesMax } = diskSpace;
     if (unmeasuredBytesMax === undefined) return fitting;
 
+    let unwrittenBytes = store.overlayBytes + pendingBytes;
     for (let count = 0; count < fitting; count++) {
       const bytes = addedBytesOf(entries[count]!);
       if (bytes > this.#allowedBytes) {
-        const waitingBytes = entries
-          .slice(count, fitting)
-          .reduce((sum, entry) => sum + addedBytesOf(entry), 0);
-        if (!this.#isChecking) void this.#allow(waitingBytes + unmeasuredBytesMax, pendingBytes);
-        return count;
+        const wantedBytes = bytes + unmeasuredBytesMax;
+        const isShort = diskSpace.measureFreeBytes() < worstFactor * (unwrittenBytes + wantedBytes);
+        if (isShort) {
+          void this.#allowAfterSync(wantedBytes);
+          return count;
+        }
+        this.#allowedBytes = wantedBytes;
       }
+
       this.#allowedBytes -= bytes;
+      unwrittenBytes += bytes;
     }
     return fitting;
   }
 
-  /** Allows `bytes` once it is known whether another process has filled the disk. Never rejects. */
-  async #allow(bytes: number, pendingBytes: number): Promise<void> {
-    const { backend, store, diskSpace } = this.#options;
+  /** A sync updates the spare space, which then decides. The writer reports its failure. */
+  async #allowAfterSync(bytes: number): Promise<void> {
+    if (this.#isChecking) return;
+
     this.#isChecking = true;
-    await diskSpace.measure();
-
-    // A sync updates the spare space, which then decides. The writer reports its failure.
-    const isShort = diskSpace.freeBytes.store < worstFactor * (store.overlayBytes + pendingBytes + bytes);
-    if (isShort) await backend.sync().catch(() => {});
-
+    await this.#options.backend.sync().catch(() => {});
     this.#allowedBytes = bytes;
     this.#isChecking = false;
   }

@@ -41,6 +41,8 @@ export interface DataDisk {
   readonly reserveBytes: number;
   /** Resolves to undefined if the operating system does not report disk space. */
   space(): Promise<DiskSpace | undefined>;
+  /** Like `space`, but blocks the thread. @throws the system's error. */
+  spaceBlocking?(): DiskSpace | undefined;
   /** Attempts to write `bytes`, and returns the error if there is no space. `space` may not show a quota. */
   probe?(bytes: number): Error | undefined;
   /** Current size of the reserve file; undefined if it was never created. */
@@ -195,6 +197,15 @@ export class DiskSpaceMonitor {
     const monitored = this.#disks[0];
     const isGrowing = monitored !== undefined && monitored.reserveBytes < monitored.disk.reserveBytes;
     return isGrowing ? monitored.reserveBytes * unmeasuredFraction : undefined;
+  }
+
+  /** Measures the free space of the store's disk, and blocks the thread. Infinity if it is unknown. */
+  measureFreeBytes(): number {
+    try {
+      return this.#disks[0]?.disk.spaceBlocking?.()?.availableBytes ?? Number.POSITIVE_INFINITY;
+    } catch {
+      return Number.POSITIVE_INFINITY;
+    }
   }
 
   /** Whether a write is waiting for disk space. */
