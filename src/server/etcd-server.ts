@@ -573,7 +573,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       // A replayed entry must not raise an alarm that the cluster has resolved since.
       quotaLeftBytes: () => this.quota.leftBytes,
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
-      diskFullError: ({ request }) => this.#diskFullError(request?.origin),
+      diskFullError: ({ request }) => new NotAppliedError(this.#diskFullError(request?.origin)),
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),
       failed: (error) => this.#failed(error),
     };
