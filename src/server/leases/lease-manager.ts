@@ -76,7 +76,9 @@ export class LeaseManager {
   readonly #expiryTimes: ExpiryTimes | undefined;
   /** The revocations after the latest pause, while calls must wait for them. */
   #overdue: Promise<void> | undefined;
-  /** How many pauses have interrupted such revocations since a tick was last on time. */
+  /** The runs of `revokeOverdue` whose revocations continue, even if no call waits for them any more. */
+  #overdueRuns = 0;
+  /** How many pauses have interrupted those since a tick was last on time. */
   #interruptions = 0;
   #hasPausedSinceTick = false;
   #nextPollMs = 0;
@@ -139,7 +141,11 @@ export class LeaseManager {
   async revokeOverdue(): Promise<void> {
     if (this.#expiryTimes === undefined || !this.#options.isSoleVoter()) return;
 
-    const revoked = this.#expiryTimes.findExpired().then((ids) => this.#revokeAll(ids));
+    this.#overdueRuns++;
+    const revoked = this.#expiryTimes
+      .findExpired()
+      .then((ids) => this.#revokeAll(ids))
+      .finally(() => this.#overdueRuns--);
     await waitAtMost(this.#options.clock, overdueWaitMsMax, revoked);
   }
 
@@ -160,7 +166,7 @@ export class LeaseManager {
 
     // An application that keeps blocking its event loop would make every call wait. Its keys expire as usual.
     this.#hasPausedSinceTick = true;
-    if (this.#overdue !== undefined) this.#interruptions++;
+    if (this.#overdueRuns > 0) this.#interruptions++;
     if (this.#interruptions > 1) return;
 
     const overdue = this.revokeOverdue().then(() => {
