@@ -1,6 +1,7 @@
 /** The key-value API. Keys and values are passed as strings or bytes, and values also as JSON. */
 
 import type * as wire from "../../codec/gen/plain.ts";
+import { decodeResponse, encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import * as methods from "../methods/kv.ts";
@@ -266,15 +267,15 @@ export class KeyValues {
       const value = await change(current);
       if (value === undefined) return undefined;
 
-      const write = { ...putRequest(space, key, value, { lease: options.lease ?? found?.lease }), ...read };
+      // The value may be sent after a reservation or a grant, and the caller may reuse its array.
+      const request = putRequest(space, key, value, { lease: options.lease ?? found?.lease });
+      const write = { ...request, ...read, value: new Uint8Array(request.value) };
       const operationsOf = (put: typeof write) => [{ request_put: put }, { request_range: read }];
       if (found !== undefined || ttlSeconds === undefined) return (commit) => commit(operationsOf(write));
 
-      // The value is sent after the grant, and the caller may reuse its array.
-      const copy = { ...write, value: new Uint8Array(write.value) };
       const expiry = { key: read.key, ttlSeconds };
       return (commit) =>
-        createExpiring(space, expiry, call, (lease) => commit(operationsOf({ ...copy, lease })));
+        createExpiring(space, expiry, call, (lease) => commit(operationsOf({ ...write, lease })));
     });
     if (response === undefined) return current;
 
@@ -323,8 +324,12 @@ export class KeyValues {
         check("the result of change", result, listRule);
         for (const operation of result) check("each element that change returns", operation, operationRule);
         operations = [...result];
-        const requests = operations.map(({ request }) => request(space));
-        return (commit) => commit(requests);
+
+        // They may be sent after a reservation, and the caller may reuse its arrays.
+        const encoded = encode(methods.txn.request, {
+          success: operations.map(({ request }) => request(space)),
+        });
+        return (commit) => commit([...decodeResponse(methods.txn.request, encoded).success]);
       },
     );
     if (response === undefined) return undefined;

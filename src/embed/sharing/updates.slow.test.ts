@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { reservationMsMax } from "../../client/api/keyspace.ts";
 import { pause } from "../../client/waiting.ts";
 import { EmbeddedStore } from "../embedded-store.ts";
-import { Etcd } from "../index.ts";
+import { Etcd, op } from "../index.ts";
 import { inProcessClient } from "../local-channel.ts";
 import { storeSettingsOf } from "../store-settings.ts";
 import { newDataDir, StoreProcess } from "../testing/store-process.ts";
@@ -27,6 +27,25 @@ describe("the updates of a guest", () => {
 
     const gaps = counts.slice(1).map((count, at) => count - counts[at]!);
     assert.ok(gaps.filter((gap) => gap <= 3).length > 25, `the counter has risen by ${gaps}`);
+  });
+
+  it("write the bytes that their functions have returned, even if the array is reused", posix, async () => {
+    const dataDir = newDataDir();
+    await using _holder = await StoreProcess.start({ dataDir });
+    await using etcd = await Etcd.start({ dataDir });
+    const reused = () => {
+      const bytes = Buffer.from("right");
+      setImmediate(() => bytes.write("wrong"));
+      return bytes;
+    };
+
+    const { kv } = etcd.client;
+    await kv.update("a", reused);
+    await kv.updateMany(["b"], () => [op.put("b", reused())]);
+    assert.deepEqual(
+      (await kv.list("")).map(({ value }) => value),
+      ["right", "right"],
+    );
   });
 
   it("continue while another guest is stopped in its function", posix, async () => {
