@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
+import { settle } from "../../lib/testing/fake-clock.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler } from "../../transport/grpc.ts";
 import { delayRoutes } from "./delay-routes.ts";
 
 function setUp() {
-  const clock = new FakeClock();
   const events: string[] = [];
   const plain: GrpcHandler = { kind: "single", onRequest: ({ path }) => void events.push(path) };
   const handlers = new Map<string, GrpcHandler>([
@@ -19,10 +18,9 @@ function setUp() {
 
   const { promise, resolve } = Promise.withResolvers<void>();
   let work: Promise<void> | undefined = promise;
-  const routes = delayRoutes(handlers, clock, () => work);
+  const routes = delayRoutes(handlers, () => work);
 
   return {
-    clock,
     events,
     send(path: string) {
       const call = { path, cancelled: false, fail: () => events.push(`${path} failed`) };
@@ -49,17 +47,14 @@ describe("delayed calls", () => {
     assert.deepEqual(events, ["first", "second"]);
   });
 
-  it("yield to the event loop, and are not overtaken meanwhile", async () => {
-    const { clock, events, send, finishWork } = setUp();
+  it("all start in one iteration, and are not overtaken", async () => {
+    const { events, send, finishWork } = setUp();
     send("first");
     send("second");
-    clock.pause(clock.iterationBudget.leftMs());
-    await finishWork();
+    const finished = finishWork();
     send("third");
-    assert.deepEqual(events, ["first"]);
 
-    clock.runIteration();
-    await settle();
+    await finished;
     assert.deepEqual(events, ["first", "second", "third"]);
   });
 

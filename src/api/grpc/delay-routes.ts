@@ -1,7 +1,6 @@
 /** Delays calls until work that they must not overtake is done, and then starts them in their order. */
 
 import { errors } from "../../codec/errors/table.ts";
-import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, SingleRequestHandler } from "../../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -19,8 +18,8 @@ interface DelayedCall {
  * Renewals and the logins that they need are not delayed, because their leases could expire meanwhile. Nor
  * are health checks, and watches, which receive the results of the work as events.
  */
-export function delayRoutes(routes: GrpcRoutes, clock: YieldClock, beforeCall: BeforeCall): GrpcRoutes {
-  const queue = new DelayedCalls(clock);
+export function delayRoutes(routes: GrpcRoutes, beforeCall: BeforeCall): GrpcRoutes {
+  const queue = new DelayedCalls();
 
   const delayed = (handler: GrpcHandler): GrpcHandler => {
     if (handler.kind === "stream" || handler.isUrgent || handler.isLogin) return handler;
@@ -38,28 +37,24 @@ export function delayRoutes(routes: GrpcRoutes, clock: YieldClock, beforeCall: B
 /** Admission limits this queue: a request stays charged to its connection until it has a response. */
 class DelayedCalls {
   isIdle = true;
-  readonly #clock: YieldClock;
   readonly #calls: DelayedCall[] = [];
-
-  constructor(clock: YieldClock) {
-    this.#clock = clock;
-  }
 
   add(delayed: DelayedCall): void {
     this.#calls.push(delayed);
     if (this.isIdle) void this.#drain();
   }
 
+  /**
+   * It does not yield between calls. If the application blocks in each iteration, the queue would then grow
+   * faster than it drains. The handlers yield during their own long work.
+   */
   async #drain(): Promise<void> {
-    const clock = this.#clock;
     this.isIdle = false;
 
     while (this.#calls.length > 0) {
       for (const delayed of this.#calls.splice(0)) {
         await delayed.work;
         start(delayed);
-        if (clock.iterationBudget.isOver())
-          await new Promise<void>((resolve) => clock.nextIteration(resolve));
       }
     }
     this.isIdle = true;

@@ -79,7 +79,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   const health = healthStatusOf(server);
   const plainRoutes = createRoutes(server, health, metrics, { backups, renewConnections });
   const untraced = server.settings.hasExpiryTimes
-    ? delayRoutes(plainRoutes, systemClock, () => server.leases.beforeCall())
+    ? delayRoutes(plainRoutes, () => server.leases.beforeCall())
     : plainRoutes;
   const routes = tracer ? traceRoutes(untraced, tracer) : untraced;
   const times = callTimes({
