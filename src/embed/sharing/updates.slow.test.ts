@@ -22,11 +22,15 @@ describe("the updates of a guest", () => {
       const update = () => kv.updateJson("n", (count = 0) => count + 1).then(() => void update());
       await Promise.all([update(), update()]);`);
 
-    const counts: number[] = [];
-    while (counts.length < 50) counts.push((await etcd.client.kv.updateJson("n", increment))!);
+    let runs = 0;
+    const counted = (count = 0) => {
+      runs++;
+      return count + 1;
+    };
+    for (let update = 0; update < 50; update++) await etcd.client.kv.updateJson("n", counted);
 
-    const gaps = counts.slice(1).map((count, at) => count - counts[at]!);
-    assert.ok(gaps.filter((gap) => gap <= 3).length > 25, `the counter has risen by ${gaps}`);
+    // One run precedes the reservation, and the next succeeds unless that expires.
+    assert.ok(runs <= 125, `50 updates have taken ${runs} runs`);
   });
 
   it("write the bytes that their functions have returned, even if the array is reused", posix, async () => {
