@@ -50,7 +50,7 @@ const { options, binary, dir } = setUpSuite(
   `  --only REGEX    the groups that match, of ${groups.join()}
                   (default: the first three; stall needs Linux and strace, and the last four need root on Linux, to mount disks)
                   wal crashes the WAL alone; recovery tests the ways out of a lost or corrupt WAL or database;
-                  syscalls fails the file system calls of ten operations, one at a time (needs Linux 5.19 and Go);
+                  syscalls fails the file system calls of each operation, one at a time (needs Linux 5.19 and Go);
                   stall, full and read-only are those disk failures; budget checks the disk space that a member needs;
                   space uses disks whose free space misleads, and disks too small for a copy (needs btrfs-progs and Go)
   --run REGEX     only checks whose name matches

@@ -129,8 +129,19 @@ function replacing(site: Site, member: Member, args: readonly string[], keys: Ke
   };
 }
 
-/** A stopped member that heals itself. Its backup has all its keys. */
-async function backedUpMember(site: Site) {
+const snapshotCount = (backup: string): number =>
+  readdirSync(backup, { recursive: true }).filter((name) => /snapshot-.*\.db$/.test(`${name}`)).length;
+
+/** A stopped member that heals itself. */
+interface BackedUp {
+  readonly member: Member;
+  readonly backup: string;
+  readonly flags: readonly string[];
+  readonly keys: Keys;
+}
+
+/** Its backup has all its keys. */
+async function backedUpMember(site: Site): Promise<BackedUp> {
   const member = await site.addMember();
   const backup = join(site.root, "backup");
   mkdirSync(backup);
@@ -139,9 +150,7 @@ async function backedUpMember(site: Site) {
 
   const server = await mustServe(site, member, flags, keys);
   await write(member, keys, 2);
-  const hasSnapshot = () =>
-    readdirSync(backup, { recursive: true }).some((name) => /snapshot-.*\.db$/.test(`${name}`));
-  await eventually("the backup has a snapshot", hasSnapshot, polling);
+  await eventually("the backup has a snapshot", () => snapshotCount(backup) > 0, polling);
 
   // The shutdown uploads these entries.
   await write(member, keys, 2);
@@ -149,9 +158,32 @@ async function backedUpMember(site: Site) {
   return { member, backup, flags, keys };
 }
 
-/** Such a member with keys that only its data directory has, so that a needless restore loses some. */
-async function memberAheadOfBackup(site: Site) {
-  const { member, backup, flags, keys } = await backedUpMember(site);
+const restoreCommand = ({ member, backup }: BackedUp): string[] => [
+  "utl",
+  "restore",
+  `--from=${backup}`,
+  "--replace",
+  ...member.identityFlags,
+];
+
+/** Its WAL lacks the first keys, so it cannot rebuild its database without a base. */
+async function restoredMember(site: Site): Promise<BackedUp> {
+  const backedUp = await backedUpMember(site);
+  const { member, backup, flags, keys } = backedUp;
+  await mustRun(site, restoreCommand(backedUp));
+
+  const earlierCount = snapshotCount(backup);
+  const server = await mustServe(site, member, flags, keys);
+  await eventually("the backup has a new snapshot", () => snapshotCount(backup) > earlierCount, polling);
+
+  await write(member, keys, 2);
+  await server.stop(hangMs);
+  return backedUp;
+}
+
+/** Adds keys that only the data directory has, so that a needless restore loses some. */
+async function memberAheadOfBackup(site: Site, prepare = backedUpMember): Promise<BackedUp> {
+  const { member, backup, flags, keys } = await prepare(site);
   const server = await mustServe(site, member, [...flags, "--backup-delay=1h"], keys);
   await write(member, keys, 2);
   await server.kill();
@@ -181,13 +213,8 @@ async function takeover(site: Site): Promise<Operation> {
 }
 
 async function restore(site: Site): Promise<Operation> {
-  const { member, backup, keys } = await backedUpMember(site);
-  return replacing(
-    site,
-    member,
-    ["utl", "restore", `--from=${backup}`, "--replace", ...member.identityFlags],
-    keys,
-  );
+  const backedUp = await backedUpMember(site);
+  return replacing(site, backedUp.member, restoreCommand(backedUp), backedUp.keys);
 }
 
 async function automaticRestore(site: Site): Promise<Operation> {
@@ -208,6 +235,49 @@ async function automaticRepair(site: Site): Promise<Operation> {
   const { member, flags, keys } = await memberAheadOfBackup(site);
   corruptDatabase(member);
   return starting(site, member, flags, keys);
+}
+
+async function baseFromBackup(site: Site): Promise<Operation> {
+  const { member, flags, keys } = await memberAheadOfBackup(site, restoredMember);
+  corruptDatabase(member);
+  return starting(site, member, flags, keys);
+}
+
+async function repairWithBase(site: Site): Promise<Operation> {
+  const { member, backup, keys } = await memberAheadOfBackup(site, restoredMember);
+  corruptDatabase(member);
+
+  const configFile = join(site.root, "etclite.yml");
+  writeFileSync(configFile, JSON.stringify({ "data-dir": member.dataDir, "backup-to": backup }));
+  return replacing(site, member, ["utl", "repair", `--config-file=${configFile}`], keys);
+}
+
+/** One of two voters has a corrupt database, so there is no leader. Both began with a snapshot. */
+async function baseFromPeer(site: Site): Promise<Operation> {
+  const [peer, member] = [await site.addMember("n1"), await site.addMember("n2")];
+  const cluster = `--initial-cluster=n1=${peer.peerUrl},n2=${member.peerUrl}`;
+  const flags = [cluster, "--initial-cluster-state=auto"];
+  const keys: Keys = new Map();
+
+  const snapshot = join(site.root, "snapshot.db");
+  const source = await mustServe(site, peer, [], keys);
+  await write(peer, keys, 2);
+  await mustRun(site, ["ctl", `--endpoints=127.0.0.1:${peer.clientPort}`, "snapshot", "save", snapshot]);
+  await source.stop(hangMs);
+  rmSync(peer.dataDir, { recursive: true });
+
+  for (const { identityFlags } of [peer, member])
+    await mustRun(site, ["utl", "snapshot", "restore", snapshot, ...identityFlags, cluster]);
+  await Promise.all([peer, member].map((voter) => mustServe(site, voter, flags, keys)));
+  await write(member, keys, 2);
+  await site.killAll();
+  corruptDatabase(member);
+
+  const startMember = starting(site, member, flags, keys);
+  return () => {
+    site.spawn(peer, flags);
+    return startMember();
+  };
 }
 
 /** A learner returns to a leader that has trimmed its log. */
@@ -328,6 +398,9 @@ async function joinCluster(site: Site): Promise<Operation> {
 export const operations: Readonly<Record<string, (site: Site) => Promise<Operation>>> = {
   "automatic repair": automaticRepair,
   "automatic restore": automaticRestore,
+  "base from the backup": baseFromBackup,
+  "base from a peer": baseFromPeer,
+  "repair with a base": repairWithBase,
   "snapshot installation": snapshotInstallation,
   takeover,
   start,
