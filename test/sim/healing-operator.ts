@@ -33,6 +33,10 @@ export class HealingOperator {
   readonly #toRepair = new Set<SimMember>();
   /** The members on which that has failed since the cluster last served. */
   readonly #unrepaired = new Set<SimMember>();
+  /** The members that have logged their removal. Their data needs no repair, and serves only if forced. */
+  readonly #removed = new Set<SimMember>();
+  /** Whether a member has advised to force one of those. */
+  #mayForceRemoved = false;
   /** The latest advice: the member to force, and whether a repair comes first. */
   #advised: { readonly name: string; readonly repairsFirst: boolean } | undefined;
 
@@ -41,10 +45,16 @@ export class HealingOperator {
   }
 
   /** Advice holds only until another member runs. */
-  read(message: string, fields: LogFields | undefined): void {
+  read(member: SimMember, message: string, fields: LogFields | undefined): void {
     if (message === "restarting local member") this.#advised = undefined;
 
-    const [, latest, lastResort] = advice.exec(String(fields?.["why"])) ?? [];
+    if (message.endsWith("starting local member")) this.#removed.delete(member);
+    if (String(fields?.["error"]).startsWith("the cluster has removed member")) this.#removed.add(member);
+
+    const why = String(fields?.["why"]);
+    if (why.includes("that the cluster has removed it")) this.#mayForceRemoved = true;
+
+    const [, latest, lastResort] = advice.exec(why) ?? [];
     const name = latest ?? lastResort;
     if (name !== undefined) this.#advised = { name, repairsFirst: latest === undefined };
   }
@@ -52,6 +62,7 @@ export class HealingOperator {
   /** Call it when the cluster serves, or a fault has changed it. */
   forget(): void {
     this.#unrepaired.clear();
+    this.#removed.clear();
     this.#advised = undefined;
   }
 
@@ -101,8 +112,11 @@ export class HealingOperator {
   /** Takes the next step. The backup must be reachable. */
   async act(): Promise<void> {
     const { cluster, check } = this.#options;
-    const needsRepair = (member: SimMember) =>
-      !isStale(member) && (member.hasUnusableData || (!member.isUp && member.disk.paths().some(isSegment)));
+    const waitsWithWal = (member: SimMember) => !member.isUp && member.disk.paths().some(isSegment);
+    const needsRepair = (member: SimMember) => {
+      if (isStale(member)) return false;
+      return member.hasUnusableData || (waitsWithWal(member) && !this.#removed.has(member));
+    };
     const corrupt = cluster.members.filter((member) => needsRepair(member) && !this.#unrepaired.has(member));
     // A member with intact files may only be waiting for one without.
     corrupt.sort((a, b) => Number(b.hasUnusableData) - Number(a.hasUnusableData));
@@ -117,8 +131,12 @@ export class HealingOperator {
 
     const running = cluster.members.filter(({ isUp }) => isUp);
     const stale = cluster.members.find(isStale);
-    if (running.length > 0) return this.#force(running);
-    return stale ? this.#chooseHistory(stale) : this.#restore();
+    if (running.length > 0) return this.#forceBest(running);
+    if (stale !== undefined) return this.#chooseHistory(stale);
+
+    const removed = [...this.#removed].find((member) => waitsWithWal(member) && !member.hasUnusableData);
+    if (removed !== undefined && this.#mayForceRemoved) return this.#force(removed, revisionOf(removed));
+    return this.#restore();
   }
 
   /** For a sole voter. After a rollback, either choice gives up writes. */
@@ -140,13 +158,16 @@ export class HealingOperator {
   }
 
   /** Without advice, that of a recovering member applies: force the one with the most data. */
-  #force(running: readonly SimMember[]): void {
-    const { cluster, check } = this.#options;
+  #forceBest(running: readonly SimMember[]): void {
     const endOf = ({ node }: SimMember) => ({ index: node!.lastIndex, term: node!.lastTerm });
     const longest = running.reduce((a, b) => (isNewer(endOf(b), endOf(a)) ? b : a));
     const chosen = running.find(({ name }) => name === this.#advised?.name) ?? longest;
-    if (check.issued > chosen.server!.store.revision + jumpRevisions / 2)
-      check.allowRepeats("earlier history");
+    this.#force(chosen, chosen.server!.store.revision);
+  }
+
+  #force(chosen: SimMember, revision: number): void {
+    const { cluster, check } = this.#options;
+    if (check.issued > revision + jumpRevisions / 2) check.allowRepeats("earlier history");
 
     for (const member of cluster.members) member.crash("kill");
     for (const member of cluster.members) if (member !== chosen) member.loseDisk();
@@ -184,3 +205,9 @@ const isStale = ({ staleReason, history, isUp }: SimMember): boolean =>
   !isUp && staleReason !== undefined && history.kind === "behind";
 
 export const isSegment = (path: string): boolean => path.endsWith(".wal");
+
+/** The revision in the database of a member that is not up. */
+function revisionOf({ images }: SimMember): number {
+  const steps = images.stores.flatMap(({ written }) => written);
+  return steps.findLast((step) => "memtable" in step)?.memtable.revision ?? 0;
+}

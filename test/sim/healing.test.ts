@@ -27,3 +27,9 @@ describe("the simulation of healing detects that", () => {
     });
   }
 });
+
+describe("an operator who follows the log's advice", () => {
+  it("keeps the last readable copy, although its member was removed", { timeout: limitMs }, () =>
+    new HealingSimulation({ seed: 253592753 }).run(),
+  );
+});

@@ -151,7 +151,7 @@ export class HealingSimulation {
       log: (text) => this.#log(text),
     });
     cluster.onMessage = (member, message, fields) => {
-      this.#operator.read(message, fields);
+      this.#operator.read(member, message, fields);
       if (message === "forcing restart member") member.forcesNewCluster = false;
       if (steps.test(message) && random.chance(0.2)) this.#interrupt();
     };
