@@ -24,7 +24,8 @@ type Keys = Map<string, string>;
 const polling = { timeoutMs: hangMs, intervalMs: 100 };
 
 /** The messages of a member that has given up for longer than a trial can wait. */
-const gaveUp = /member halted|waiting to restore|waiting for an operator|cannot catch up/;
+const gaveUp =
+  /member halted|waiting to restore|waiting for an operator|cannot catch up|found no database.*\n.*requests a copy/;
 
 /** Adds `count` keys to the member and to `keys`. Every other value is too large for the database's pages. */
 async function write(member: Member, keys: Keys, count: number): Promise<void> {
