@@ -15,6 +15,7 @@ import { projectWith } from "../../framework/npm-package.ts";
 import { Random } from "../../framework/random.ts";
 import type { Report } from "../../framework/report.ts";
 import { deno, fetchBinary, node } from "../../framework/runtimes.ts";
+import { scratchDir } from "../../framework/scratch.ts";
 import { write } from "./reload.ts";
 import { checkHistory, type Line } from "./sharing-history.ts";
 
@@ -38,7 +39,12 @@ const { kv } = client;
 const unlimited = { timeoutMs: Infinity };
 let isRunning = true;
 
-async function perform(key, { kind, value, expected }) {
+async function perform(key, { kind, value, expected }, caller) {
+  // An update that ignores the old value has the effect of a put.
+  if (kind === "put" && caller === 0) {
+    await kv.update(key, () => value, unlimited);
+    return { kind };
+  }
   if (kind === "put") return { kind, revision: await kv.put(key, value, unlimited) };
   if (kind === "get") {
     const found = await kv.get(key, unlimited);
@@ -57,7 +63,7 @@ async function call(caller) {
     const operation = { kind: ["put", "get", "cas"][count % 3], value: [name, caller, count].join(), expected };
     record("begin", { caller, key, op: operation });
     try {
-      const result = await perform(key, operation);
+      const result = await perform(key, operation, caller);
       record("end", { caller, result });
       expected = result.seen?.value;
     } catch (error) {
@@ -157,10 +163,26 @@ export async function checkSharing(report: Report): Promise<void> {
 
   for (const [name, commands] of variants) {
     const seed = randomSeed();
-    const run = () => new Run(commands, seed).complete();
+    const run = async () => {
+      const project = await projectWith();
+      const programs = commands.map((command) => ({ command, project }));
+      await shareUnderFaults(programs, seed);
+    };
     await report.check(`sharing: random faults on ${name} (SEED=${seed})`, run, timeoutMs);
   }
 }
+
+/** One kind of process. */
+interface Program {
+  /** The runtime and its options. */
+  readonly command: readonly string[];
+  /** The directory of a project that has some version of the package installed. */
+  readonly project: string;
+}
+
+/** Runs processes of all `programs` on one new store. Rejects if their history breaks a guarantee. */
+export const shareUnderFaults = (programs: readonly Program[], seed: number): Promise<void> =>
+  new Run(programs, seed).complete();
 
 interface Worker {
   readonly name: string;
@@ -169,26 +191,28 @@ interface Worker {
 }
 
 class Run {
-  readonly #commands: readonly (readonly string[])[];
+  readonly #programs: readonly Program[];
   readonly #random: Random;
   readonly #workers: Worker[] = [];
   /** Closes and pauses overlap with the next faults. */
   readonly #unfinished: Promise<unknown>[] = [];
-  #cwd = "";
+  readonly #cwd = scratchDir("sharing");
   #startCount = 0;
 
-  constructor(commands: readonly (readonly string[])[], seed: number) {
-    this.#commands = commands;
+  constructor(programs: readonly Program[], seed: number) {
+    this.#programs = programs;
     this.#random = new Random(seed);
   }
 
   async complete(): Promise<void> {
-    this.#cwd = await projectWith();
-    write(this.#cwd, { "app.js": application, "audit.js": audit, history: "" });
+    for (const { project } of this.#programs) write(project, { "app.js": application, "audit.js": audit });
+    write(this.#cwd, { history: "" });
 
     try {
+      await this.#takeOverInTurn();
+
       for (let count = 0; count < faultCount; count++) {
-        while (this.#workers.length < processCount) this.#start();
+        while (this.#workers.length < processCount) this.#start(this.#random.pick(this.#programs));
         // A third of the faults hit a start or a takeover.
         if (this.#random.chance(2 / 3)) await this.#untilAllServed();
         await sleep(this.#random.below(500));
@@ -203,15 +227,35 @@ class Run {
       for (const { child } of this.#workers) child.kill("SIGKILL");
     }
 
-    const [command, ...args] = this.#commands[0]!;
-    await mustExec(command!, [...args, "audit.js"], { cwd: this.#cwd });
+    const { command, project } = this.#programs[0]!;
+    const [runtime, ...args] = command;
+    await mustExec(runtime!, [...args, join(project, "audit.js")], { cwd: this.#cwd });
     console.log(`  ${checkHistory(this.#read())}`);
   }
 
-  #start(): void {
+  /** Each program is a guest of the one before it, and takes over after its close and after its kill. */
+  async #takeOverInTurn(): Promise<void> {
+    this.#start(this.#programs.at(-1)!);
+    await this.#untilAllServed();
+
+    for (const ending of ["close", "kill"]) {
+      for (const program of this.#programs) {
+        const holder = this.#workers[0]!;
+        this.#start(program);
+        await this.#untilAllServed();
+
+        if (ending === "close") this.#close(holder);
+        else await this.#kill(holder);
+        await this.#until("the guest takes over", () => this.#holder() !== undefined);
+        await this.#untilAllServed();
+      }
+    }
+  }
+
+  #start({ command, project }: Program): void {
     const name = `p${this.#startCount++}`;
-    const [command, ...args] = this.#random.pick(this.#commands);
-    const child = spawn(command!, [...args, "app.js", name], {
+    const [runtime, ...args] = command;
+    const child = spawn(runtime!, [...args, join(project, "app.js"), name], {
       cwd: this.#cwd,
       stdio: ["pipe", "ignore", "inherit"],
     });

@@ -5,8 +5,9 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";
-import { pack, projectOf } from "../../framework/npm-package.ts";
+import { projectOf } from "../../framework/npm-package.ts";
 import { fetchBinary, node } from "../../framework/runtimes.ts";
+import { shareUnderFaults } from "../package/sharing.ts";
 import type { ApplicationOptions, Report } from "./application-child.ts";
 import { assertNothingLost, Ledger } from "./ledger.ts";
 import type { Revisions } from "./load.ts";
@@ -19,7 +20,6 @@ const user = { name: "root", password: "root-password" };
 const endings = ["SIGTERM", "SIGTERM", "SIGKILL", "SIGKILL", "SIGTERM"] as const;
 
 export async function upgradeEmbedded({ released, current, dir, log }: Upgrade): Promise<void> {
-  await pack();
   const builds = [released, current];
   const projects = await Promise.all(builds.map(({ tarball }) => projectOf(tarball)));
   const runtime = await fetchBinary(node);
@@ -48,6 +48,15 @@ export async function upgradeEmbedded({ released, current, dir, log }: Upgrade):
     await application.end(signal);
   }
   console.log(`  ${ledger.acknowledgedCount} acknowledged writes`);
+}
+
+/** Processes of both versions share one store, as during a rolling reload. */
+export async function shareEmbedded({ released, current }: Upgrade, seed: number): Promise<void> {
+  const command = [await fetchBinary(node)];
+  const projects = await Promise.all([released, current].map(({ tarball }) => projectOf(tarball)));
+
+  const programs = projects.map((project) => ({ command, project }));
+  await shareUnderFaults(programs, seed);
 }
 
 class Application {

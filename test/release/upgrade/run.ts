@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../../framework/exec.ts";
-import { tarball } from "../../framework/npm-package.ts";
+import { pack, tarball } from "../../framework/npm-package.ts";
 import { repository } from "../../framework/paths.ts";
 import { seedFrom } from "../../framework/random.ts";
 import { releasedBuild, releasedVersions } from "../../framework/released.ts";
@@ -17,7 +17,7 @@ import { FaultRun } from "../../robustness/faults/fault-run.ts";
 import type { NemesisContext } from "../../robustness/faults/faults.ts";
 import { printReport } from "../../robustness/faults/print-report.ts";
 import { deployments } from "./deployments.ts";
-import { upgradeEmbedded } from "./embedded.ts";
+import { shareEmbedded, upgradeEmbedded } from "./embedded.ts";
 import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 import { upgradeServers } from "./servers.ts";
@@ -31,7 +31,7 @@ const { options, binary, dir } = setUpSuite(
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --only REGEX    run only the checks whose names match
-  --seed S        repeat the operations of the linearizability check, but not their timing
+  --seed S        repeat the random operations and faults, but not their timing
   --verbose, -v   log each step`,
 );
 
@@ -58,6 +58,15 @@ async function upgradeThroughSnapshots({ released, current, dir }: Upgrade): Pro
   const nemesis = (context: NemesisContext) => new RollingUpgrade(context, binaries);
   printReport(await new FaultRun({ binary: released.binary, dir, seed, nemesis, snapshotCount, log }).run());
 }
+
+let packed: Promise<void> | undefined;
+
+/** Only the checks that need the package build it, because that replaces files which other suites read. */
+const withPackage = (body: (upgrade: Upgrade) => Promise<void>) => async (upgrade: Upgrade) => {
+  packed ??= pack();
+  await packed;
+  await body(upgrade);
+};
 
 const current = { name: "the current build", binary, tarball };
 for (const version of releasedVersions) {
@@ -92,7 +101,14 @@ for (const version of releasedVersions) {
     `servers: linearizable while members catch up by snapshot, ${roundTrip}`,
     upgradeThroughSnapshots,
   );
-  await check(`embedded: an application on Node, ${roundTrip}`, upgradeEmbedded);
+  await check(`embedded: an application on Node, ${roundTrip}`, withPackage(upgradeEmbedded));
+
+  const canShare = version !== "0.1.0";
+  if (canShare)
+    await check(
+      `embedded: processes of ${version} and of the current build share a store`,
+      withPackage((upgrade) => shareEmbedded(upgrade, seed)),
+    );
 }
 
 report.finish();
