@@ -54,6 +54,23 @@ describe("the cgroup's memory limit", () => {
     assert.equal(detect().bytes, 9000);
   });
 
+  it("is followed without reading the mount table again, once that has succeeded", () => {
+    const files = new Map([
+      ["/proc/self/cgroup", "0::/\n"],
+      ["/sys/fs/cgroup/memory.max", "9000\n"],
+    ]);
+    let tableReads = 0;
+    const detect = createMemoryDetector((path) => {
+      if (path === "/proc/self/mountinfo") tableReads++;
+      return files.get(path) ?? "";
+    });
+    assert.equal(detect().source, "host");
+
+    files.set("/proc/self/mountinfo", v2("/"));
+    for (let polls = 0; polls < 3; polls++) assert.equal(detect().bytes, 9000);
+    assert.equal(tableReads, 2);
+  });
+
   it("is found in a cgroup namespace, at any mount point", () => {
     assert.equal(limitOf("0::/\n", v2("/", "/my\\040cgroup"), { "/my cgroup/memory.max": "4096\n" }), 4096);
   });

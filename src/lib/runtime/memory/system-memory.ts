@@ -8,6 +8,8 @@ export interface SystemMemory {
   readonly source: "cgroup" | "host" | "reservation limit";
 }
 
+const mountTable = "/proc/self/mountinfo";
+
 let detect: (() => SystemMemory) | undefined;
 let detected: SystemMemory | undefined;
 
@@ -43,14 +45,31 @@ export function createMemoryDetector(read: (path: string) => string): () => Syst
     return lastTexts.get(path) ?? "";
   };
 
+  // With thousands of mounts, reading their table blocks the event loop for over 10 ms.
+  let cgroupMounts: string | undefined;
+  const readFile = (path: string): string => {
+    if (path !== mountTable) return readOrLast(path);
+
+    cgroupMounts ??= cgroupMountsIn(read(path));
+    return cgroupMounts ?? "";
+  };
+
   return () => {
     const candidates: SystemMemory[] = [
       { bytes: hostBytes, source: "host" },
-      { bytes: cgroupLimitBytes(readOrLast), source: "cgroup" },
+      { bytes: cgroupLimitBytes(readFile), source: "cgroup" },
       { bytes: usableBytes, source: "reservation limit" },
     ];
     return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
   };
+}
+
+/** Returns the lines of the mount table that describe cgroups, or undefined if it could not be read. */
+function cgroupMountsIn(table: string): string | undefined {
+  if (table === "") return undefined;
+
+  const mounts = table.split("\n").filter((mount) => mount.includes(" - cgroup"));
+  return mounts.join("\n");
 }
 
 /**
@@ -69,7 +88,7 @@ export function cgroupLimitBytes(read: (path: string) => string): number {
   // Above memory.high, the kernel throttles the process.
   const files = v1 === undefined ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"];
 
-  const limits = read("/proc/self/mountinfo")
+  const limits = read(mountTable)
     .split("\n")
     .filter((mount) => isMount.test(mount))
     .flatMap((mount) => directoriesOf(cgroup, mount))
