@@ -6,6 +6,8 @@ import assert from "node:assert/strict";
 import {
   closeSync,
   existsSync,
+  fstatSync,
+  futimesSync,
   mkdirSync,
   openSync,
   rmSync,
@@ -141,6 +143,7 @@ export async function spaceTrials(report: Report, options: { binary: string; dir
     for (let starts = 0; starts < 2; starts++) assert.match((await attempt()) ?? "", shortage);
     assert.equal(site.members[0]!.log().match(/importing etcd data directory/g)?.length, 1);
   });
+  await trial("a takeover copies nothing while the disk of its WAL is full", "ext4", lackWalSpace);
   await trial("root's drill leaves space to other users", "ext4 with reserved blocks", (site) =>
     fallShort(site, copies["a drill"]!),
   );
@@ -222,6 +225,28 @@ async function takeOver(site: Site): ReturnType<Copy> {
   await loadAndStop(member);
   member.binary = site.binary;
   return () => serveOrReport(member, flagsOf([member]));
+}
+
+async function lackWalSpace(site: Site): Promise<void> {
+  const member = await site.member("a", await etcdBinary());
+  const flags = flagsOf([member], [`--wal-dir=${join(site.mountPoint, "wal")}`]);
+  await start([member], flags);
+  await member.postPut("k", "v");
+  await member.stop();
+  await site.leaveFree(1.5 * MiB);
+
+  // A copy changes this time, even if it is removed again.
+  const stores = storesDirOf(member.dataDir);
+  mkdirSync(stores);
+  const directory = openSync(stores, "r");
+  try {
+    futimesSync(directory, 0, 0);
+    member.binary = site.binary;
+    assert.match((await serveOrReport(member, flags)) ?? "", shortage);
+    assert.equal(fstatSync(directory).mtimeMs, 0);
+  } finally {
+    closeSync(directory);
+  }
 }
 
 const shortLog = ["--snapshot-count=10", "--snapshot-catchup-entries=2", "--max-wals=1"];

@@ -9,9 +9,12 @@ import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { readOptionalState } from "../../../lib/runtime/files/read-state.ts";
 import { encodeState } from "../../../lib/state-file.ts";
 import { retryFactor, spaceToRun } from "../../../storage/backend/space.ts";
-import { CopyTooLargeError, freeOnDisk } from "../copy-space.ts";
+import { CopyTooLargeError, type FreeBytes, freeOnDisk } from "../copy-space.ts";
 import { databaseIn } from "../etcd-guard-file.ts";
 import { names } from "../layout.ts";
+
+/** Upper bound on the ratio of the copy's size to that of etcd's database, which has no index of its keys. */
+const growthMax = 5;
 
 interface FailedTakeover {
   readonly freeBytes: number;
@@ -21,18 +24,24 @@ interface FailedTakeover {
 }
 
 /**
- * Runs `takeOver`, unless it has failed on the same database with about as much free space, and the estimate
- * does not fit either. A record that cannot be written or read costs only another attempt.
+ * Runs `takeOver`, unless it has failed on the same database with about as much free space. If even the
+ * largest copy would fit, the failure had a cause that the free space does not show, and that may have ended.
+ * A record that cannot be written or read costs only another attempt.
  * @throws CopyTooLargeError, or the error of `takeOver`.
  */
-export async function unlessFailedBefore(member: string, takeOver: () => Promise<void>): Promise<void> {
+export async function unlessFailedBefore(
+  member: string,
+  takeOver: () => Promise<void>,
+  measure: FreeBytes = freeOnDisk,
+): Promise<void> {
   const path = join(member, names.failedTakeover);
   const { size, mtimeMs } = await stat(databaseIn(member));
-  const freeBytes = await freeOnDisk(databaseIn(member));
+  const freeBytes = await measure(databaseIn(member));
 
   const failed = await readOptionalState<FailedTakeover>(nodeDisk, path);
   const isUnchanged = failed?.mtimeMs === mtimeMs && freeBytes < retryFactor * failed.freeBytes;
-  if (isUnchanged && freeBytes < spaceToRun(size))
+  const mayBeTooSmall = freeBytes < spaceToRun(growthMax * size);
+  if (isUnchanged && mayBeTooSmall)
     throw new CopyTooLargeError(`${failed.message}. To try again without more space, delete ${path}`);
 
   await rm(path, { force: true });

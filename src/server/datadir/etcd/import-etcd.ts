@@ -94,6 +94,10 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   const { file, confState, options, log } = await openSource(from, databasePath, logger);
   try {
     await checkClusterVersion({ file, options, confState, log });
+
+    // The WAL may have its own disk. If that is full, each start would first copy the entire database.
+    await withSpaceFor({ ...copy, dir: to.log, bytes: 0 }, async () => {});
+
     const imported = await withSpaceFor({ ...copy, dir: to.store, bytes: file.bytes }, ({ keptBytes }) =>
       createBackendFromFile(to.store, file, { ...options, keptBytes }, logger),
     );
