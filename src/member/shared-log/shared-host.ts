@@ -20,7 +20,9 @@ import { createSharedLogMetrics, type SharedLogMetrics } from "../../replication
 import { openLogStore } from "../../replication/shared-log/open-store.ts";
 import { DivergedError, RestartError } from "../../replication/shared-log/restart-error.ts";
 import { storeNames } from "../../replication/shared-log/store-monitor.ts";
-import { storesDirOf } from "../../server/datadir/layout.ts";
+import { databaseBytes } from "../../server/datadir/copy-space.ts";
+import { takeInventory } from "../../server/datadir/inventory.ts";
+import { dirsOf, storesDirOf } from "../../server/datadir/layout.ts";
 import { type DataDir, openData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { checkLogKind, type SharedLogMarker, writeMarker } from "../../server/datadir/shared-log-marker.ts";
@@ -159,7 +161,10 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
 
 async function discardData({ config, logger }: SharedHostOptions): Promise<void> {
   if (config.storageBackend === "memory") return;
-  await checkDiskSpaceForSnapshot(config);
+
+  // A download that does not fit ends the process, so each restart by a supervisor would fill the disk again.
+  const found = await takeInventory(dirsOf(config));
+  await checkDiskSpaceForSnapshot(config, databaseBytes(found));
 
   const dirs = await quarantineDataDir(config, new Date());
   logger.at("shared-log").warn("quarantined the old data", { dirs });

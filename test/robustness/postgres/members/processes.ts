@@ -1,6 +1,6 @@
 /** Members that are killed, paused, restarted or corrupted while the database works. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, statfsSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
@@ -138,6 +138,32 @@ async function corruptCache(scene: SharedLogCluster, corrupt: (file: Buffer) => 
   assert.equal(quarantinesOf(member).length, 1);
 }
 
+const cacheTooLarge: Check = {
+  name: "a corrupt cache is not downloaded again while a second one cannot fit",
+  size: 1,
+  async run(scene) {
+    const [member] = await scene.roles();
+    await member.server!.stop();
+    const store = join(member.dataDir, "member", "snap", "etclite", "store");
+    writeFileSync(join(store, "store.db"), Buffer.alloc(4096, 0xaa), { flag: "r+" });
+
+    // A sparse file makes the cache as large as its disk.
+    const padding = join(store, "padding");
+    const { blocks, bsize } = statfsSync(store);
+    writeFileSync(padding, "");
+    truncateSync(padding, blocks * bsize);
+    try {
+      await assert.rejects(scene.start(member), /lacks disk space for a copy/);
+      assert.equal(quarantinesOf(member).length, 0);
+    } finally {
+      rmSync(padding, { force: true });
+    }
+
+    await scene.start(member);
+    assert.equal(quarantinesOf(member).length, 1);
+  },
+};
+
 export const processFailures = partOf([
   leaderKilled,
   samePeerUrl,
@@ -148,6 +174,7 @@ export const processFailures = partOf([
     size: 1,
     run: (scene) => corruptCache(scene, (file) => file.fill(0xaa, 0, 4096)),
   },
+  cacheTooLarge,
   // The member list is in the log, not in the cache.
   ...rowKinds
     .filter((kind) => kind !== "member")
