@@ -1,6 +1,6 @@
 /** Large values: reuse of their blocks, defragmentation, corruption, copies and a full disk. */
 import assert from "node:assert/strict";
-import {
+import fs, {
   cpSync,
   existsSync,
   mkdtempSync,
@@ -10,6 +10,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, it } from "node:test";
@@ -198,6 +199,32 @@ it("releases the blocks of a memtable that the database has no space for", async
   assert.equal(statSync(valuesIn(dir)).size, 5120);
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
+});
+
+it("repeats a write after a quota has rejected both it and the truncation of its blocks", {
+  skip: ("bun" in process.versions || "deno" in process.versions) && "needs to replace imports of node:fs",
+}, async () => {
+  const store = await openLocally(newDir());
+  const memtable = new HistoryBuilder().put("k", largeValue("k")).memtable();
+  const { writeSync, ftruncateSync } = fs;
+  const exceedQuota = () => {
+    throw Object.assign(new Error("disk quota exceeded"), { code: "EDQUOT" });
+  };
+  const writeFirstBlock = (descriptor: number, bytes: Uint8Array, at: number) =>
+    at === 0 ? writeSync(descriptor, bytes, 0, 512, 0) : exceedQuota();
+
+  Object.assign(fs, { writeSync: writeFirstBlock, ftruncateSync: exceedQuota });
+  syncBuiltinESMExports();
+  try {
+    await assert.rejects(store.write(memtable), isStoreFull);
+  } finally {
+    Object.assign(fs, { writeSync, ftruncateSync });
+    syncBuiltinESMExports();
+  }
+
+  await store.write(memtable);
+  assert.deepEqual(latest(store, "k"), largeValue("k"));
+  await store.close();
 });
 
 it("reports a full disk if the value file cannot grow", {

@@ -10,6 +10,7 @@
 import { closeSync, constants, ftruncateSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { crc32c } from "../../../../lib/crc32c.ts";
+import { isNoSpaceError } from "../../../../lib/disk.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { fenceAllOnNfs } from "../../../../lib/runtime/disk/nfs-fence.ts";
@@ -169,7 +170,13 @@ export class ValueWriter {
   /** Releases the space that a rolled-back transaction took on a full disk. */
   recoverFromFullDisk(): void {
     this.#isDiskFull = true;
-    this.truncate();
+
+    try {
+      this.truncate();
+    } catch (error) {
+      // Btrfs rejects a truncation once a quota is used up. The next attempt overwrites those blocks.
+      if (!isNoSpaceError(error)) throw error;
+    }
   }
 
   /** Completes the transaction's changes. The caller then calls `sync` and commits. */
