@@ -106,8 +106,22 @@ export interface DiskSpace {
   readonly lacksInodes?: boolean;
 }
 
+/** The `errno` of EDQUOT on Linux and on macOS. Neither system's files return the other's number. */
+const quotaErrnos: readonly unknown[] = [-122, -69];
+/** Deno's asynchronous writes have that number only in their message. */
+const denoQuotaPattern = /^Dis[ck] quota exceeded \(os error (122|69)\)/;
+
+/** Returns the name of a system error, such as "ENOSPC". Node and Deno report EDQUOT only by its number. */
+export function errnoCodeOf(error: unknown): string | undefined {
+  const { code, errno, message } = (error ?? {}) as { code?: unknown; errno?: unknown; message?: unknown };
+  const isQuota = quotaErrnos.includes(errno) || denoQuotaPattern.test(String(message));
+  if (isQuota) return "EDQUOT";
+
+  return typeof code === "string" ? code : undefined;
+}
+
 /** Whether a system call has failed because the disk is full, or a quota is used up. */
 export function isNoSpaceError(error: unknown): error is Error {
-  const code = (error as { code?: unknown } | undefined)?.code;
+  const code = errnoCodeOf(error);
   return code === "ENOSPC" || code === "EDQUOT";
 }

@@ -6,7 +6,7 @@ import type { EntryRun } from "../../codec/entry-record.ts";
 import type { Entry, HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type Disk, isNoSpaceError } from "../../lib/disk.ts";
+import { type Disk, errnoCodeOf, isNoSpaceError } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
 import type { RecentEntries } from "./recent-entries.ts";
@@ -178,9 +178,9 @@ export class WalIoError extends Error {
   readonly file: string;
   readonly code: string;
   constructor(operation: string, file: string, cause: unknown) {
-    const code = (cause as { code?: unknown } | undefined)?.code;
+    const code = errnoCodeOf(cause) ?? "";
     const text = messageOf(cause);
-    const description = typeof code === "string" ? errnoMessages[code] : undefined;
+    const description = errnoMessages[code];
     super(
       `wal: cannot ${operation} ${file}: ${description === undefined ? text : `${description} (${code})`}`,
       { cause },
@@ -188,7 +188,7 @@ export class WalIoError extends Error {
     this.name = "WalIoError";
     this.operation = operation;
     this.file = file;
-    this.code = typeof code === "string" ? code : "";
+    this.code = code;
   }
 
   /** True if the disk is full or a disk quota is exceeded. */

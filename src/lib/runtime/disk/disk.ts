@@ -15,7 +15,7 @@
 import { close, constants, fstat, ftruncate, mkdir, open, read, readdir, rename, rm, write } from "node:fs";
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import type { Disk, DiskFile, OpenMode } from "../../disk.ts";
+import { type Disk, type DiskFile, errnoCodeOf, type OpenMode } from "../../disk.ts";
 import { withPath } from "../../system-error.ts";
 import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
@@ -196,7 +196,7 @@ export async function makeDir(dir: string, onUnsynced?: (error: Error) => void):
     await syncDir(dirname(resolve(dir))).catch((error: NodeJS.ErrnoException) => {
       // A user who did not create the directory may lack permission to open its parent, which may also be on
       // a file system that has no sync.
-      if (!diskFailures.includes(error.code)) return;
+      if (!diskFailures.includes(errnoCodeOf(error))) return;
       if (onUnsynced === undefined) throw error;
       onUnsynced(error);
     });
