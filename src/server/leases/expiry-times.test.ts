@@ -188,6 +188,24 @@ describe("a call after a pause", () => {
     assert.notEqual(server.leases.beforeCall(), undefined);
   });
 
+  it("stops waiting at the next pause, without a timer", async () => {
+    const test = await setUpStalled();
+    const { leases } = test.server;
+
+    for (const hours of [2, 3]) {
+      let isWaiting = true;
+      void leases.beforeCall()!.then(() => {
+        isWaiting = false;
+      });
+
+      test.setClock(hours * hourMs);
+      leases.tick();
+      await test.run();
+      assert.equal(isWaiting, false);
+    }
+    assert.equal(leases.beforeCall(), undefined);
+  });
+
   it("revokes nothing in a cluster, which may have another leader by now", async () => {
     const test = await setUp();
     await test.putTimed("k", 60);

@@ -75,7 +75,7 @@ export class LeaseManager {
   readonly #clock: LeaseClock;
   readonly #expiryTimes: ExpiryTimes | undefined;
   /** The revocations after the latest pause, while calls must wait for them. */
-  #overdue: Promise<void> | undefined;
+  #overdue: PromiseWithResolvers<void> | undefined;
   /** The runs of `revokeOverdue` whose revocations continue, even if no call waits for them any more. */
   #overdueRuns = 0;
   /** How many pauses have interrupted those since a tick was last on time. */
@@ -155,7 +155,7 @@ export class LeaseManager {
    */
   beforeCall(): Promise<void> | undefined {
     this.#revokeIfPaused();
-    return this.#overdue;
+    return this.#overdue?.promise;
   }
 
   /** Either a tick or a call can be the first to run after a pause. */
@@ -164,15 +164,21 @@ export class LeaseManager {
     // A member without leases skips ticks.
     if (!hasGap || !this.needsEveryTick) return;
 
+    // The timer that limits a wait needs several iterations, each of which may be another pause.
+    this.#overdue?.resolve();
+    this.#overdue = undefined;
+
     // An application that keeps blocking its event loop would make every call wait. Its keys expire as usual.
     this.#hasPausedSinceTick = true;
     if (this.#overdueRuns > 0) this.#interruptions++;
     if (this.#interruptions > 1) return;
 
-    const overdue = this.revokeOverdue().then(() => {
-      if (this.#overdue === overdue) this.#overdue = undefined;
-    });
+    const overdue = Promise.withResolvers<void>();
     this.#overdue = overdue;
+    void this.revokeOverdue().then(() => {
+      if (this.#overdue === overdue) this.#overdue = undefined;
+      overdue.resolve();
+    });
   }
 
   /** Resolves with the leases whose IDs pass `test`. Never settles if the server stops first. */
