@@ -259,6 +259,25 @@ describe("starts that overlap in one thread", () => {
     }
   });
 
+  it("make no further attempts once their time is over", slow, async () => {
+    const dataDir = newDataDir();
+    await using _holder = await StoreProcess.start({ dataDir, maxTxnOps: 1 });
+    await using starter = new StoreProcess();
+
+    // Each search logs its obstacle once, and the first line lets a minute pass.
+    const outcome = await starter.run(`
+      const now = performance.now.bind(performance);
+      let searches = 0;
+      const onLog = () => {
+        searches++;
+        performance.now = () => now() + 60_000;
+      };
+      const start = () => Etcd.start({ dataDir: ${JSON.stringify(dataDir)}, onLog });
+      const errors = await Promise.all([1, 2, 3].map(() => start().catch(String)));
+      return { searches, named: errors.filter((error) => error.includes("maxTxnOps")).length };`);
+    assert.deepEqual(outcome, { searches: 1, named: 3 });
+  });
+
   it("each end with their own signal", slow, async () => {
     const dataDir = newDataDir();
     await using holder = await StoreProcess.start({ dataDir, maxTxnOps: 1 });
