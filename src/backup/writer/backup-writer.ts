@@ -184,6 +184,10 @@ export class BackupWriter {
    */
   async catchUp(): Promise<void> {
     const { clock, server } = this.#deps;
+
+    // Each short process may abandon a snapshot, and end before the housekeeper's first run.
+    this.#housekeeper.removeUnfinished();
+
     this.#overdueIndex = server.applied.index;
     await waitAtMost(clock, stopTimeoutMs, this.#completeNewRound());
   }

@@ -56,6 +56,26 @@ describe("a backup writer that catches up", () => {
     assert.deepEqual(await member.chains(), [[5, 8]]);
   });
 
+  it("removes the abandoned uploads of earlier runs before it has read the backup", async () => {
+    const target = new MemoryTarget();
+    const member = await TestMember.start(target);
+    await member.write(5);
+    await member.startWriter();
+    await member.writer.catchUp();
+    await member.writer.stop();
+
+    let removals = 0;
+    target.removeUnfinished = async () => {
+      removals++;
+      throw new Error("deletions are forbidden");
+    };
+    await member.write(3);
+    await member.startWriter();
+    await member.writer.catchUp();
+    assert.equal(removals, 1);
+    assert.deepEqual(await member.chains(), [[5, 8]]);
+  });
+
   it("waits one second for a slow snapshot, which then continues", async () => {
     const target = new MemoryTarget();
     const create = target.create.bind(target);

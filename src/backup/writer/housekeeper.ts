@@ -133,6 +133,11 @@ export class Housekeeper {
     this.#problem = problem;
   }
 
+  /** Removes abandoned uploads without waiting for a run, which reports a failure that lasts. */
+  removeUnfinished(): void {
+    this.#deps.target.removeUnfinished(unfinishedMs).catch(() => {});
+  }
+
   /** Aborts the current run, if any. */
   cancel(): void {
     // The results are obsolete when this member is the leader again.
