@@ -11,7 +11,7 @@ import type { WithSources } from "../recovery/repair-data.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { BaseSource } from "../replication/raft/base/base-source.ts";
 import { peerBases } from "../replication/raft/base/peer-base.ts";
-import { emptyBase } from "../server/datadir/offline/rebuild-member.ts";
+import { clusterSources } from "../server/datadir/offline/rebuild-member.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
 
 interface Environment {
@@ -31,7 +31,7 @@ export function baseSourcesOf(environment: Environment, hasPeers: boolean): With
     if (!hasPeers) return use(backup);
 
     return withoutDatabase(networkHostOf(environment), wal, (network) =>
-      use([emptyBase, ...peerBases({ ...network, createNonce }), ...backup]),
+      use(clusterSources(peerBases({ ...network, createNonce }), backup)),
     );
   };
 }

@@ -4,7 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import type { Entry, HardState } from "../../codec/raftpb/entry.ts";
 import { Prng } from "../../lib/prng.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { replaceWal, salvageWal } from "./salvage.ts";
+import { replaceWal, salvageWal, scanCommitted } from "./salvage.ts";
 import { entries, hardState, logDir, logMetadata, SmallLog, snapshotAt } from "./testing/small-log.ts";
 
 const filesOf = ({ disk, clock }: SmallLog) => ({ disk, clock, dir: logDir });
@@ -58,6 +58,28 @@ it("salvages only entries that were in the log together, and is complete only if
     assert.deepEqual([found.entries, found.hardState], [all.slice(applied.length), state], `seed ${seed}`);
   }
   assert.equal(outcomes.size, 2);
+});
+
+it("scans the committed entries, and none that a later leader has overwritten", async () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Prng(seed);
+    const { log, all, state } = await writeRandomLog(random);
+    const committed = all.slice(1, state.commit);
+    const scan = async () => {
+      const scanned: Entry[] = [];
+      await scanCommitted(filesOf(log), all[0]!, (entry) => void scanned.push(entry));
+      return scanned;
+    };
+    assert.deepEqual(await scan(), committed, `seed ${seed}`);
+
+    const path = random.pick(log.disk.paths());
+    const bytes = log.disk.contentOf(path);
+    bytes[random.below(bytes.findLastIndex((byte) => byte !== 0))]! ^= 1;
+    log.disk.put(path, bytes);
+
+    const readable = await scan();
+    assert.deepEqual(readable, committed.slice(0, readable.length), `seed ${seed}`);
+  }
 });
 
 it("a power failure during a replacement leaves the old WAL or the new one", async () => {

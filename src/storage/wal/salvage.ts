@@ -114,8 +114,26 @@ export async function scanWal(files: WalFiles, sink: SalvageSink): Promise<void>
     await readSegment(files, `${files.dir}/${name}`, sink, true);
 }
 
+/**
+ * Passes on the entries after `after` that the WAL records as committed, in order, and keeps none of them in
+ * memory. It confirms no read, so it may end early; `salvageWal` returns the rest.
+ */
+export function scanCommitted(
+  files: WalFiles,
+  after: LogPosition,
+  onEntry: (entry: Entry) => Promise<void> | undefined,
+): Promise<void> {
+  const salvager = new Salvager(after);
+  const endFrame = async () => {
+    for (const entry of salvager.takeCommitted()) await onEntry(entry);
+  };
+  return scanWal(files, Object.assign(salvager, { endFrame }));
+}
+
 export interface SalvageSink extends RecordSink {
   unreadable(error: WalCorruptError): void;
+  /** Called after the records of each valid frame. The next read waits for it. */
+  endFrame?(): Promise<void>;
 }
 
 export const ignoringSink: SalvageSink = {
@@ -189,6 +207,8 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
       if (breaksChain) unreadable(position, "broken frame checksum chain");
 
       readRecords(frame.payload, sink);
+      await sink.endFrame?.();
+
       known = { salt: location.salt, chain: frame.header.headerChecksum };
       isSearching = false;
       position += frameHeaderBytes + frame.payload.length;
@@ -235,7 +255,7 @@ async function endsLog(window: FileWindow, frame: BadFrame, clock: Clock): Promi
  * before them.
  */
 class Salvager implements SalvageSink {
-  readonly #after: LogPosition;
+  #after: LogPosition;
   readonly #entries: Entry[] = [];
   #metadata: Uint8Array | undefined;
   #hardState: HardState | undefined;
@@ -275,6 +295,13 @@ class Salvager implements SalvageSink {
       corruption,
       isComplete: this.#metadata !== undefined && !corruption && this.#isAtEnd && endIndex === index,
     };
+  }
+
+  /** Removes the entries that no leader can overwrite, and continues as if a database had them. */
+  takeCommitted(): Entry[] {
+    const committed = this.#entries.splice(0, Math.max(0, this.#commit - this.#after.index));
+    this.#after = committed.at(-1) ?? this.#after;
+    return committed;
   }
 
   get #isAtEnd(): boolean {

@@ -6,6 +6,11 @@ import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { withSiteIn } from "../../../src/recovery/repair-data.ts";
+import type { BaseSource } from "../../../src/replication/raft/base/base-source.ts";
+import { surveyWal } from "../../../src/replication/raft/base/survey-wal.ts";
+import { rebaseMember } from "../../../src/server/datadir/offline/rebuild-member.ts";
+import type { Backend } from "../../../src/storage/backend/backend.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-base-"));
@@ -139,6 +144,44 @@ describe("a member with `recovery: automatic`", () => {
     site.zeroDatabaseHeader();
     assert.deepEqual(await keysAfterStart(site, withoutBackup), ["a"]);
   });
+});
+
+describe("the base of a single member", () => {
+  it(
+    "gets the committed writes before the rest of the WAL is loaded, except for rejected ones",
+    slow,
+    async () => {
+      const member = new MemberWithBackup(root);
+      await member.write(["a", "b", "c"]);
+      await keysAfterStart(member);
+
+      let base: Backend | undefined;
+      const source: BaseSource = {
+        name: "an empty database",
+        async fetch(_wanted, staging) {
+          base = await staging.createBackend();
+          await base.sync();
+          return base;
+        },
+      };
+
+      let revisionAtLastRead: number | undefined;
+      const withSite = withSiteIn({ dataDir: member.dataDir, walDir: undefined });
+      await withSite(async (site) => {
+        const { disk } = site.files;
+        const open: typeof disk.open = (...args) => {
+          revisionAtLastRead = base?.position.revision;
+          return disk.open(...args);
+        };
+        const files = { ...site.files, disk: { ...disk, open } };
+
+        const wal = (await surveyWal(files))!;
+        const options = { wal, sources: [source], indexMin: 0, objectionTo: () => undefined, isDryRun: true };
+        await rebaseMember({ ...site, files, rejected: [wal.lastWriteIndex] }, options);
+      });
+      assert.equal(revisionAtLastRead, 3);
+    },
+  );
 });
 
 describe("`utl repair --config-file`", () => {

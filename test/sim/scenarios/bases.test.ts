@@ -75,6 +75,19 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     );
   });
 
+  it("prefers a peer's database to an empty one, which needs the whole WAL in memory", async () => {
+    const { cluster, client, leader, followers } = await startedCluster({ isAuto: true });
+    await write(client, leader, "key", 5);
+    assert.match(segmentsOf(leader)[0]!, /-0+1\.wal$/);
+
+    for (const member of [leader, followers[0]]) tearDatabase(member);
+    for (const member of [leader, followers[0]]) member.start();
+
+    await untilRecovered(cluster);
+    assert.ok(cluster.messages.has("checking the database for a member that has lost its own"));
+    assert.ok(await hasLastWrite(client, leader, "key"));
+  });
+
   it("takes a base if the leader cannot commit, because its other follower waits for this member", async () => {
     const { cluster, client, leader, followers } = await startedCluster({ isAuto: true });
     await write(client, leader, "key", 20);

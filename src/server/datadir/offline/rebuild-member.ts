@@ -4,10 +4,11 @@
  */
 
 import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
-import { emptyConfState } from "../../../codec/raftpb/entry.ts";
+import { type Entry, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import { silentLogger } from "../../../lib/logger.ts";
 import {
   type BaseSource,
   type Staging,
@@ -25,6 +26,7 @@ import {
   replacementOf,
   termOf,
 } from "../../../replication/raft/start/reconcile.ts";
+import { Replay } from "../../../replication/raft/start/replay.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
@@ -35,6 +37,7 @@ import {
   replaceWal,
   type SalvagedLog,
   salvageWal,
+  scanCommitted,
   type WalFiles,
 } from "../../../storage/wal/salvage.ts";
 import { saveToWal, WalCorruptError } from "../../../storage/wal/wal.ts";
@@ -220,7 +223,7 @@ export interface RebaseFailure {
 }
 
 /** Any WAL that starts at the first entry continues an empty database. */
-export const emptyBase: BaseSource = {
+const emptyBase: BaseSource = {
   name: "an empty database",
   async fetch({ indexMin }, staging) {
     if (indexMin > 0) throw new UnfitBaseError("the WAL does not start at the first entry");
@@ -230,6 +233,14 @@ export const emptyBase: BaseSource = {
     return backend;
   },
 };
+
+/**
+ * Returns the sources for a member of a cluster, in order of preference. Its start loads all entries after
+ * the base, and the whole WAL may not fit into memory.
+ */
+export function clusterSources(peers: readonly BaseSource[], backup: readonly BaseSource[]): BaseSource[] {
+  return [...peers, emptyBase, ...backup];
+}
 
 /**
  * Replaces the database with the first base that the WAL continues to its end. If there certainly is none, it
@@ -301,6 +312,8 @@ async function continueBase(
 ): Promise<Rebuilt> {
   const base = await source.fetch(wanted, staging);
   try {
+    if (wanted.wal.hasPeers === false) await applyCommitted(base, site);
+
     const log = await salvageWal(site.files, appliedPosition(base.position));
     const { memberId } = wanted.wal;
     const confState = storedConfState(base) ?? emptyConfState;
@@ -318,6 +331,20 @@ async function continueBase(
   }
 }
 
+/** After an outage of the backup, the entries that a recovery point lacks may not fit into memory. */
+function applyCommitted(base: Backend, { files, rejected }: RepairSite): Promise<void> {
+  const withoutRejected = emptying(rejected);
+  const replay = new Replay({ backend: base, clock: files.clock, logger: silentLogger });
+  const apply = (entry: Entry) => replay.apply(withoutRejected(entry));
+  return replay.run(() => scanCommitted(files, appliedPosition(base.position), apply));
+}
+
+/** Returns a function that removes the request from the entries at `indexes`. */
+function emptying(indexes: readonly number[]): (entry: Entry) => Entry {
+  const emptied = new Set(indexes);
+  return (entry) => (emptied.has(entry.index) ? { ...entry, data: noBytes } : entry);
+}
+
 /**
  * A member of a cluster keeps its term, its vote and its log, and Raft decides what it applies. Only its
  * database could have shown that the WAL has lost its end, so it starts as a member that has.
@@ -332,14 +359,11 @@ function keepLog(
   const recovering = recoveringAfter(log, old && appliedPosition(old));
 
   // The record of the rejections stays with the old database.
-  const rejected = new Set(site.rejected);
-  const entries = log.entries.map((entry) =>
-    rejected.has(entry.index) ? { ...entry, data: noBytes } : entry,
-  );
+  const entries = log.entries.map(emptying(site.rejected));
   const replacement = replacementOf(base, { ...log, entries }, log.metadata!, recovering);
 
   const prepareWal = async () => {
-    const canStay = log.isComplete && rejected.size === 0;
+    const canStay = log.isComplete && site.rejected.length === 0;
     const isMarked = canStay && (await saveHardState(site, appliedIndex, replacement));
     if (!isMarked) await replaceWal(site.files, replacement);
   };
