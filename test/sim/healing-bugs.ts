@@ -34,7 +34,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 3,
     found: /liveness/,
-    firstSeed: 2,
+    firstSeed: 5,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -44,7 +44,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 2,
     found: /unique revisions/,
-    firstSeed: 41,
+    firstSeed: 124,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
