@@ -15,6 +15,9 @@ import {
 
 const MiB = 1024 * 1024;
 
+/** The indexes of the first `count` sockets. */
+const first = (count: number) => Array.from({ length: count }, (_, index) => index);
+
 function createQueue(limits: Partial<AdmissionLimits> = {}) {
   const clock = new FakeClock();
   const admission = new Admission(limits);
@@ -70,15 +73,15 @@ describe("HandshakeQueue", () => {
     }
   });
 
-  it("starts two handshakes per iteration, oldest first", () => {
+  it("starts five handshakes per iteration, oldest first", () => {
     const { started, add, iterate } = createQueue();
-    add(6);
-    assert.deepEqual(started, [0, 1]);
-    assert.equal(iterate(), 2);
+    add(15);
+    assert.deepEqual(started, first(5));
+    assert.equal(iterate(), 5);
 
     add(1);
-    assert.deepEqual([iterate(), iterate(), iterate()], [2, 1, 0]);
-    assert.deepEqual(started, [0, 1, 2, 3, 4, 5, 6]);
+    assert.deepEqual([iterate(), iterate(), iterate()], [5, 1, 0]);
+    assert.deepEqual(started, first(16));
   });
 
   it("does not make a host wait behind the flood of another", () => {
@@ -86,7 +89,7 @@ describe("HandshakeQueue", () => {
     add(100);
     add(1, { remoteAddress: "192.0.2.2" });
     iterate();
-    assert.deepEqual(started, [0, 1, 2, 100]);
+    assert.deepEqual(started, [...first(6), 100, 6, 7, 8]);
   });
 
   it("keeps up with new hellos once it is overdue", () => {
@@ -116,11 +119,11 @@ describe("HandshakeQueue", () => {
 
   it("passes on input that arrives during the wait, and counts its memory until then", async () => {
     const { memory, hellos, add, iterate } = createQueue();
-    await receive(add(3), ", continued");
+    await receive(add(startsPerIteration + 1), ", continued");
     assert.equal(memory.keptBytes, "hello, continued".length);
 
     iterate();
-    assert.equal(hellos[2], "hello, continued");
+    assert.equal(hellos[startsPerIteration], "hello, continued");
     assert.equal(memory.keptBytes, 0);
   });
 
@@ -135,36 +138,36 @@ describe("HandshakeQueue", () => {
   for (const [name, depart] of Object.entries(departures)) {
     it(`releases the turn and the memory of a connection that ${name}`, async () => {
       const { memory, started, add, iterate } = createQueue();
-      const socket = add(3);
+      const socket = add(startsPerIteration + 1);
       await depart(socket);
       assert.ok(socket.destroyed);
       assert.equal(memory.keptBytes, 0);
 
-      add(2);
+      add(5);
       iterate();
-      assert.deepEqual(started, [0, 1, 3, 4]);
+      assert.deepEqual(started, [...first(5), 6, 7, 8, 9, 10]);
       assert.equal(memory.keptBytes, 0);
     });
   }
 
   it("skips a socket that was destroyed just before its turn, or before it is added", () => {
     const { queue, started, add, iterate } = createQueue();
-    const socket = add(3).destroy();
+    const socket = add(startsPerIteration + 1).destroy();
     iterate();
     queue.add(socket, Buffer.from("hello"));
-    assert.deepEqual(started, [0, 1]);
+    assert.deepEqual(started, first(startsPerIteration));
   });
 
   it("starts the oldest hellos early beyond half of the connection limit", () => {
     const { started, add, drain } = createQueue({ connectionsMax: 20 });
     add(startsPerIteration + 10);
-    assert.deepEqual(started, [0, 1]);
+    assert.deepEqual(started, first(startsPerIteration));
     add(2);
-    assert.deepEqual(started, [0, 1, 2, 3]);
+    assert.deepEqual(started, first(startsPerIteration + 2));
 
     drain();
     add(startsPerIteration + 10);
-    assert.equal(started.length, 14 + startsPerIteration);
+    assert.equal(started.length, 12 + 2 * startsPerIteration);
   });
 
   it("stays within the memory limit as hellos arrive and grow, without closing any", async () => {
@@ -188,6 +191,6 @@ describe("HandshakeQueue", () => {
     add(50);
     memory.keptBytes += 32 * MiB;
     add(1);
-    assert.deepEqual(started, [0, 1, 2]);
+    assert.deepEqual(started, first(startsPerIteration + 1));
   });
 });

@@ -6,9 +6,10 @@ import { HeldInput } from "./held-input.ts";
 /**
  * A start takes 0.4 ms of CPU time, or over 1 ms with RSA. The iteration's budget cannot measure that,
  * because the runtime does the work in a later tick. Bun completes at most five handshakes per iteration, the
- * latest first, so with more starts than that the oldest of a long burst would time out.
+ * latest first, so with more starts than that the oldest of a long burst would time out. With fewer, a busy
+ * member would fall behind clients that connect for each request.
  */
-export const startsPerIteration = 2;
+export const startsPerIteration = 5;
 /** The most starts per iteration with which an overdue queue keeps up with new hellos. */
 export const startsPerIterationMax = 64;
 /** The queue is overdue once its oldest hello has waited this long. */
