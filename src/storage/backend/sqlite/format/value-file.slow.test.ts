@@ -201,7 +201,7 @@ it("releases the blocks of a memtable that the database has no space for", async
   assert.deepEqual((await checkStore(dir)).problems, []);
 });
 
-it("repeats a write after a quota has rejected both it and the truncation of its blocks", {
+it("repeats a write after a quota has rejected it, the truncation of its blocks and a defragmentation", {
   skip: ("bun" in process.versions || "deno" in process.versions) && "needs to replace imports of node:fs",
 }, async () => {
   const store = await openLocally(newDir());
@@ -217,6 +217,7 @@ it("repeats a write after a quota has rejected both it and the truncation of its
   syncBuiltinESMExports();
   try {
     await assert.rejects(store.write(memtable), isStoreFull);
+    await assert.rejects(store.defragment(), isStoreFull);
   } finally {
     Object.assign(fs, { writeSync, ftruncateSync });
     syncBuiltinESMExports();

@@ -159,24 +159,28 @@ export class ValueWriter {
     return false;
   }
 
-  /** Returns the free blocks at the end of the file to the file system. Call between transactions. */
-  truncate(): void {
-    if (this.#fileBytes <= this.#endBytes) return;
+  /**
+   * Releases the free blocks at the end of the file. Call between transactions. Returns false if the file
+   * system lacks the space for that, as Btrfs does under a used-up quota. Later values then overwrite them.
+   */
+  truncate(): boolean {
+    if (this.#fileBytes <= this.#endBytes) return true;
     this.#allowReuse();
-    ftruncateSync(this.#open(), this.#endBytes);
+
+    try {
+      ftruncateSync(this.#open(), this.#endBytes);
+    } catch (error) {
+      if (isNoSpaceError(error)) return false;
+      throw error;
+    }
     this.#fileBytes = this.#endBytes;
+    return true;
   }
 
   /** Releases the space that a rolled-back transaction took on a full disk. */
   recoverFromFullDisk(): void {
     this.#isDiskFull = true;
-
-    try {
-      this.truncate();
-    } catch (error) {
-      // Btrfs rejects a truncation once a quota is used up. The next attempt overwrites those blocks.
-      if (!isNoSpaceError(error)) throw error;
-    }
+    this.truncate();
   }
 
   /** Completes the transaction's changes. The caller then calls `sync` and commits. */

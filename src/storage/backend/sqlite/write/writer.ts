@@ -435,7 +435,10 @@ export class SqliteWriter {
         });
       }
       this.#throwIfFailed();
-      this.#guard(() => this.#values.truncate());
+
+      const isTruncated = this.#guard(() => this.#values.truncate());
+      if (!isTruncated)
+        throw new BackendIoError(this.file, "cannot truncate its value file: free some disk space", true);
     }
     while (this.#freePages() * this.#pageSize > keptPageBytes) {
       // Start the -wal file with a seal, which identifies the database file that it belongs to.
@@ -780,9 +783,9 @@ export class SqliteWriter {
   }
 
   /** Runs an action whose failure is fatal, because write order or durability can no longer be guaranteed. */
-  #guard(action: () => void): void {
+  #guard<T>(action: () => T): T {
     try {
-      action();
+      return action();
     } catch (error) {
       this.fail(error);
       this.#rollBack();
