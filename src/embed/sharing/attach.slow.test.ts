@@ -34,6 +34,25 @@ describe("a start on a directory that is in use", () => {
     assert.equal((await etcd.client.kv.get("k"))?.value, "v");
   });
 
+  it("does not take a new holder for one in another container", posix, async () => {
+    const dataDir = newDataDir();
+    await using killed = await StoreProcess.start({ dataDir });
+    await killed.kill();
+
+    // Other settings keep the two starts of this thread apart, so that they race for the directory.
+    const lines: string[] = [];
+    const cancel = new AbortController();
+    const options = { dataDir, signal: cancel.signal, logLevel: "info" } as const;
+    const onLog = (line: unknown) => void lines.push(JSON.stringify(line));
+    const starts = [1, 2].map((maxTxnOps) => Etcd.start({ ...options, maxTxnOps, onLog }));
+
+    await using _holder = await Promise.race(starts);
+    cancel.abort();
+    await Promise.allSettled(starts);
+    assert.match(lines.join(), /waiting for the data directory/);
+    assert.doesNotMatch(lines.join(), /cannot be reached/);
+  });
+
   it("ends its wait with its signal, and leaves no file", slow, async () => {
     const dataDir = newDataDir();
     await using _holder = await StoreProcess.start({ dataDir });

@@ -54,18 +54,15 @@ export class Holder implements Role {
   #isClosing = false;
   #isReleased = false;
 
-  private constructor(options: HolderOptions) {
+  private constructor(options: HolderOptions, predecessor: string | undefined) {
     const { settings, dir, owner, logger } = options;
     this.#options = options;
+    this.#predecessor = predecessor;
 
     const store = { identity: dir.identity, fingerprint: settings.fingerprint };
     this.#guests = new GuestConnections(store, this.#reservations, logger, () => void this.#monitor?.check());
     const onSocket = settings.isExclusive ? undefined : (socket: Duplex) => this.#guests.accept(socket);
     this.#publication = new Publication({ dir, owner, logger, onSocket });
-
-    const left = dir.readRecord();
-    this.#predecessor = left?.owner;
-    if (left?.identity === dir.identity && left.address) removeAddress(left.address);
   }
 
   /**
@@ -73,10 +70,16 @@ export class Holder implements Role {
    * other processes can distinguish a long start from a holder that they cannot reach.
    */
   static async start(options: HolderOptions): Promise<Holder> {
+    const { dir } = options;
+    const left = dir.readRecord();
+
     const releaseProcess = holdProcess();
-    const holder = new Holder(options);
+    const holder = new Holder(options, left?.owner);
     try {
+      // A record without its socket would look like that of a holder in another container.
       await holder.#publication.publish();
+      if (left?.identity === dir.identity && left.address) removeAddress(left.address);
+
       holder.#embedded = await options.start({
         onChange: () => void holder.#onMemberChange(),
         onFatal: (error) => holder.#onFatal(error),
