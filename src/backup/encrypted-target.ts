@@ -113,7 +113,7 @@ export class EncryptedTarget implements BackupTarget {
     if (this.#allowPlaintext) return;
     throw new BackupKeyError(
       `timeline ${timelineOf(name)} is not encrypted, so anyone with write access to the target could have forged it: ` +
-        "if you trust it, run `etclite utl` with --allow-plaintext",
+        "if you trust it, pass --allow-plaintext to `etclite utl restore`, `drill` or `backups`",
     );
   }
 
