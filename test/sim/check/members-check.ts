@@ -91,7 +91,8 @@ export class MembersCheck {
       ...members.map(({ server }) => server?.store.revision ?? Number.POSITIVE_INFINITY),
     );
     for (const { name, server } of members) {
-      if (server === undefined || server.store.writeInProgress) continue;
+      // A stopped server closes its backend before a slow disk lets it close its WAL.
+      if (server === undefined || server.isStopped || server.store.writeInProgress) continue;
       this.#compareRows(name, server);
       if (Number.isFinite(latest)) this.#compareHashes(name, server, latest as Revision);
     }
