@@ -302,6 +302,19 @@ describe("DiskSpaceMonitor", () => {
     await rejected;
   });
 
+  it("lets the store write at a stop, if space was freed during its wait", async () => {
+    const { disk, monitor } = await startMonitor();
+    await monitor.whenFull(full);
+    disk.othersBytes = 1022 * MiB;
+    const writing = monitor.waitForWalHeadroom(2 * MiB)!;
+    await settle();
+    assert.ok(monitor.isWaiting);
+
+    disk.othersBytes = 1000 * MiB;
+    monitor.stop();
+    await writing;
+  });
+
   it("aborts waits when stopped", async () => {
     const { monitor } = await startMonitor();
     await monitor.whenFull(full);

@@ -299,8 +299,8 @@ export class DiskSpaceMonitor {
       const availableBytes = await this.#availableBytes();
       if (availableBytes >= storeBytes + walBytesMin) return;
 
-      if (!this.#signal.aborted) await this.#wait();
       if (this.#signal.aborted) throw new Error("the disk is full");
+      await this.#wait();
     }
   }
 
