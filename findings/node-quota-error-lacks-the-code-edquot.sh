@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A used-up Btrfs quota fails a write with EDQUOT. Node lists that name in os.constants.errno, but the error of the write
-# does not have it as its code. A program that handles a full disk by testing for "ENOSPC" and "EDQUOT" therefore misses
+# does not have it as its code. Code that handles a full disk by testing for "ENOSPC" and "EDQUOT" therefore misses
 # a quota on Node, although the same test works on Bun.
 #
 # Requires Linux, root, loop devices, btrfs-progs and npm. Observed on 2027-01-02 with Node 24.21.0 and Bun 1.4.5:

@@ -165,24 +165,24 @@ export async function checkSharing(report: Report): Promise<void> {
     const seed = randomSeed();
     const run = async () => {
       const project = await projectWith();
-      const programs = commands.map((command) => ({ command, project }));
-      await shareUnderFaults(programs, seed);
+      const setups = commands.map((command) => ({ command, project }));
+      await shareUnderFaults(setups, seed);
     };
     await report.check(`sharing: random faults on ${name} (SEED=${seed})`, run, timeoutMs);
   }
 }
 
 /** One kind of process. */
-interface Program {
+interface Setup {
   /** The runtime and its options. */
   readonly command: readonly string[];
   /** The directory of a project that has some version of the package installed. */
   readonly project: string;
 }
 
-/** Runs processes of all `programs` on one new store. Rejects if their history breaks a guarantee. */
-export const shareUnderFaults = (programs: readonly Program[], seed: number): Promise<void> =>
-  new Run(programs, seed).complete();
+/** Runs processes of all `setups` on one new store. Rejects if their history breaks a guarantee. */
+export const shareUnderFaults = (setups: readonly Setup[], seed: number): Promise<void> =>
+  new Run(setups, seed).complete();
 
 interface Worker {
   readonly name: string;
@@ -191,7 +191,7 @@ interface Worker {
 }
 
 class Run {
-  readonly #programs: readonly Program[];
+  readonly #setups: readonly Setup[];
   readonly #random: Random;
   readonly #workers: Worker[] = [];
   /** Closes and pauses overlap with the next faults. */
@@ -199,20 +199,20 @@ class Run {
   readonly #cwd = scratchDir("sharing");
   #startCount = 0;
 
-  constructor(programs: readonly Program[], seed: number) {
-    this.#programs = programs;
+  constructor(setups: readonly Setup[], seed: number) {
+    this.#setups = setups;
     this.#random = new Random(seed);
   }
 
   async complete(): Promise<void> {
-    for (const { project } of this.#programs) write(project, { "app.js": application, "audit.js": audit });
+    for (const { project } of this.#setups) write(project, { "app.js": application, "audit.js": audit });
     write(this.#cwd, { history: "" });
 
     try {
       await this.#takeOverInTurn();
 
       for (let count = 0; count < faultCount; count++) {
-        while (this.#workers.length < processCount) this.#start(this.#random.pick(this.#programs));
+        while (this.#workers.length < processCount) this.#start(this.#random.pick(this.#setups));
         // A third of the faults hit a start or a takeover.
         if (this.#random.chance(2 / 3)) await this.#untilAllServed();
         await sleep(this.#random.below(500));
@@ -227,21 +227,21 @@ class Run {
       for (const { child } of this.#workers) child.kill("SIGKILL");
     }
 
-    const { command, project } = this.#programs[0]!;
+    const { command, project } = this.#setups[0]!;
     const [runtime, ...args] = command;
     await mustExec(runtime!, [...args, join(project, "audit.js")], { cwd: this.#cwd });
     console.log(`  ${checkHistory(this.#read())}`);
   }
 
-  /** Each program is a guest of the one before it, and takes over after its close and after its kill. */
+  /** Each setup is a guest of the one before it, and takes over after its close and after its kill. */
   async #takeOverInTurn(): Promise<void> {
-    this.#start(this.#programs.at(-1)!);
+    this.#start(this.#setups.at(-1)!);
     await this.#untilAllServed();
 
     for (const ending of ["close", "kill"]) {
-      for (const program of this.#programs) {
+      for (const setup of this.#setups) {
         const holder = this.#workers[0]!;
-        this.#start(program);
+        this.#start(setup);
         await this.#untilAllServed();
 
         if (ending === "close") this.#close(holder);
@@ -252,7 +252,7 @@ class Run {
     }
   }
 
-  #start({ command, project }: Program): void {
+  #start({ command, project }: Setup): void {
     const name = `p${this.#startCount++}`;
     const [runtime, ...args] = command;
     const child = spawn(runtime!, [...args, join(project, "app.js"), name], {

@@ -55,8 +55,8 @@ export async function shareEmbedded({ released, current }: Upgrade, seed: number
   const command = [await fetchBinary(node)];
   const projects = await Promise.all([released, current].map(({ tarball }) => projectOf(tarball)));
 
-  const programs = projects.map((project) => ({ command, project }));
-  await shareUnderFaults(programs, seed);
+  const setups = projects.map((project) => ({ command, project }));
+  await shareUnderFaults(setups, seed);
 }
 
 class Application {
