@@ -1,8 +1,10 @@
 /** The simulation of healing must detect each bug in healing-bugs.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { BaseSource } from "../../src/replication/raft/base/base-source.ts";
 import { HealingSimulation } from "./healing.ts";
 import { healingBugs } from "./healing-bugs.ts";
+import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limitMs = 300_000;
@@ -28,8 +30,22 @@ describe("the simulation of healing detects that", () => {
   }
 });
 
+/** Makes a member try an empty database before those of its peers. */
+function preferEmptyBase(host: SimRecoveryHost): void {
+  const sourcesOf = host.sourcesOf.bind(host);
+  const rankOf = ({ name }: BaseSource) => (name === "an empty database" ? 0 : 1);
+
+  host.sourcesOf = (hasPeers) => (wal, use) =>
+    sourcesOf(hasPeers)(wal, (sources) => use(sources.toSorted((a, b) => rankOf(a) - rankOf(b))));
+}
+
 describe("an operator who follows the log's advice", () => {
-  it("keeps the last readable copy, although its member was removed", { timeout: limitMs }, () =>
-    new HealingSimulation({ seed: 253592753 }).run(),
-  );
+  it("keeps the last readable copy, although its member was removed", { timeout: limitMs }, async () => {
+    const lines: string[] = [];
+    const log = (line: string) => void lines.push(line);
+
+    // With this seed and this order of bases, only the removed m1 is left with a readable copy.
+    await new HealingSimulation({ seed: 253592753, patchHost: preferEmptyBase, log }).run();
+    assert.ok(lines.some((line) => line.endsWith("the operator forces m1")));
+  });
 });
