@@ -28,18 +28,22 @@ export class FairQueue<Item> {
       child.size++;
       node = child;
     }
-    node.items.add(item);
+    node.items.push(item);
   }
 
-  /** Removes and returns the next item, or undefined if the queue is empty. */
-  take(): Item | undefined {
-    return this.#root.size === 0 ? undefined : takeFrom(this.#root);
+  /** Removes and returns an item of the path whose turn it is, or undefined if the queue is empty. */
+  take(end: End = "oldest"): Item | undefined {
+    return this.#root.size === 0 ? undefined : takeFrom(this.#root, end);
   }
 
   /** Removes a specific item. Returns false if it is not queued. */
   remove(path: readonly string[], item: Item): boolean {
     const nodes = this.#nodes(path);
-    if (!nodes.at(-1)?.items.delete(item)) return false;
+    const items = nodes.at(-1)?.items ?? [];
+    const index = items.indexOf(item);
+    if (index < 0) return false;
+
+    items.splice(index, 1);
     shrink(nodes, path, 1);
     return true;
   }
@@ -49,8 +53,7 @@ export class FairQueue<Item> {
     const nodes = this.#nodes(path);
     const items = nodes.at(-1)?.items;
     if (!items) return [];
-    const all = [...items];
-    items.clear();
+    const all = items.splice(0);
     shrink(nodes, path, all.length);
     return all;
   }
@@ -67,15 +70,18 @@ export class FairQueue<Item> {
   }
 }
 
+type End = "oldest" | "newest";
+
 interface Node<Item> {
   /** Number of items in this subtree. */
   size: number;
-  readonly items: Set<Item>;
+  /** Oldest first. */
+  readonly items: Item[];
   /** In round-robin order, which relies on Map's insertion order. */
   readonly children: Map<string, Node<Item>>;
 }
 
-const createNode = <Item>(): Node<Item> => ({ size: 0, items: new Set(), children: new Map() });
+const createNode = <Item>(): Node<Item> => ({ size: 0, items: [], children: new Map() });
 
 /** Accounts for `count` items removed from the last node, and prunes empty nodes. */
 function shrink<Item>(nodes: readonly Node<Item>[], path: readonly string[], count: number): void {
@@ -86,14 +92,12 @@ function shrink<Item>(nodes: readonly Node<Item>[], path: readonly string[], cou
 }
 
 /** `node` must not be empty. */
-function takeFrom<Item>(node: Node<Item>): Item {
+function takeFrom<Item>(node: Node<Item>, end: End): Item {
   node.size--;
-  for (const item of node.items) {
-    node.items.delete(item);
-    return item;
-  }
+  if (node.items.length > 0) return end === "oldest" ? node.items.shift()! : node.items.pop()!;
+
   const [name, child] = node.children.entries().next().value!;
-  const item = takeFrom(child);
+  const item = takeFrom(child, end);
   node.children.delete(name);
   if (child.size > 0) node.children.set(name, child);
   return item;

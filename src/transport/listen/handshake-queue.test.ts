@@ -73,7 +73,7 @@ describe("HandshakeQueue", () => {
     }
   });
 
-  it("starts five handshakes per iteration, oldest first", () => {
+  it("starts five handshakes per iteration, the newest of those that wait first", () => {
     const { started, add, iterate } = createQueue();
     add(15);
     assert.deepEqual(started, first(5));
@@ -81,15 +81,16 @@ describe("HandshakeQueue", () => {
 
     add(1);
     assert.deepEqual([iterate(), iterate(), iterate()], [5, 1, 0]);
-    assert.deepEqual(started, first(16));
+    assert.deepEqual(started, [...first(5), 14, 13, 12, 11, 10, 15, 9, 8, 7, 6, 5]);
   });
 
   it("does not make a host wait behind the flood of another", () => {
     const { started, add, iterate } = createQueue();
     add(100);
     add(1, { remoteAddress: "192.0.2.2" });
+    add(100);
     iterate();
-    assert.deepEqual(started, [...first(6), 100, 6, 7, 8]);
+    assert.deepEqual(started, [...first(5), 200, 100, 199, 198, 197]);
   });
 
   it("keeps up with new hellos once it is overdue", () => {
@@ -102,6 +103,17 @@ describe("HandshakeQueue", () => {
 
     add(10);
     assert.deepEqual([iterate(), iterate()], [startsPerIteration + 10, startsPerIteration]);
+  });
+
+  it("reaches its oldest hello although newer ones keep arriving", () => {
+    const { clock, started, add, iterate } = createQueue();
+    add(20);
+    clock.pause(overdueMs);
+    for (let iteration = 0; iteration < 3; iteration++) {
+      add(30);
+      iterate();
+    }
+    assert.equal(started.at(-1), startsPerIteration);
   });
 
   it("spreads a second burst over iterations, and owes nothing once it is empty", () => {
@@ -143,9 +155,9 @@ describe("HandshakeQueue", () => {
       assert.ok(socket.destroyed);
       assert.equal(memory.keptBytes, 0);
 
-      add(5);
+      add(4);
       iterate();
-      assert.deepEqual(started, [...first(5), 6, 7, 8, 9, 10]);
+      assert.deepEqual(started, [...first(5), 9, 8, 7, 6]);
       assert.equal(memory.keptBytes, 0);
     });
   }

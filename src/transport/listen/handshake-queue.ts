@@ -47,7 +47,7 @@ export class HandshakeQueue {
   readonly #start: (socket: Socket, hello: Buffer) => void;
   /** Oldest first. */
   readonly #waiting = new Set<WaitingHello>();
-  /** The same hellos in the order of their starts, in which the clients' hosts take turns. */
+  /** The same hellos by their clients' hosts, which take turns. */
   readonly #byHost = new FairQueue<WaitingHello>();
   #startsInIteration = 0;
   /** Additional starts that are due: one for each hello that arrived while the queue was overdue. */
@@ -127,7 +127,9 @@ export class HandshakeQueue {
     this.#owedStarts -= startsMax - startsPerIteration;
     this.#startsInIteration = 0;
 
-    while (this.#byHost.size > 0 && this.#startsInIteration < startsMax) this.#release(this.#byHost.take()!);
+    while (this.#byHost.size > 0 && this.#startsInIteration < startsMax) {
+      this.#release(this.#byHost.take("newest")!);
+    }
     if (this.#byHost.size === 0) this.#owedStarts = 0;
   }
 
