@@ -150,14 +150,14 @@ describe("HandshakeQueue", () => {
   for (const [name, depart] of Object.entries(departures)) {
     it(`releases the turn and the memory of a connection that ${name}`, async () => {
       const { memory, started, add, iterate } = createQueue();
-      const socket = add(startsPerIteration + 1);
+      add(startsPerIteration + 5);
+      const socket = add(1);
       await depart(socket);
       assert.ok(socket.destroyed);
-      assert.equal(memory.keptBytes, 0);
+      assert.equal(memory.keptBytes, 5 * "hello".length);
 
-      add(4);
       iterate();
-      assert.deepEqual(started, [...first(5), 9, 8, 7, 6]);
+      assert.deepEqual(started, [...first(5), 9, 8, 7, 6, 5]);
       assert.equal(memory.keptBytes, 0);
     });
   }
