@@ -20,4 +20,8 @@ describe("power failure", () => {
     }
     assert.ok(total.crashes > 50 && total.diskFullErrors > 50, JSON.stringify(total));
   });
+
+  it("preserves them when the recovered commit index is below the applied index", async () => {
+    await crashTrial({ seed: 3499254045, batches: 60, step: 2, losses: 2, diskFullProbability: 0.2 });
+  });
 });

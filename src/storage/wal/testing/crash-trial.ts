@@ -65,7 +65,7 @@ export class Recorder {
     );
   }
 
-  /** Releases a random prefix of the durably committed entries. */
+  /** Releases a random prefix of the committed entries. */
   release(random: Prng): void {
     const { hardState } = this.states[this.acked]!;
     this.released += random.below(Math.max(hardState.commit - this.released, 0) + 1);
@@ -114,7 +114,9 @@ async function checkRecovery(image: CrashImage, random: Prng): Promise<void> {
   const second = await openWal(optionsFor(disk.afterPowerLoss(random), random), from);
   checkContents(second.contents, { states: [states[read]!], acked: 0, released });
   await second.wal.close();
-  const commit = contents.hardState?.commit ?? (0 as RaftIndex);
+
+  // The recovered commit index may be stale, but no leader overwrites an applied entry.
+  const commit = Math.max(contents.hardState?.commit ?? 0, released) as RaftIndex;
   const recorder = new Recorder(wal, { ...states[read]!, hardState: { ...states[read]!.hardState, commit } });
   for (let i = 0; i < 3; i++) recorder.save(random);
   await wal.close();
