@@ -118,7 +118,10 @@ export class LinearizableReads {
     this.#scheduleRound();
   }
 
-  /** Starts a round with the new leader. Leadership checks (`needsState` false) fail with `notLeader`. */
+  /**
+   * Call when the leader is replaced or lost. Leadership checks (`needsState` false) fail with `notLeader`,
+   * and the other reads get a new round.
+   */
   leaderChanged(): void {
     const leadershipChecks = this.#unconfirmed.filter(({ needsState }) => !needsState);
     this.#unconfirmed = this.#unconfirmed.filter(({ needsState }) => needsState);

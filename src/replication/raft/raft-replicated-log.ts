@@ -535,9 +535,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   #softStateChanged(state: SoftState): void {
     this.#leadership.softStateChanged(state);
     this.#statusChanged();
-    if (state.leader === noMember) return;
     this.#reads.leaderChanged();
-    this.reconfiguration.retry();
+    if (state.leader !== noMember) this.reconfiguration.retry();
   }
 
   #statusChanged(): void {
