@@ -17,7 +17,6 @@ const indexBeforeData: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
-  firstSeed: 8,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -60,7 +59,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 97,
+  firstSeed: 9,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
