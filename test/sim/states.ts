@@ -7,7 +7,7 @@
 export interface RequiredStates {
   /** About one seed in ten, or more, reaches each. `states.test.ts` checks these. */
   readonly common: readonly string[];
-  /** At least one seed in fifty reaches each. */
+  /** At least one seed in 200 reaches each. */
   readonly rare: readonly string[];
 }
 
