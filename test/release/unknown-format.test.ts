@@ -12,6 +12,7 @@ import { encodeState } from "../../src/lib/state-file.ts";
 import { eventually } from "../../src/lib/testing/eventually.ts";
 import { segmentName } from "../../src/storage/wal/segment-name.ts";
 import { encodeChecked, parseSecretFile } from "../../src/transport/tls/cluster-secret.ts";
+import { databaseOf, segmentsOf } from "../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "../integration/recovery/member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-unknown-format-"));
@@ -38,7 +39,7 @@ const uses: Record<string, (site: MemberWithBackup) => Promise<unknown>> = {
 
 /** Writes SQLite's `user_version`, and returns the previous one. */
 function setFormat({ dataDir }: MemberWithBackup, format: number): number {
-  const file = join(dataDir, "member", "snap", "etclite", "store", "store.db");
+  const file = databaseOf(dataDir);
   const bytes = readFileSync(file);
   const previous = bytes.readUInt32BE(60);
   bytes.writeUInt32BE(format, 60);
@@ -46,16 +47,7 @@ function setFormat({ dataDir }: MemberWithBackup, format: number): number {
   return previous;
 }
 
-function latestSegment({ dataDir }: MemberWithBackup): string {
-  const dir = join(dataDir, "member", "wal");
-  return join(
-    dir,
-    readdirSync(dir)
-      .filter((name) => name.endsWith(".wal"))
-      .sort()
-      .at(-1)!,
-  );
-}
+const latestSegment = ({ dataDir }: MemberWithBackup): string => segmentsOf(dataDir).at(-1)!;
 
 /** Returns the segment with version 2 in its header, and a matching checksum. */
 function inLaterFormat(segment: string): Buffer {

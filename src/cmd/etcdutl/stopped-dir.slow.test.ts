@@ -14,6 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { flipBit } from "../../../test/framework/corrupt-files.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
@@ -90,12 +91,6 @@ const logFile = (dir: string): string => {
   return join(log, readdirSync(log).find((name) => name.endsWith(".log") || name.endsWith(".wal"))!);
 };
 
-function flip(path: string, at: number): void {
-  const bytes = readFileSync(path);
-  bytes[at]! ^= 4;
-  writeFileSync(path, bytes);
-}
-
 describe("utl check", () => {
   it("summarizes an intact data directory", async () => {
     const dir = await stopped();
@@ -138,7 +133,7 @@ describe("utl check", () => {
     const dir = await stopped();
     const path = logFile(dir);
     const at = readFileSync(path).indexOf(Buffer.alloc(20, 6));
-    flip(path, at === -1 ? 600 : at);
+    flipBit(path, at === -1 ? 600 : at, 2);
     const { status, out } = await utl("check", "--data-dir", dir);
     assert.equal(status, 1);
     assert.match(out, /^problem: wal: .* in \S+ at offset \d+$/m);
@@ -151,7 +146,7 @@ describe("utl check", () => {
     // Free blocks may contain stale copies of the same bytes.
     const copies = [...readFileSync(path, "latin1").matchAll(/x{500}/g)];
     assert.ok(copies.length > 0);
-    for (const { index } of copies) flip(path, index + 250);
+    for (const { index } of copies) flipBit(path, index + 250, 2);
     const { status, out } = await utl("check", "--data-dir", dir);
     assert.equal(status, 1);
     assert.match(

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { databaseOf, replaceWithGarbage } from "../../../test/framework/corrupt-files.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import { newDataDir, type ProcessOptions, StoreProcess } from "../testing/store-process.ts";
@@ -88,11 +89,7 @@ describe("a takeover that fails", () => {
 
   it("ends the store if the data cannot be used", posix, async () => {
     await using test = await setUp();
-    const database = join(test.dataDir, "member", "snap", "etclite", "store", "store.db");
-    await test.killHolder(() => {
-      fs.writeFileSync(database, Buffer.alloc(8192, 1));
-      fs.rmSync(`${database}-wal`, { force: true });
-    });
+    await test.killHolder(() => replaceWithGarbage(databaseOf(test.dataDir)));
 
     await assert.rejects(test.guest.run(read), /server stopped/);
     assert.equal(await test.guest.run("return (await fatal).reason"), "lostData");

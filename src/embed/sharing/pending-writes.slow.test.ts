@@ -3,6 +3,12 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import {
+  databaseOf,
+  fillFile,
+  replaceWithGarbage,
+  segmentsOf,
+} from "../../../test/framework/corrupt-files.ts";
 import { corruptRow } from "../../../test/framework/corrupt-rows.ts";
 import { maintenance } from "../../client/entry/methods.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
@@ -15,7 +21,6 @@ const longTimeout = { timeoutMs: 100_000 };
 const unknown = { name: "OutcomeUnknownError" };
 
 const walOf = (dataDir: string) => join(dataDir, "member", "wal");
-const databaseOf = (dataDir: string) => join(dataDir, "member", "snap", "etclite", "store", "store.db");
 
 const isBackedUp = (metrics: string) =>
   /^etclite_backup_newest_timestamp_seconds [1-9]/m.test(metrics) &&
@@ -138,16 +143,11 @@ describe("a write that is in flight when its holder is killed", () => {
       removeAll(join(dataDir, "member"));
     },
     "a repair": (dataDir) => corruptRow(dataDir, "member"),
-    "a recovery from the backup and the WAL": (dataDir) => {
-      fs.writeFileSync(databaseOf(dataDir), Buffer.alloc(8192, 1));
-      fs.rmSync(`${databaseOf(dataDir)}-wal`, { force: true });
-    },
+    "a recovery from the backup and the WAL": (dataDir) => replaceWithGarbage(databaseOf(dataDir)),
     "the loss of the WAL": (dataDir) => removeAll(walOf(dataDir)),
     "the loss of its entry": (dataDir) => {
-      const segment = fs.readdirSync(walOf(dataDir)).find((name) => name.endsWith(".wal"));
-      const path = join(walOf(dataDir), segment!);
-      const bytes = fs.readFileSync(path);
-      fs.writeFileSync(path, bytes.fill(0, bytes.indexOf("in flight")));
+      const segment = segmentsOf(dataDir)[0]!;
+      fillFile(segment, 0, fs.readFileSync(segment).indexOf("in flight"));
     },
   };
 

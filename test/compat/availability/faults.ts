@@ -1,7 +1,7 @@
 /** The faults. The same code applies each of them to etcd and to etclite. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { cp, readdir, rm, stat, writeFile } from "node:fs/promises";
+import { cp, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KV, Maintenance, Watch } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
@@ -10,6 +10,7 @@ import type { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import type { PausableDisk } from "../../framework/cluster/pausable-disk.ts";
 import type { PeerNetwork } from "../../framework/cluster/peer-network.ts";
+import { fillFile } from "../../framework/corrupt-files.ts";
 import { bytesOf, encodeRequest } from "../../framework/test-client.ts";
 
 export interface Site {
@@ -197,7 +198,7 @@ async function corruptDatabase({ cluster, victim }: Site, hold: () => Promise<vo
 
   const names = await readdir(memberDir, { recursive: true });
   const database = join(memberDir, names.find((name) => name.endsWith("/store.db")) ?? "snap/db");
-  await writeFile(database, Buffer.alloc((await stat(database)).size, 0x55));
+  fillFile(database, 0x55);
 
   const logLength = victim.log().length;
   const hasHalted = () => victim.log().includes("member halted", logLength);

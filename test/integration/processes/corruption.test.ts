@@ -12,6 +12,7 @@ import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.t
 import { rewriteRow } from "../../../src/storage/backend/testing/edit-rows.ts";
 import { Cluster, flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { databaseOf } from "../../framework/corrupt-files.ts";
 
 interface AlarmResponse {
   readonly alarms?: readonly { readonly memberID: string; readonly alarm: string }[];
@@ -22,8 +23,7 @@ const alarmsOf = async (member: ClusterMember) =>
 
 /** Changes a key's value directly in the database. The member must be stopped. */
 async function alter(member: ClusterMember, key: string): Promise<void> {
-  const file = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
-  const db = (await sqliteDriver()).open(file, { readOnly: false });
+  const db = (await sqliteDriver()).open(databaseOf(member.dataDir), { readOnly: false });
   try {
     rewriteRow(db, "log", key, { value: new TextEncoder().encode("altered") });
   } finally {

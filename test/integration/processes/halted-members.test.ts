@@ -1,7 +1,7 @@
 /** A halted member closes its client port while a peer serves, and otherwise reports its error there. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import { after, it } from "node:test";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { databaseOf, fillFile } from "../../framework/corrupt-files.ts";
 import { exec } from "../../framework/exec.ts";
 import { httpGet, httpPost } from "../../framework/http.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
@@ -18,8 +19,7 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 
 async function halt(cluster: Cluster, member: ClusterMember): Promise<void> {
   await member.stop();
-  const database = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
-  writeFileSync(database, Buffer.alloc(statSync(database).size, 0x55));
+  fillFile(databaseOf(member.dataDir), 0x55);
   await cluster.startMember(member);
 }
 

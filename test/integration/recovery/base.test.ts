@@ -11,6 +11,7 @@ import type { BaseSource } from "../../../src/replication/raft/base/base-source.
 import { surveyWal } from "../../../src/replication/raft/base/survey-wal.ts";
 import { rebaseMember } from "../../../src/server/datadir/offline/rebuild-member.ts";
 import type { Backend } from "../../../src/storage/backend/backend.ts";
+import { flipBit, segmentsOf } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-base-"));
@@ -48,12 +49,6 @@ const filesIn = (dir: string): string[] =>
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => join(parentPath, name));
 
-function flipByte(path: string, position: number): void {
-  const bytes = readFileSync(path);
-  bytes[position]! ^= 1;
-  writeFileSync(path, bytes);
-}
-
 describe("a member with `recovery: automatic`", () => {
   it("keeps the writes that only its WAL has, and repeats no revision", slow, async () => {
     const site = await restored();
@@ -86,7 +81,7 @@ describe("a member with `recovery: automatic`", () => {
 
     const logFiles = filesIn(site.backupTo).filter((path) => !known.has(path) && path.includes("log"));
     assert.ok(logFiles.length > 0);
-    for (const path of logFiles) flipByte(path, readFileSync(path).length >> 1);
+    for (const path of logFiles) flipBit(path, readFileSync(path).length >> 1);
     site.zeroDatabaseHeader();
     assert.deepEqual(await keysAfterStart(site), ["a", "b", "c", "d"]);
   });
@@ -105,8 +100,8 @@ describe("a member with `recovery: automatic`", () => {
   it("keeps the entries of a WAL whose first frame is corrupt", slow, async () => {
     const site = await restored();
     await writeOffline(site, "c");
-    const [segment] = filesIn(join(site.dataDir, "member", "wal")).filter((path) => path.endsWith(".wal"));
-    flipByte(segment!, 100);
+    const [segment] = segmentsOf(site.dataDir);
+    flipBit(segment!, 100);
 
     site.zeroDatabaseHeader();
     assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);

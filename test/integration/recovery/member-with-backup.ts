@@ -1,15 +1,6 @@
 /** An embedded member with a backup directory, and the commands that an operator runs on its files. */
 import assert from "node:assert/strict";
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readCatalog } from "../../../src/backup/catalog.ts";
 import { revisionOf } from "../../../src/backup/compare.ts";
@@ -17,6 +8,7 @@ import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { corruptText, databaseOf, removeSegments, zeroHeader } from "../../framework/corrupt-files.ts";
 
 export class MemberWithBackup {
   readonly dir: string;
@@ -28,7 +20,7 @@ export class MemberWithBackup {
     this.dir = mkdtempSync(join(root, "site-"));
     this.dataDir = join(this.dir, "data");
     this.backupTo = join(this.dir, "backup");
-    this.database = join(this.dataDir, "member", "snap", "etclite", "store", "store.db");
+    this.database = databaseOf(this.dataDir);
     mkdirSync(this.backupTo);
   }
 
@@ -99,19 +91,16 @@ export class MemberWithBackup {
   }
 
   zeroDatabaseHeader(): void {
-    writeFileSync(this.database, readFileSync(this.database).fill(0, 0, 4096));
+    zeroHeader(this.database);
   }
 
   /** Makes the stored value of `key` fail its checksum. */
   corruptValue(key: string): void {
-    const before = readFileSync(this.database, "latin1");
-    assert.ok(before.includes(`value of ${key}`));
-    writeFileSync(this.database, before.replaceAll(`value of ${key}`, `vague of ${key}`), "latin1");
+    corruptText(this.database, `value of ${key}`);
   }
 
   removeWalSegments(): void {
-    const log = join(this.dataDir, "member", "wal");
-    for (const name of readdirSync(log)) if (name.endsWith(".wal")) rmSync(join(log, name));
+    removeSegments(this.dataDir);
   }
 
   get quarantined(): string[] {

@@ -11,13 +11,13 @@ import {
   rmSync,
   statSync,
   symlinkSync,
-  writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { corruptText, databaseOf, removeSegments } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-runbooks-"));
@@ -86,9 +86,8 @@ describe("a member's state", () => {
 
   it("needs an operator's choice once the files that etcd would have are deleted", limits, async () => {
     const dataDir = await stoppedMember();
-    const wal = partOf(dataDir, "wal");
     rmSync(join(partOf(dataDir, "snap"), "db"));
-    for (const name of readdirSync(wal)) if (name.endsWith(".wal")) rmSync(join(wal, name));
+    removeSegments(dataDir);
 
     for (const _ of ["start", "restart"])
       await assert.rejects(start(dataDir), /To start without data, empty both/);
@@ -118,12 +117,12 @@ describe("a member's state", () => {
     const dataDir = await stoppedMember();
     const backup = copyOf(dataDir);
 
-    const file = join(partOf(dataDir, "snap"), "etclite", "store", "store.db");
+    const file = databaseOf(dataDir);
     {
       await using etcd = await start(dataDir);
       await etcd.client.kv.put("corrupt", "intact value");
     }
-    writeFileSync(file, readFileSync(file, "latin1").replaceAll("intact value", "broken value"), "latin1");
+    corruptText(file, "intact value");
     {
       await using etcd = await start(dataDir);
       const put = { key: new TextEncoder().encode("corrupt"), prev_kv: true };

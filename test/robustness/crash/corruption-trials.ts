@@ -2,12 +2,18 @@
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import {
+  type Corruption,
+  changeBytes,
+  endOfData,
+  truncateTo,
+  zeroFrom,
+} from "../../framework/corrupt-randomly.ts";
 import type { Random } from "../../framework/random.ts";
 import type { Report } from "../../framework/report.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { printTable } from "../../framework/table.ts";
 import { Api } from "./api.ts";
-import { type Corruption, changeBytes, endOfData, truncateTo, zeroFrom } from "./corruption.ts";
 import { type KillOptions, sleep, Trial } from "./kill-trials.ts";
 import { checkRows, type Model, sameChanges, WrongDataError } from "./model.ts";
 import { readHistory } from "./verify.ts";

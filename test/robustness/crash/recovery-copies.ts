@@ -3,11 +3,12 @@
  * table is built.
  */
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
+import { corruptText, databaseOf, removeSegments, segmentsOf } from "../../framework/corrupt-files.ts";
 
 export type WalState = "intact" | "short" | "corrupt" | "missing";
 export type DatabaseState = "intact" | "behind" | "corrupt" | "missing";
@@ -88,20 +89,12 @@ export class Copies {
 
 /** Writes until every member has removed the segment that was its latest. */
 async function trim(members: readonly ClusterMember[]): Promise<void> {
-  const latest = members.map((member) => segmentsOf(member).at(-1)!);
+  const latest = members.map((member) => segmentsOf(member.dataDir).at(-1)!);
   const isTrimmed = async () => {
     await put(members[0]!, "padding", "x".repeat(1_000_000));
-    return members.every((member, at) => !segmentsOf(member).includes(latest[at]!));
+    return members.every((member, at) => !segmentsOf(member.dataDir).includes(latest[at]!));
   };
   await eventually("the WAL is trimmed", isTrimmed, { timeoutMs: 60_000, intervalMs: 100 });
-}
-
-export function segmentsOf({ dataDir }: ClusterMember): string[] {
-  const dir = join(dataDir, "member", "wal");
-  return readdirSync(dir)
-    .filter((name) => name.endsWith(".wal"))
-    .sort()
-    .map((name) => join(dir, name));
 }
 
 /** Replaces `path` in the data directory by its copy from when there were `count` keys. */
@@ -112,21 +105,10 @@ export function replace({ dataDir }: ClusterMember, path: string, count: number)
 
 export function applyFaults(member: ClusterMember, wal: WalState, database: DatabaseState): void {
   if (wal === "short") replace(member, "member/wal", keyCounts.short);
-  if (wal === "corrupt") corruptValue(segmentsOf(member), keyCounts.corrupt + 1);
-  if (wal === "missing") for (const path of segmentsOf(member)) rmSync(path);
+  if (wal === "corrupt") corruptText(segmentsOf(member.dataDir), valueFor(keyCounts.corrupt + 1));
+  if (wal === "missing") removeSegments(member.dataDir);
   const store = join(member.dataDir, "member", "snap", "etclite", "store");
   if (database === "behind") replace(member, "member/snap/etclite/store", keyCounts.behind);
-  if (database === "corrupt") corruptValue([join(store, "store.db")], 3);
+  if (database === "corrupt") corruptText(databaseOf(member.dataDir), valueFor(3));
   if (database === "missing") rmSync(store, { recursive: true });
-}
-
-function corruptValue(paths: readonly string[], key: number): void {
-  let found = 0;
-  for (const path of paths) {
-    const bytes = readFileSync(path);
-    for (let at = bytes.indexOf(valueFor(key)); at >= 0; at = bytes.indexOf(valueFor(key)), found++)
-      bytes[at]! ^= 1;
-    writeFileSync(path, bytes);
-  }
-  assert.ok(found > 0, `${paths} lack the value of key ${key}`);
 }

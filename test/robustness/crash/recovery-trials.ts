@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { segmentsOf } from "../../framework/corrupt-files.ts";
 import type { Report } from "../../framework/report.ts";
 import {
   applyFaults,
@@ -20,7 +21,6 @@ import {
   post,
   put,
   replace,
-  segmentsOf,
   type WalState,
 } from "./recovery-copies.ts";
 
@@ -224,7 +224,7 @@ async function singleEntryPoints(check: Check): Promise<void> {
     await tryStart(copies, member);
     const before = await post(member, "kv/range", { key: btoa("k") });
     await member.kill();
-    truncateSync(segmentsOf(member)[0]!);
+    truncateSync(segmentsOf(member.dataDir)[0]!);
     assert.equal(await tryStart(copies, member), all);
     const ids = ({ header }: typeof before) => ({ ...header, revision: 0, raft_term: 0 });
     assert.deepEqual(ids(await post(member, "kv/range", { key: btoa("k") })), ids(before));

@@ -14,7 +14,6 @@ import {
   statfsSync,
   symlinkSync,
   writeFileSync,
-  writeSync,
 } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
@@ -22,6 +21,7 @@ import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { type DiskType, SmallDisk } from "../../framework/cluster/small-disk.ts";
+import { databaseOf, zeroHeader } from "../../framework/corrupt-files.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import type { Report } from "../../framework/report.ts";
 import { etcdDir } from "../../framework/tools.ts";
@@ -274,9 +274,7 @@ async function rejoin(site: Site): ReturnType<Copy> {
   await member.stop();
   rmSync(reserveOf(member), { force: true });
 
-  const database = openSync(join(storesDirOf(member.dataDir), names.database, "store.db"), "r+");
-  writeSync(database, new Uint8Array(4096));
-  closeSync(database);
+  zeroHeader(databaseOf(member.dataDir));
   return () => serveOrReport(member, flags);
 }
 

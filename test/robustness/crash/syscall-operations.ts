@@ -5,11 +5,11 @@ import { dirname, join } from "node:path";
 import { Maintenance } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { messageOf } from "../../../src/lib/caught.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { databaseOf, fillFile } from "../../framework/corrupt-files.ts";
 import type { ExecResult } from "../../framework/exec.ts";
 import { httpGet } from "../../framework/http.ts";
 import type { ServerProcess } from "../../framework/server-process.ts";
 import { tool } from "../../framework/tools.ts";
-import { zeroFrom } from "./corruption.ts";
 import { hangMs, type Member, type Site } from "./syscall-site.ts";
 
 /**
@@ -192,9 +192,9 @@ async function memberAheadOfBackup(site: Site, prepare = backedUpMember): Promis
 }
 
 function corruptDatabase({ dataDir }: Member): void {
-  const store = join(dataDir, "member/snap/etclite/store");
-  for (const suffix of ["-wal", "-shm"]) rmSync(join(store, `store.db${suffix}`), { force: true });
-  zeroFrom(join(store, "store.db"), 4096);
+  const database = databaseOf(dataDir);
+  for (const suffix of ["-wal", "-shm"]) rmSync(`${database}${suffix}`, { force: true });
+  fillFile(database, 0, 4096);
 }
 
 async function start(site: Site): Promise<Operation> {

@@ -1,9 +1,9 @@
 import { rmSync } from "node:fs";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
+import { corruptFile } from "../../framework/corrupt-randomly.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
-import { corruptFile } from "./corrupt-file.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "./faults.ts";
 
 /** Time between two steps, during which clients write. */

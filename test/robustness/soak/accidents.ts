@@ -3,8 +3,8 @@
  * an empty one.
  */
 import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { corruptFile } from "../../framework/corrupt-randomly.ts";
 import type { Random } from "../../framework/random.ts";
-import { corruptFile } from "../faults/corrupt-file.ts";
 import { pause } from "./host.ts";
 import type { UnattendedCluster } from "./unattended-cluster.ts";
 

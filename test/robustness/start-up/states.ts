@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { existsSync, linkSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fillFile } from "../../framework/corrupt-files.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
 import type { Random } from "../../framework/random.ts";
 import { tool } from "../../framework/tools.ts";
@@ -27,7 +28,7 @@ export const faults = {
     else for (const name of readdirSync(path)) remove(join(path, name));
   },
   zeroed(path: string) {
-    for (const file of filesIn(path)) writeFileSync(file, new Uint8Array(statSync(file).size));
+    for (const file of filesIn(path)) fillFile(file, 0);
   },
   renamed: (path: string) => renameSync(path, `${path}.old`),
 };

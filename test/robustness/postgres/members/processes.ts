@@ -1,9 +1,10 @@
 /** Members that are killed, paused, restarted or corrupted while the database works. */
 import assert from "node:assert/strict";
-import { readFileSync, rmSync, statfsSync, truncateSync, writeFileSync } from "node:fs";
+import { rmSync, statfsSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { corruptText, databaseOf, overwriteBytes } from "../../../framework/corrupt-files.ts";
 import { corruptRow, createRows, quarantinesOf, rowKinds } from "../../../framework/corrupt-rows.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { retried, sleep } from "./client.ts";
@@ -121,16 +122,15 @@ const rollingRestart: Check = {
   },
 };
 
+const overwriteHeader = (database: string) => overwriteBytes(database, 0, Buffer.alloc(4096, 0xaa));
+
 /** Changes the database file of a stopped member, and asserts that the member then serves the right data. */
-async function corruptCache(scene: SharedLogCluster, corrupt: (file: Buffer) => void): Promise<void> {
+async function corruptCache(scene: SharedLogCluster, corrupt: (database: string) => void): Promise<void> {
   const [member] = await scene.roles();
   const written = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`key${n}`, `<value ${n}>`]));
   for (const [key, value] of Object.entries(written)) await member.client.put(key, value);
   await member.server!.stop();
-  const path = join(member.dataDir, "member", "snap", "etclite", "store", "store.db");
-  const file = readFileSync(path);
-  corrupt(file);
-  writeFileSync(path, file);
+  corrupt(databaseOf(member.dataDir));
   await scene.start(member);
   for (const [key, value] of Object.entries(written))
     assert.equal(await retried(() => member.client.get(key)), value);
@@ -145,7 +145,7 @@ const cacheTooLarge: Check = {
     const [member] = await scene.roles();
     await member.server!.stop();
     const store = join(member.dataDir, "member", "snap", "etclite", "store");
-    writeFileSync(join(store, "store.db"), Buffer.alloc(4096, 0xaa), { flag: "r+" });
+    overwriteHeader(databaseOf(member.dataDir));
 
     // A sparse file makes the cache as large as its disk.
     const padding = join(store, "padding");
@@ -172,7 +172,7 @@ export const processFailures = partOf([
   {
     name: "a cache with a corrupt header is rebuilt at startup",
     size: 1,
-    run: (scene) => corruptCache(scene, (file) => file.fill(0xaa, 0, 4096)),
+    run: (scene) => corruptCache(scene, overwriteHeader),
   },
   cacheTooLarge,
   // The member list is in the log, not in the cache.
@@ -196,11 +196,6 @@ export const processFailures = partOf([
   {
     name: "a cache with a corrupt value is rebuilt, and the value is never served",
     size: 1,
-    run: (scene) =>
-      corruptCache(scene, (file) => {
-        assert.ok(file.includes("<value 25>"));
-        for (let at = file.indexOf("<value 25>"); at >= 0; at = file.indexOf("<value 25>"))
-          file.write("!", at);
-      }),
+    run: (scene) => corruptCache(scene, (database) => corruptText(database, "<value 25>")),
   },
 ]);

@@ -13,6 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { flipBit } from "../../../../../test/framework/corrupt-files.ts";
 import type { Revision } from "../../../../lib/ids.ts";
 import { Prng } from "../../../../lib/prng.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
@@ -46,12 +47,6 @@ function copyOf(store: string, withWal: boolean): string {
   if (existsSync(values)) copyFileSync(values, valueFileOf(join(dir, fileName)));
   if (withWal) copyFileSync(join(store, `${fileName}-wal`), join(dir, `${fileName}-wal`));
   return dir;
-}
-
-function flip(file: string, offset: number, bit: number): void {
-  const bytes = readFileSync(file);
-  bytes[offset]! ^= 1 << bit;
-  writeFileSync(file, bytes);
 }
 
 /** Reads the entire store. Returns the corruption error, or undefined if all data was correct. */
@@ -124,7 +119,7 @@ describe("corruption in a closed store", () => {
       let offset = random.below(intact.length);
       while (excluded.has(offset)) offset = random.below(intact.length);
       const bit = random.below(8);
-      flip(join(copy, fileName), offset, bit);
+      flipBit(join(copy, fileName), offset, bit);
       try {
         if (await readAll(copy, () => expected)) found++;
       } catch (error) {
@@ -144,7 +139,7 @@ describe("corruption in a closed store", () => {
     for (let run = 0; run < trialsOf(25); run++) {
       const copy = copyOf(dir, false);
       const offset = random.below(intact.length);
-      flip(join(copy, fileName), offset, random.below(8));
+      flipBit(join(copy, fileName), offset, random.below(8));
       const corrupted = copyOf(copy, false);
       const { problems } = await checkStore(corrupted);
       const error = await readAll(copy, () => expected).catch((wrong: Error) => wrong);
@@ -170,10 +165,10 @@ describe("corruption in a closed store", () => {
     });
     const foreign = copyOf(dir, false);
     // Offsets 71 and 63 are in application_id and user_version.
-    flip(join(foreign, fileName), 71, 0);
+    flipBit(join(foreign, fileName), 71, 0);
     await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
-    flip(join(newer, fileName), 63, 3);
+    flipBit(join(newer, fileName), 63, 3);
     await assert.rejects(openLocally(newer), /format 15; expected format 7/);
   });
 });
@@ -220,7 +215,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
       const wal = join(copy, `${fileName}-wal`);
       const offset = random.below(length);
       if (run % 2 === 0) truncateSync(wal, offset);
-      else flip(wal, offset, random.below(8));
+      else flipBit(wal, offset, random.below(8));
       try {
         const error = await readAll(copy, (opened) => {
           positions.add(opened.position.appliedIndex);
@@ -297,7 +292,7 @@ describe("a corrupt superseded version", () => {
 
     // The seq precedes the three bytes of SQLite's record header. It changes from 3 to 7.
     const file = join(dir, fileName);
-    flip(file, readFileSync(file).indexOf(bytes) - 4, 2);
+    flipBit(file, readFileSync(file).indexOf(bytes) - 4, 2);
 
     const store = await openLocally(dir);
     await store.write(builder.compactTo(builder.revision).memtable());
@@ -350,7 +345,7 @@ describe("a key whose type has changed from BLOB to TEXT", () => {
     const typeAt = bytes.findIndex(
       (byte, at) => byte === blobOfFiveBytes && bytes.toString("latin1", at + 2, at + 7) === "key h",
     );
-    flip(file, typeAt, 0);
+    flipBit(file, typeAt, 0);
 
     const corrupted = await openLocally(dir);
     const options = { atRevision: builder.revision as Revision, limit: 8 };

@@ -1,7 +1,17 @@
-/** File corruption helpers. */
-import { closeSync, openSync, readFileSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
-import { basename } from "node:path";
-import type { Random } from "../../framework/random.ts";
+/** The faults that the suites inject at random offsets. Each returns a description for the report. */
+import {
+  closeSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from "node:fs";
+import { basename, join } from "node:path";
+import { overwriteBytes } from "./corrupt-files.ts";
+import type { Random } from "./random.ts";
 
 export interface Corruption {
   readonly file: string;
@@ -51,4 +61,19 @@ export function changeBytes(file: string, random: Random): Corruption {
   closeSync(descriptor);
   const same = changed.equals(old) ? " (no effect)" : "";
   return { file, what: `${basename(file)}, ${kind}: ${length} bytes at ${offset} of ${size}${same}` };
+}
+
+/** Overwrites up to 64 bytes of a WAL or backend file and returns a description of the change. */
+export function corruptFile(dataDir: string, random: Random): string {
+  const stores = join(dataDir, "member", "snap", "etclite");
+  const databases = readdirSync(stores).filter((name) => name.startsWith("store"));
+  const dirs = [join(dataDir, "member", "wal"), ...databases.map((name) => join(stores, name))];
+  const files = dirs
+    .flatMap((dir) => readdirSync(dir).map((name) => join(dir, name)))
+    .filter((path) => !path.endsWith("-shm") && statSync(path).isFile() && statSync(path).size > 0);
+  const path = random.pick(files);
+  const at = random.below(statSync(path).size);
+  const bytes = random.bytes(random.between(1, 64));
+  overwriteBytes(path, at, bytes);
+  return `${bytes.length} bytes changed in ${path} at ${at}`;
 }
