@@ -2,16 +2,16 @@
 
 import { randomBytes } from "node:crypto";
 import { openTarget } from "../backup/open-target.ts";
-import { backupBase } from "../backup/restore/backup-base.ts";
 import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
-import type { WithSources } from "../recovery/repair-data.ts";
+import { backupBase } from "../recovery/rebuild/backup-base.ts";
+import type { BaseSource } from "../recovery/rebuild/base-source.ts";
+import { peerBases } from "../recovery/rebuild/peer-base.ts";
+import type { WithSources } from "../recovery/rebuild/perform.ts";
+import { clusterSources } from "../recovery/rebuild/rebuild-member.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
-import type { BaseSource } from "../replication/raft/base/base-source.ts";
-import { peerBases } from "../replication/raft/base/peer-base.ts";
-import { clusterSources } from "../server/datadir/offline/rebuild-member.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
 
 interface Environment {

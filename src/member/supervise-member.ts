@@ -16,7 +16,7 @@ import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
-import type { RepairEnvironment, WithSite } from "../recovery/repair-data.ts";
+import type { RepairEnvironment, WithSite } from "../recovery/rebuild/perform.ts";
 import type { RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
@@ -219,13 +219,13 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   async repair(step: RepairStep) {
-    const { repairData, withSiteIn } = await import("../recovery/repair-data.ts");
+    const { repairData, withSiteIn } = await import("../recovery/rebuild/perform.ts");
     const repair = () => repairData(step, this.#repairEnvironment(withSiteIn));
     return whileStarting(this.#config, this.logger, () => this.#whileRepairing(repair));
   }
 
   async rebase(step: RebaseStep) {
-    const { rebaseData, withSiteIn } = await import("../recovery/repair-data.ts");
+    const { rebaseData, withSiteIn } = await import("../recovery/rebuild/perform.ts");
     const { baseSourcesOf } = await import("./base-sources.ts");
     const environment = { config: this.#config, logger: this.logger, signal: this.signal };
     const sources = baseSourcesOf(environment, !step.isSingle);

@@ -1,7 +1,7 @@
 /** The simulation of healing must detect each bug in healing-bugs.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { BaseSource } from "../../src/replication/raft/base/base-source.ts";
+import type { BaseSource } from "../../src/recovery/rebuild/base-source.ts";
 import { HealingSimulation } from "./healing.ts";
 import { healingBugs } from "./healing-bugs.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";

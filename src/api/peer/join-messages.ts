@@ -21,7 +21,7 @@ export const statusPath = "/etclite/standing/";
 export const joinPath = "/etclite/join";
 /** Like `joinPath`, but the request is never forwarded. */
 export const joinHerePath = "/etclite/join/here";
-/** POST requests a base, from any member. See replication/raft/base/DESIGN.md. */
+/** POST requests a base, from any member. See recovery/rebuild/DESIGN.md. */
 export const basePath = "/etclite/base";
 /** POST delivers a base, with the body of a snapshot. The nonce of the request is appended to the path. */
 export const baseUploadPath = "/etclite/base/";

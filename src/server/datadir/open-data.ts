@@ -363,7 +363,7 @@ async function performStep(
     case "convert":
       return adoptEtcdData(dirs, logger);
     case "finish repair": {
-      const { finishRepair } = await import("./offline/repair.ts");
+      const { finishRepair } = await import("./finish-repair.ts");
       await finishRepair(found);
       return;
     }

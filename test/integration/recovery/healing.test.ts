@@ -8,7 +8,7 @@ import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { repairData, withSiteIn } from "../../../src/recovery/repair-data.ts";
+import { repairData, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));

@@ -18,11 +18,11 @@ import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
+import { type BaseSource, UnfitBaseError } from "../../../src/recovery/rebuild/base-source.ts";
+import { sharedPrefix } from "../../../src/recovery/rebuild/shared-prefix.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
-import { type BaseSource, UnfitBaseError } from "../../../src/replication/raft/base/base-source.ts";
 import { digestOf, type EntryDigest } from "../../../src/replication/raft/base/entry-digests.ts";
-import { sharedPrefix } from "../../../src/replication/raft/base/shared-prefix.ts";
 import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
 import type { HistoryState } from "../../../src/server/datadir/history-state.ts";
 import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
@@ -157,7 +157,7 @@ export class SimBackup {
     return own !== undefined && own.modRevision >= modRevision && sameBytes(own.value!, value!);
   }
 
-  /** As backup/restore/backup-base.ts, whose comparison with the WAL it shares. */
+  /** As recovery/rebuild/backup-base.ts, whose comparison with the WAL it shares. */
   baseFor(member: SimMember, isSingle: boolean): BaseSource {
     const fetch: BaseSource["fetch"] = async (wanted, staging) => {
       await sleep(member.clock!, this.#random.below(600));

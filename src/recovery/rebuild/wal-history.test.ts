@@ -1,18 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { encodeLogMetadata } from "../../../codec/log-metadata.ts";
-import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
-import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
-import type { WalFiles } from "../../../storage/wal/salvage.ts";
-import {
-  frameStarts,
-  hardState,
-  logDir,
-  SmallLog,
-  snapshotAt,
-} from "../../../storage/wal/testing/small-log.ts";
-import type { WalBatch } from "../../../storage/wal/wal.ts";
-import { digestOf } from "./entry-digests.ts";
+import { encodeLogMetadata } from "../../codec/log-metadata.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import { digestOf } from "../../replication/raft/base/entry-digests.ts";
+import type { WalFiles } from "../../storage/wal/salvage.ts";
+import { frameStarts, hardState, logDir, SmallLog, snapshotAt } from "../../storage/wal/testing/small-log.ts";
+import type { WalBatch } from "../../storage/wal/wal.ts";
 import { sharedPrefix } from "./shared-prefix.ts";
 import { surveyWal } from "./survey-wal.ts";
 

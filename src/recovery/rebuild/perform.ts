@@ -1,19 +1,22 @@
 /** The steps "repair" and "rebase". Loaded only when a member needs them. */
 
-import { messageOf } from "../lib/caught.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { Logger } from "../lib/logger.ts";
-import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
-import { DirInUseError, LockFailedError } from "../lib/runtime/files/dir-lock.ts";
-import { isMissing } from "../lib/runtime/files/exists.ts";
-import { isFileSystemCorrupt, systemErrorOf } from "../lib/system-error.ts";
-import { UnknownFormatError } from "../lib/unknown-format-error.ts";
-import type { BaseSource } from "../replication/raft/base/base-source.ts";
-import { surveyWal, type WalSurvey } from "../replication/raft/base/survey-wal.ts";
-import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
-import { hasEntry, takeInventory } from "../server/datadir/inventory.ts";
-import { type MemberDirs, names } from "../server/datadir/layout.ts";
-import { lockStopped } from "../server/datadir/offline/open-stopped.ts";
+import { messageOf } from "../../lib/caught.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { DirInUseError, LockFailedError } from "../../lib/runtime/files/dir-lock.ts";
+import { isMissing } from "../../lib/runtime/files/exists.ts";
+import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
+import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
+import { CopyTooLargeError } from "../../server/datadir/copy-space.ts";
+import { hasEntry, takeInventory } from "../../server/datadir/inventory.ts";
+import { type MemberDirs, names } from "../../server/datadir/layout.ts";
+import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
+import type { BackendPosition } from "../../storage/backend/backend.ts";
+import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
+import type { RepairFailure } from "../facts.ts";
+import type { RebaseStep, RepairStep } from "../steps.ts";
+import type { BaseSource } from "./base-source.ts";
 import {
   ClusterMemberError,
   type RebaseFailure,
@@ -21,13 +24,10 @@ import {
   type RepairSite,
   rebaseMember,
   repairMember,
-} from "../server/datadir/offline/rebuild-member.ts";
-import { keepsEveryKey } from "../server/datadir/offline/rebuild-store.ts";
-import { withRepairSite } from "../server/datadir/offline/repair.ts";
-import type { BackendPosition } from "../storage/backend/backend.ts";
-import { BackendCorruptError, BackendIoError } from "../storage/backend/errors.ts";
-import type { RepairFailure } from "./facts.ts";
-import type { RebaseStep, RepairStep } from "./steps.ts";
+} from "./rebuild-member.ts";
+import { keepsEveryKey } from "./rebuild-store.ts";
+import { withRepairSite } from "./repair-site.ts";
+import { surveyWal, type WalSurvey } from "./survey-wal.ts";
 
 /** The files cannot be changed now, which says nothing about the data. */
 class UnavailableError extends Error {}

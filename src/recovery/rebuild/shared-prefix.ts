@@ -1,7 +1,7 @@
 /** Finds out how far the log in a backup is the same as a member's WAL. */
 
+import { compareEntries, type EntryDigest, readDigests } from "../../replication/raft/base/entry-digests.ts";
 import type { WantedBase } from "./base-source.ts";
-import { compareEntries, type EntryDigest, readDigests } from "./entry-digests.ts";
 
 /** Bounds the memory of a comparison. Logs that have forked earlier than this are not compared. */
 const comparedEntriesMax = 200_000;

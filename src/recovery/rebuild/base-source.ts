@@ -1,8 +1,8 @@
 /** A base is an intact database that a member's own WAL continues. See DESIGN.md. */
 
-import type { Backend } from "../../../storage/backend/backend.ts";
-import type { CopyLimits } from "../../../storage/backend/space.ts";
-import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import type { CopyLimits } from "../../storage/backend/space.ts";
+import type { WalFiles } from "../../storage/wal/salvage.ts";
 import type { WalSurvey } from "./survey-wal.ts";
 
 export interface WantedBase {

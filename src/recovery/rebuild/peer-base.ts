@@ -1,15 +1,15 @@
 /** A peer's database as a base. send-base.ts is the peer's side. */
 
-import type { Message } from "../../../codec/raftpb/message.ts";
-import { sleep } from "../../../lib/sleep.ts";
-import { importSnapshot } from "../../../state/snapshot/next-store.ts";
-import type { Backend } from "../../../storage/backend/backend.ts";
-import type { Listening } from "../auto/auto-bootstrap.ts";
-import type { BaseRefusal, BootstrapStatus } from "../auto/protocol.ts";
-import { ShutdownRequestedError } from "../auto/validate-local-state.ts";
-import type { IncomingSnapshot } from "../snapshot/receive-snapshot.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
+import { sleep } from "../../lib/sleep.ts";
+import type { Listening } from "../../replication/raft/auto/auto-bootstrap.ts";
+import type { BaseRefusal, BootstrapStatus } from "../../replication/raft/auto/protocol.ts";
+import { ShutdownRequestedError } from "../../replication/raft/auto/validate-local-state.ts";
+import { compareEntries, decodeDigest, readDigests } from "../../replication/raft/base/entry-digests.ts";
+import type { IncomingSnapshot } from "../../replication/raft/snapshot/receive-snapshot.ts";
+import { importSnapshot } from "../../state/snapshot/next-store.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
-import { compareEntries, decodeDigest, readDigests } from "./entry-digests.ts";
 
 const pollIntervalMs = 200;
 const requestTimeoutMs = 5_000;

@@ -2,8 +2,8 @@
  * `etclite utl repair --config-file`: the steps "repair" and "rebase" for an operator, who accepts a loss.
  */
 
-import { toError } from "../lib/caught.ts";
-import { surveyWal } from "../replication/raft/base/survey-wal.ts";
+import { toError } from "../../lib/caught.ts";
+import type { WithSources } from "./perform.ts";
 import {
   ClusterMemberError,
   type RebaseOptions,
@@ -11,9 +11,9 @@ import {
   type RepairSite,
   rebaseMember,
   repairMember,
-} from "../server/datadir/offline/rebuild-member.ts";
-import { keepsEveryKey } from "../server/datadir/offline/rebuild-store.ts";
-import type { WithSources } from "./repair-data.ts";
+} from "./rebuild-member.ts";
+import { keepsEveryKey } from "./rebuild-store.ts";
+import { surveyWal } from "./survey-wal.ts";
 
 export interface RepairWithBasesOptions {
   readonly isDryRun: boolean;

@@ -1,31 +1,26 @@
-/** A recovery point of the backup as a base (replication/raft/base/DESIGN.md). */
+/** A recovery point of the backup as a base (recovery/rebuild/DESIGN.md). */
 
+import { listErrorsOf, readCatalog } from "../../backup/catalog.ts";
+import { ownHistories } from "../../backup/compare.ts";
+import { type Chain, type History, sourcesAfter } from "../../backup/histories.ts";
+import type { BackupPosition } from "../../backup/position.ts";
+import { BadFileError, forEachEntry, type LogFile, logFiles, tryRead } from "../../backup/read-files.ts";
+import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
+import { applyEntries, IncompleteBackupError } from "../../backup/restore/apply-entries.ts";
+import { fetchSnapshot } from "../../backup/restore/fetch-snapshot.ts";
+import { cacheBytes } from "../../backup/restore/restore-backup.ts";
+import type { BackupTarget } from "../../backup/target.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import {
-  type BaseSource,
-  type Staging,
-  UnfitBaseError,
-  type WantedBase,
-} from "../../replication/raft/base/base-source.ts";
 import { digestOf } from "../../replication/raft/base/entry-digests.ts";
-import { type LogPart, sharedPrefix } from "../../replication/raft/base/shared-prefix.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
-import { listErrorsOf, readCatalog } from "../catalog.ts";
-import { ownHistories } from "../compare.ts";
-import { type Chain, type History, sourcesAfter } from "../histories.ts";
-import type { BackupPosition } from "../position.ts";
-import { BadFileError, forEachEntry, type LogFile, logFiles, tryRead } from "../read-files.ts";
-import { CorruptSnapshotError } from "../read-snapshot.ts";
-import type { BackupTarget } from "../target.ts";
-import { applyEntries, IncompleteBackupError } from "./apply-entries.ts";
-import { fetchSnapshot } from "./fetch-snapshot.ts";
-import { cacheBytes } from "./restore-backup.ts";
+import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
+import { type LogPart, sharedPrefix } from "./shared-prefix.ts";
 
 export interface BackupBaseOptions {
   readonly openTarget: () => Promise<BackupTarget>;

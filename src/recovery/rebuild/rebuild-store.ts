@@ -2,29 +2,29 @@
  * Builds an intact database for a single member from its WAL and from what is left of its corrupt database.
  */
 
-import type { PutRequest } from "../../../codec/kv.ts";
-import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
-import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
-import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
-import { silentLogger } from "../../../lib/logger.ts";
-import { finish } from "../../../lib/steps.ts";
-import { Replay } from "../../../replication/raft/start/replay.ts";
-import { Lessor, leaseBucket } from "../../../state/lease/lessor.ts";
-import { tombstone } from "../../../state/mvcc/overlay/memtable.ts";
-import { keyCountBucket } from "../../../state/mvcc/read/key-count.ts";
-import { MvccStore } from "../../../state/mvcc/store.ts";
-import { timesBucket } from "../../../state/persistence/revision-times.ts";
-import { alarmBucket } from "../../../state/requests/alarm/alarms.ts";
-import { kindOf } from "../../../state/requests/all-kinds.ts";
-import { put } from "../../../state/requests/kv/put.ts";
-import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
-import { plainBuckets } from "../../../state/snapshot/etcd-buckets.ts";
-import type { Backend, KeyMetadata, MetaChange, Version } from "../../../storage/backend/backend.ts";
-import { BackendCorruptError } from "../../../storage/backend/errors.ts";
-import type { Salvage, Salvaged } from "../../../storage/backend/sqlite/check/salvage.ts";
-import { sealBucket } from "../../../storage/backend/sqlite/format/seal.ts";
-import { scanEntries, type WalFiles } from "../../../storage/wal/salvage.ts";
-import { shrinkBackend } from "../create-backend.ts";
+import type { PutRequest } from "../../codec/kv.ts";
+import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import { finish } from "../../lib/steps.ts";
+import { Replay } from "../../replication/raft/start/replay.ts";
+import { shrinkBackend } from "../../server/datadir/create-backend.ts";
+import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
+import { tombstone } from "../../state/mvcc/overlay/memtable.ts";
+import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";
+import { MvccStore } from "../../state/mvcc/store.ts";
+import { timesBucket } from "../../state/persistence/revision-times.ts";
+import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
+import { kindOf } from "../../state/requests/all-kinds.ts";
+import { put } from "../../state/requests/kv/put.ts";
+import { everyOp, txn } from "../../state/requests/kv/txn.ts";
+import { plainBuckets } from "../../state/snapshot/etcd-buckets.ts";
+import type { Backend, KeyMetadata, MetaChange, Version } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { Salvage, Salvaged } from "../../storage/backend/sqlite/check/salvage.ts";
+import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
+import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;

@@ -1,7 +1,7 @@
 /** Finds out what the WAL of a member without a usable database holds, without loading its entries. */
 
-import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
-import { decodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { decodeLogMetadata } from "../../codec/log-metadata.ts";
+import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import {
   type ConfState,
   type Entry,
@@ -10,12 +10,12 @@ import {
   type HardState,
   type LogPosition,
   type SnapshotMetadata,
-} from "../../../codec/raftpb/entry.ts";
-import { noBytes } from "../../../lib/bytes.ts";
-import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
-import { kindOf } from "../../../state/requests/all-kinds.ts";
-import { type SalvageSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
-import { membersAfter } from "../start/force-new-cluster.ts";
+} from "../../codec/raftpb/entry.ts";
+import { noBytes } from "../../lib/bytes.ts";
+import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
+import { kindOf } from "../../state/requests/all-kinds.ts";
+import { type SalvageSink, scanWal, type WalFiles } from "../../storage/wal/salvage.ts";
 
 export interface WalSurvey {
   /** Both are 0 if the frames that have them are unreadable. */

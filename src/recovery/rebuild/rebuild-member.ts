@@ -3,21 +3,14 @@
  * It reaches the disk only through a `RepairSite`, so the simulation runs it too.
  */
 
-import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
-import { type Entry, emptyConfState } from "../../../codec/raftpb/entry.ts";
-import { noBytes } from "../../../lib/bytes.ts";
-import { messageOf } from "../../../lib/caught.ts";
-import type { RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import { silentLogger } from "../../../lib/logger.ts";
-import {
-  type BaseSource,
-  type Staging,
-  UnfitBaseError,
-  type WantedBase,
-} from "../../../replication/raft/base/base-source.ts";
-import { hasOtherMembers, type WalSurvey } from "../../../replication/raft/base/survey-wal.ts";
-import { bumpRevision, type RevisionBump } from "../../../replication/raft/revision-bump.ts";
-import { membersAfter } from "../../../replication/raft/start/force-new-cluster.ts";
+import { decodeLogMetadata } from "../../codec/log-metadata.ts";
+import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import { noBytes } from "../../lib/bytes.ts";
+import { messageOf } from "../../lib/caught.ts";
+import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
+import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
 import {
   appliedPosition,
   deriveMetadata,
@@ -25,12 +18,12 @@ import {
   recoveringAfter,
   replacementOf,
   termOf,
-} from "../../../replication/raft/start/reconcile.ts";
-import { Replay } from "../../../replication/raft/start/replay.ts";
-import { storedConfState } from "../../../state/membership/conf-state-row.ts";
-import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
-import { BackendCorruptError } from "../../../storage/backend/errors.ts";
-import type { OpenedWal } from "../../../storage/wal/open.ts";
+} from "../../replication/raft/start/reconcile.ts";
+import { Replay } from "../../replication/raft/start/replay.ts";
+import { storedConfState } from "../../state/membership/conf-state-row.ts";
+import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { OpenedWal } from "../../storage/wal/open.ts";
 import {
   isUnreadable,
   type ReplacementLog,
@@ -39,9 +32,11 @@ import {
   salvageWal,
   scanCommitted,
   type WalFiles,
-} from "../../../storage/wal/salvage.ts";
-import { saveToWal, WalCorruptError } from "../../../storage/wal/wal.ts";
+} from "../../storage/wal/salvage.ts";
+import { saveToWal, WalCorruptError } from "../../storage/wal/wal.ts";
+import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
 import { type Losses, noLosses, type OldDatabase, rebuildStore } from "./rebuild-store.ts";
+import { hasOtherMembers, type WalSurvey } from "./survey-wal.ts";
 
 /** The files of a stopped member. */
 export interface RepairSite {

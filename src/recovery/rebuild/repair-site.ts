@@ -1,27 +1,27 @@
 /** The `RepairSite` of a real data directory, for `utl repair` and for a member that heals itself. */
 
 import { join } from "node:path";
-import { noBytes } from "../../../lib/bytes.ts";
-import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
-import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
-import type { Staging } from "../../../replication/raft/base/base-source.ts";
-import { BackendCorruptError, fromNewDatabase } from "../../../storage/backend/errors.ts";
-import { openBackend } from "../../../storage/backend/open.ts";
-import type { CopyLimits } from "../../../storage/backend/space.ts";
-import { openCorruptionJournal } from "../../../storage/backend/sqlite/check/corruption-journal.ts";
-import { Salvage } from "../../../storage/backend/sqlite/check/salvage.ts";
-import { openWal } from "../../../storage/wal/open.ts";
-import { replaceWal } from "../../../storage/wal/salvage.ts";
-import { brokenSuffix } from "../../../storage/wal/segment-name.ts";
-import { databaseBytes, withSpaceFor } from "../copy-space.ts";
-import { syncFiles } from "../create-backend.ts";
-import { recordBump } from "../history-state.ts";
-import type { Inventory } from "../inventory.ts";
-import { names } from "../layout.ts";
-import { freeQuarantineName } from "../quarantine.ts";
-import type { LockedDataDir } from "./open-stopped.ts";
+import { noBytes } from "../../lib/bytes.ts";
+import { rm } from "../../lib/runtime/disk/claimed-files.ts";
+import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { databaseBytes, withSpaceFor } from "../../server/datadir/copy-space.ts";
+import { syncFiles } from "../../server/datadir/create-backend.ts";
+import { commitRepair, finishRepair } from "../../server/datadir/finish-repair.ts";
+import { recordBump } from "../../server/datadir/history-state.ts";
+import type { Inventory } from "../../server/datadir/inventory.ts";
+import { names } from "../../server/datadir/layout.ts";
+import type { LockedDataDir } from "../../server/datadir/offline/open-stopped.ts";
+import { BackendCorruptError, fromNewDatabase } from "../../storage/backend/errors.ts";
+import { openBackend } from "../../storage/backend/open.ts";
+import type { CopyLimits } from "../../storage/backend/space.ts";
+import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
+import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
+import { openWal } from "../../storage/wal/open.ts";
+import { replaceWal } from "../../storage/wal/salvage.ts";
+import { brokenSuffix } from "../../storage/wal/segment-name.ts";
+import type { Staging } from "./base-source.ts";
 import type { RepairSite } from "./rebuild-member.ts";
 
 /** Runs `work` on the member's files, and then removes any new database that it has not installed. */
@@ -53,9 +53,9 @@ export async function withRepairSite<T>(
 
     async install({ bump, replacement }) {
       if (bump !== undefined) await recordBump(found.stores, bump);
-      // This commits the repair. The next start completes it, and continues from the database if the WAL is
-      // still the old one.
-      await rename(dir, join(found.stores, names.repaired), found.stores);
+      // After a crash from here on, the next start completes the repair, and continues from the database if
+      // the WAL is still the old one.
+      await commitRepair(found, dir);
 
       // The old entries must not reach a new member or a backup: without the corruption journal, rejected
       // entries would succeed there.
@@ -95,21 +95,4 @@ async function stage<T>(found: Inventory, dir: string, build: (staging: Staging)
   return withSpaceFor(copy, buildWithin).catch((error: unknown) => {
     throw fromNewDatabase(error, dir);
   });
-}
-
-/**
- * Puts a repaired database in the place of the old one, and returns the new path of that. It can be repeated
- * after an interruption.
- */
-export async function finishRepair({ stores, databases: [old] }: Inventory): Promise<string> {
-  const quarantine = join(stores, await freeQuarantineName([stores], new Date()));
-
-  if (old !== undefined) await rename(old.dir, quarantine, stores);
-  await rename(join(stores, names.repaired), old?.dir ?? join(stores, names.database), stores);
-  return quarantine;
-}
-
-async function rename(from: string, to: string, parent: string): Promise<void> {
-  await nodeDisk.rename(from, to);
-  await nodeDisk.syncDir(parent);
 }
