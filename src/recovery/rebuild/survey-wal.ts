@@ -15,7 +15,7 @@ import { noBytes } from "../../lib/bytes.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
-import { type SalvageSink, scanWal, type WalFiles } from "../../storage/wal/salvage.ts";
+import { type SalvageSink, scanWal, type WalFiles, withoutReadableEntry } from "../../storage/wal/salvage.ts";
 
 export interface WalSurvey {
   /** Both are 0 if the frames that have them are unreadable. */
@@ -34,16 +34,19 @@ export interface WalSurvey {
   readonly baseIndexes: readonly number[];
   /** Undefined if the WAL does not show the complete membership, and no other member. */
   readonly hasPeers: boolean | undefined;
+  /** Whether reads have failed, so that a later survey may find more. */
+  readonly hasReadErrors: boolean;
 }
 
 /**
- * Resolves with undefined if the WAL is missing, or nothing in it is readable.
- * @throws WalIoError if a file cannot be opened.
+ * Resolves with undefined if the WAL is missing, or has no valid frame.
+ * @throws as `scanWal`; WalIoError if no page with an entry or the member's ID can be read.
  */
 export async function surveyWal(files: WalFiles): Promise<WalSurvey | undefined> {
-  const surveyor = new Surveyor();
-  await scanWal(files, surveyor);
-  return surveyor.result();
+  const { sink, readError } = await scanWal(files, () => new Surveyor());
+  const found = sink.result();
+  if (readError !== undefined && found === undefined) throw withoutReadableEntry(readError);
+  return found && { ...found, hasReadErrors: readError !== undefined };
 }
 
 /**
@@ -76,7 +79,7 @@ class Surveyor implements SalvageSink {
   #earlierRuns: number[] = [];
   #followsUnreadable = false;
 
-  result(): WalSurvey | undefined {
+  result(): Omit<WalSurvey, "hasReadErrors"> | undefined {
     if (this.#metadata === undefined && this.#end.index === 0) return undefined;
 
     const { nodeId: memberId, clusterId } = decodeLogMetadata(this.#metadata ?? noBytes);

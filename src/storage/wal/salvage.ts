@@ -56,41 +56,80 @@ export interface SalvagedLog {
 }
 
 /**
- * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page
- * that stays unreadable counts as corrupt. Changes nothing.
- * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened
- * or no page read; UnknownFormatError if another version has written a segment.
+ * Returns the log after `after`, from every valid frame. Changes nothing.
+ * @throws as `scanWal`; WalCorruptError if the segments belong to different members; WalIoError if no page
+ * with an entry can be read.
  */
-export async function salvageWal({ disk, dir, clock }: WalFiles, after: LogPosition): Promise<SalvagedLog> {
-  const paths = (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
+export async function salvageWal(files: WalFiles, after: LogPosition): Promise<SalvagedLog> {
+  const { sink, readError } = await scanWal(files, () => new Salvager(after));
+  const log = sink.result();
+  if (readError !== undefined && log.endIndex === 0) throw withoutReadableEntry(readError);
+  return log;
+}
+
+/** Adds the ways out to the read error of a WAL in which no entry is readable. */
+export function withoutReadableEntry(error: WalIoError): WalIoError {
+  error.message +=
+    ". No entry is readable: check the disk, or move the WAL's segments away to continue without them";
+  return error;
+}
+
+export interface Scan<Sink> {
+  /** The sink of the last pass. */
+  readonly sink: Sink;
+  /** Set if a page has stayed unreadable for `transientMsMax`. The sink has seen it as corrupt. */
+  readonly readError?: WalIoError;
+}
+
+/**
+ * Passes every readable record of the current WAL to a new sink, in order, also those that follow corrupt
+ * frames. It repeats that until two passes agree, because a read that returns zeros looks like the end of the
+ * log.
+ * @throws WalIoError if a file cannot be opened; UnknownFormatError if another version has written a segment.
+ */
+export function scanWal<Sink extends SalvageSink>(
+  files: WalFiles,
+  createSink: () => Sink,
+): Promise<Scan<Sink>> {
+  return scanConfirmed(files, () => currentPaths(files), createSink);
+}
+
+async function scanConfirmed<Sink extends SalvageSink>(
+  files: WalFiles,
+  listPaths: () => Promise<string[]>,
+  createSink: () => Sink,
+): Promise<Scan<Sink>> {
+  const { disk, clock } = files;
+  const paths = await confirmRead(listPaths, { clock });
+
   const readAll = async (skipsPages: boolean) => {
-    const sink = new Salvager(after);
-    for (const path of paths) await readSegment({ disk, clock }, path, sink, skipsPages);
-    return sink.result();
+    const sink = createSink();
+    const counts: FrameCounts[] = [];
+    for (const path of paths) counts.push(await readSegment(files, path, sink, skipsPages));
+    return { sink, counts };
   };
   const confirmed = (skipsPages: boolean) =>
     confirmRead(() => readAll(skipsPages), {
       clock,
       dropCaches: () => Promise.all(paths.map((path) => disk.dropCache?.(path))),
-      // A read that returns zeros looks like the end of the log, so every result needs confirmation.
-      findingOf: ({ last, endIndex, isComplete }) => `${last.index} ${endIndex} ${isComplete}`,
+      findingOf: ({ counts }) => JSON.stringify(counts),
     });
-  return confirmed(false).catch(async (error) => {
+
+  try {
+    return { sink: (await confirmed(false)).sink };
+  } catch (error) {
     if (!isUnreadable(error)) throw error;
-    const log = await confirmed(true);
-    if (log.endIndex > 0) return log;
-    error.message +=
-      ". No entry is readable: check the disk, or move the WAL's segments away to continue without them";
-    throw error;
-  });
+    return { sink: (await confirmed(true)).sink, readError: error };
+  }
 }
 
 export const isUnreadable = (error: unknown): error is WalIoError =>
   error instanceof WalIoError && error.code === "EIO" && error.operation === "read";
 
 /**
- * Passes the data of every readable entry to `onEntry`, in no useful order. That includes entries that were
- * overwritten, and those of replaced WALs. The data is valid only during the call.
+ * Passes the data of every readable entry to `onEntry`, more than once and in no useful order. That includes
+ * entries that were overwritten, and those of replaced WALs. The data is valid only during the call.
+ * @throws as `scanWal`.
  */
 export async function scanEntries(
   files: WalFiles,
@@ -101,24 +140,19 @@ export async function scanEntries(
     entry: (type, _term, _index, payload, from, to) => onEntry(type, payload.subarray(from, to)),
   };
 
-  const { detached, segments, broken } = await listSegments(files.disk, files.dir);
-  const current = [...detached, ...segments].map(({ name }) => name);
-  for (const name of [...broken, ...current]) await readSegment(files, `${files.dir}/${name}`, sink, true);
-}
-
-/**
- * Passes every readable record of the current WAL to `sink`, in order. It reads once, and confirms nothing.
- */
-export async function scanWal(files: WalFiles, sink: SalvageSink): Promise<void> {
-  for (const { name } of await allSegments(files.disk, files.dir))
-    await readSegment(files, `${files.dir}/${name}`, sink, true);
+  const listPaths = async () => {
+    const { detached, segments, broken } = await listSegments(files.disk, files.dir);
+    const current = [...detached, ...segments].map(({ name }) => name);
+    return [...broken, ...current].map((name) => `${files.dir}/${name}`);
+  };
+  await scanConfirmed(files, listPaths, () => sink);
 }
 
 /**
  * Passes on the entries after `after` that the WAL records as committed, in order, and keeps none of them in
  * memory. It confirms no read, so it may end early; `salvageWal` returns the rest.
  */
-export function scanCommitted(
+export async function scanCommitted(
   files: WalFiles,
   after: LogPosition,
   onEntry: (entry: Entry) => Promise<void> | undefined,
@@ -127,7 +161,8 @@ export function scanCommitted(
   const endFrame = async () => {
     for (const entry of salvager.takeCommitted()) await onEntry(entry);
   };
-  return scanWal(files, Object.assign(salvager, { endFrame }));
+  const sink = Object.assign(salvager, { endFrame });
+  for (const path of await currentPaths(files)) await readSegment(files, path, sink, true);
 }
 
 export interface SalvageSink extends RecordSink {
@@ -145,16 +180,22 @@ export const ignoringSink: SalvageSink = {
   unreadable() {},
 };
 
+/** What a pass has found in one segment. A run of invalid frames counts as one gap. */
+interface FrameCounts {
+  valid: number;
+  gaps: number;
+}
+
 async function readSegment(
   { disk, clock }: Omit<WalFiles, "dir">,
   path: string,
   sink: SalvageSink,
   skipsPages: boolean,
-): Promise<void> {
+): Promise<FrameCounts> {
   const file = await withIoContext("open", path, disk.open(path, "read"));
   try {
     const window = await FileWindow.create(skipsPages ? withoutBadPages(file) : file, path);
-    await readFrames(window, sink, clock);
+    return await readFrames(window, sink, clock);
   } finally {
     await file.close();
   }
@@ -182,10 +223,18 @@ async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
   return [...detached, ...segments];
 }
 
+async function currentPaths({ disk, dir }: WalFiles): Promise<string[]> {
+  return (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
+}
+
 /** Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one. */
-async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<void> {
-  const unreadable = (offset: number, reason: string) =>
+async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<FrameCounts> {
+  const counts = { valid: 0, gaps: 0 };
+  const unreadable = (offset: number, reason: string) => {
+    counts.gaps++;
     sink.unreadable(new WalCorruptError(window.path, offset, reason));
+  };
+
   const head = viewOf(await window.bytes(0, segmentHeaderBytes));
   rejectUnknownFormat(head, window.path);
 
@@ -208,6 +257,7 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
 
       readRecords(frame.payload, sink);
       await sink.endFrame?.();
+      counts.valid++;
 
       known = { salt: location.salt, chain: frame.header.headerChecksum };
       isSearching = false;
@@ -216,12 +266,13 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
     }
 
     if (!isSearching) {
-      if (await endsLog(window, frame, clock)) return;
+      if (await endsLog(window, frame, clock)) break;
       unreadable(position, frame.reason);
       isSearching = true;
     }
     position += unitBytes;
   }
+  return counts;
 }
 
 /**

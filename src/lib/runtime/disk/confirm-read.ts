@@ -31,11 +31,17 @@ export interface ConfirmOptions<T> {
 
 /**
  * Repeats `read` until it succeeds, or has the same error or finding twice in a row. EIO confirms nothing.
- * After `transientMsMax`, the last outcome stands.
+ * The last outcome stands `transientMsMax` after the first EIO or disagreement. The time before that does not
+ * count, or a long read would be decided by its first failure.
  */
 export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOptions<T> = {}): Promise<T> {
   const { clock = systemClock, dropCaches, findingOf = () => undefined, isFinal } = options;
   let startMs: number | undefined;
+  const failingMs = () => {
+    startMs ??= clock.monotonicMs();
+    return clock.monotonicMs() - startMs;
+  };
+
   let previous: string | undefined;
   for (;;) {
     const attempt = read();
@@ -49,8 +55,8 @@ export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOpt
     const isConfirmed = finding === previous && !isIoError;
     if (finding === undefined || isConfirmed) return attempt;
 
-    startMs ??= clock.monotonicMs();
-    if (clock.monotonicMs() - startMs >= transientMsMax) return attempt;
+    const isUnstable = isIoError || previous !== undefined;
+    if (isUnstable && failingMs() >= transientMsMax) return attempt;
     previous = finding;
 
     // Drop the caches before the next attempt. Wait after each I/O error, from the read or from dropping
@@ -58,12 +64,12 @@ export async function confirmRead<T>(read: () => Promise<T>, options: ConfirmOpt
     do {
       if (isIoError) {
         previous = undefined;
-        await wait(clock, retryDelayMs(clock.monotonicMs() - startMs));
+        await wait(clock, retryDelayMs(failingMs()));
       }
       const dropped = dropCaches?.();
       const hasDropFailed = await dropped?.then(() => false, mayBeTransient);
       isIoError = hasDropFailed === true;
-    } while (isIoError && clock.monotonicMs() - startMs < transientMsMax);
+    } while (isIoError && failingMs() < transientMsMax);
   }
 }
 

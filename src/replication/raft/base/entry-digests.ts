@@ -9,7 +9,7 @@ import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
 import { crc32c } from "../../../lib/crc32c.ts";
 import type { RaftIndex, Term } from "../../../lib/ids.ts";
 import { kindOf } from "../../../state/requests/all-kinds.ts";
-import { ignoringSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
+import { ignoringSink, type SalvageSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
 
 export interface EntryDigest {
   readonly index: RaftIndex;
@@ -37,11 +37,17 @@ export async function readDigests(
   first: number,
   last: number,
 ): Promise<ReadonlyMap<number, EntryDigest>> {
+  const { sink } = await scanWal(files, () => digestSink(first, last));
+  return sink.digests;
+}
+
+function digestSink(first: number, last: number): SalvageSink & { digests: Map<number, EntryDigest> } {
   const digests = new Map<number, EntryDigest>();
   let endIndex = 0;
 
-  await scanWal(files, {
+  return {
     ...ignoringSink,
+    digests,
     entry(type, term, index, payload, from, to) {
       const overwritten = { from: Math.max(index, first), to: Math.min(endIndex, last) };
       for (let at = overwritten.from; at <= overwritten.to; at++) digests.delete(at);
@@ -50,8 +56,7 @@ export async function readDigests(
       if (index < first || index > last) return;
       digests.set(index, digestOf({ type, term, index, data: payload.subarray(from, to) }));
     },
-  });
-  return digests;
+  };
 }
 
 /** "same" proves that the logs are equal up to this entry. "unknown" proves nothing. */
