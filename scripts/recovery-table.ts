@@ -146,7 +146,7 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
         ? "Applies its WAL after a recovery point"
         : "Keeps its ID and WAL, and gets a base";
     case "repair":
-      return step.mayLoseLastWrites ? "Repairs without the last writes" : "Repairs";
+      return step.lossMax === "nothing" ? "Repairs" : "Repairs without the last writes";
     case "rejoin":
       return rejoinOutcomeOf(config);
     case "halt":

@@ -6,6 +6,19 @@ export class LostDataError extends BootstrapError {}
 /** The member's own files show the loss. Its identity is still valid, so a repair may help. */
 export class UnusableFilesError extends LostDataError {}
 
+/**
+ * A sole voter's database has failed its check, before it replaced a WAL that does not continue it. The member
+ * can still serve its intact rows.
+ */
+export class FailedCheckError extends UnusableFilesError {
+  readonly revision: number;
+
+  constructor(message: string, revision: number) {
+    super(message);
+    this.revision = revision;
+  }
+}
+
 /** The WAL may be on a disk that is not mounted, and then holds later writes than `database`. */
 export const missingWalError = (database: string, walDir = "its directory"): LostDataError =>
   new LostDataError(

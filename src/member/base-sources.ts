@@ -6,11 +6,10 @@ import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
-import { backupBase } from "../recovery/rebuild/backup-base.ts";
-import type { BaseSource } from "../recovery/rebuild/base-source.ts";
+import { type BackupBaseOptions, backupBase, hasOwnHistory } from "../recovery/rebuild/backup-base.ts";
 import { peerBases } from "../recovery/rebuild/peer-base.ts";
 import type { WithSources } from "../recovery/rebuild/perform.ts";
-import { clusterSources } from "../recovery/rebuild/rebuild-member.ts";
+import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
 
@@ -20,15 +19,13 @@ interface Environment {
   readonly signal: AbortSignal;
 }
 
-/**
- * A single member has only its backup, because a repair has already tried its WAL alone. A member with peers
- * binds the peer port, which receives their databases.
- */
+/** A member with peers binds the peer port, which receives their databases. */
 export function baseSourcesOf(environment: Environment, hasPeers: boolean): WithSources {
   const createNonce = () => randomBytes(16).toString("hex");
   return async (wal, use) => {
-    const backup = await backupSources(environment, !hasPeers);
-    if (!hasPeers) return use(backup);
+    const hasBackup = environment.config.backupTo !== "";
+    const backup = hasBackup ? [backupBase(await backupOptionsOf(environment, !hasPeers))] : [];
+    if (!hasPeers) return use(singleSources(backup));
 
     return withoutDatabase(networkHostOf(environment), wal, (network) =>
       use(clusterSources(peerBases({ ...network, createNonce }), backup)),
@@ -36,13 +33,16 @@ export function baseSourcesOf(environment: Environment, hasPeers: boolean): With
   };
 }
 
-async function backupSources(
+/** Whether the member's backup alone reaches `revisionMin`. @throws if the target is empty or unreadable. */
+export async function backupReaches(environment: Environment, revisionMin: number): Promise<boolean> {
+  return hasOwnHistory(await backupOptionsOf(environment, true), revisionMin);
+}
+
+async function backupOptionsOf(
   { config, logger, signal }: Environment,
   isSingle: boolean,
-): Promise<BaseSource[]> {
+): Promise<BackupBaseOptions> {
   const { backupTo, backupKeyFile, library } = config;
-  if (backupTo === "") return [];
-
   const open = async () => {
     const target = await openTarget(backupTo, backupKeyFile, false, {
       isUnreferenced: library !== undefined,
@@ -50,5 +50,5 @@ async function backupSources(
     return new MeteredTarget(target, signal);
   };
   const position = await readPosition(config);
-  return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle })];
+  return { openTarget: open, position, logger: logger.at("backup"), isSingle };
 }

@@ -16,8 +16,9 @@ import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
-import type { RepairEnvironment, WithSite } from "../recovery/rebuild/perform.ts";
-import type { RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
+import type { Announcer } from "../recovery/rebuild/perform.ts";
+import type { OpenStep, RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
+import type { SurveyWal } from "../recovery/survey-once.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
@@ -28,7 +29,7 @@ import {
   writeHistoryState,
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
-import { dirsOf, type MemberDirs, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
+import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
@@ -102,6 +103,9 @@ async function checkBootstrapSettings(config: Config): Promise<void> {
   if (!hasOwnData && !hasDataToImport) checkIgnoredSettings(config);
 }
 
+/** A member with intact data never needs it. */
+const loadRebuild = () => import("../recovery/rebuild/perform.ts");
+
 class MemberHost implements RecoveryHost<RunningMember> {
   readonly clock = systemClock;
   readonly newGenerationId = newGenerationId;
@@ -110,7 +114,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly #options: SuperviseOptions;
   readonly #members: MemberList;
   readonly #storesDir: string;
-  /** Undefined without `--backup-to`. Only `replace` is then still among the steps that use it. */
+  /** Undefined without `--backup-to`. The loop then takes no step that uses it. */
   readonly #backup: BackupRecovery | undefined;
   /** The configuration with the ports that were bound. */
   #boundConfig: Config;
@@ -139,8 +143,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
     return { ...policyOf(this.#config), mayWait: this.#options.mayWait() };
   }
 
-  open() {
-    return openMember(this.#memberOptions);
+  open({ checksDatabase }: OpenStep) {
+    return openMember({ ...this.#memberOptions, checksDatabase });
   }
 
   rejoin(request: RejoinRequest) {
@@ -218,34 +222,41 @@ class MemberHost implements RecoveryHost<RunningMember> {
     );
   }
 
-  async repair(step: RepairStep) {
-    const { repairData, withSiteIn } = await import("../recovery/rebuild/perform.ts");
-    const repair = () => repairData(step, this.#repairEnvironment(withSiteIn));
-    return whileStarting(this.#config, this.logger, () => this.#whileRepairing(repair));
+  async surveyWal() {
+    const { surveyWalIn } = await loadRebuild();
+    return surveyWalIn(dirsOf(this.#config));
   }
 
-  async rebase(step: RebaseStep) {
-    const { rebaseData, withSiteIn } = await import("../recovery/rebuild/perform.ts");
+  async repair(step: RepairStep, surveyWal: SurveyWal) {
+    const { announce, tryRepair, withSiteIn } = await loadRebuild();
+    const rebuilder = { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock };
+    const repair = () => this.#whileRepairing(() => tryRepair(step, rebuilder));
+
+    return announce(await whileStarting(this.#config, this.logger, repair), this.#announcer);
+  }
+
+  async rebase(step: RebaseStep, surveyWal: SurveyWal) {
+    const { announce, tryRebase, withSiteIn } = await loadRebuild();
     const { baseSourcesOf } = await import("./base-sources.ts");
+    const rebuilder = { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock };
     const environment = { config: this.#config, logger: this.logger, signal: this.signal };
     const sources = baseSourcesOf(environment, !step.isSingle);
-    const rebase = () =>
-      this.#whileRepairing(() => rebaseData(step, this.#repairEnvironment(withSiteIn), sources));
+    const rebase = () => this.#whileRepairing(() => tryRebase(step, rebuilder, sources));
 
     // In a cluster, the bootstrap listener serves the probes.
-    return step.isSingle ? whileStarting(this.#config, this.logger, rebase) : rebase();
+    const result = await (step.isSingle ? whileStarting(this.#config, this.logger, rebase) : rebase());
+    return announce(result, this.#announcer);
   }
 
   #whileRepairing<T>(work: () => Promise<T>): Promise<T> {
     return whileWorking(this.logger, "repairing the database", work);
   }
 
-  #repairEnvironment(withSiteIn: (dirs: MemberDirs) => WithSite): RepairEnvironment {
+  get #announcer(): Announcer {
     const onLoss = (text: string) => {
       this.#loss = text;
     };
-    const logger = this.logger.at("corruption");
-    return { withSite: withSiteIn(dirsOf(this.#config)), clock: systemClock, logger, onLoss };
+    return { logger: this.logger.at("corruption"), onLoss };
   }
 
   restore() {
@@ -253,11 +264,10 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   async replace(revisionMin: number) {
-    if (this.#backup === undefined) return { reason: "there is no backup", bytes: 0 };
-
-    const before = this.#backup.restored;
-    const result = await this.#backup.replace(revisionMin);
-    if (this.#backup.restored !== before)
+    const backup = this.#backup!;
+    const before = backup.restored;
+    const result = await backup.replace(revisionMin);
+    if (backup.restored !== before)
       this.#loss =
         "may have lost acknowledged writes: it has restored a backup that its WAL did not continue";
     return result;

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
 import { decide } from "./decide.ts";
+import { baseInCluster } from "./decide-copy.ts";
 import type { Attempts, MemberState } from "./facts.ts";
 import type { Step } from "./steps.ts";
 import { clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
@@ -70,7 +71,7 @@ describe("attemptsAfter", () => {
   });
 
   it("delays the next attempt to heal from the end of the last step, and starts over after a quiet day", () => {
-    const repair = { action: "repair", mayLoseLastWrites: false, isListedAlone: true } as const;
+    const repair = { action: "repair", lossMax: "nothing", isListedAlone: true } as const;
     const timesOf = ({ heals, healDueMs }: Attempts) => [heals, healDueMs];
     const earlier = { heals: 1, healDueMs: 6_000 };
 
@@ -87,7 +88,7 @@ describe("attemptsAfter", () => {
   });
 
   it("delays a cluster member's next request for a base only if it has copied data", () => {
-    const step = { action: "rebase", isSingle: false, indexMin: 0, revisionMin: 0 } as const;
+    const step = baseInCluster();
     const dueAfter = (hasCopied: boolean) =>
       after(step, failed(), {}, 0, failed({ rebase: { kind: "blocked", reason: "", hasCopied } })).healDueMs;
     assert.deepEqual([dueAfter(false), dueAfter(true)], [0, 6_000]);

@@ -1,7 +1,7 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
-import { LostDataError, UnusableFilesError } from "../lib/lost-data-error.ts";
+import { FailedCheckError, LostDataError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
@@ -24,7 +24,8 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
   for (let next: unknown = error; next instanceof Error; next = next.cause) void next.stack;
 
   const hasUnusableFiles = error instanceof UnusableFilesError || isCorruption(error);
-  return { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
+  const failed: Failed = { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
+  return error instanceof FailedCheckError ? { ...failed, servedRevision: error.revision } : failed;
 }
 
 function kindOf(error: Error): Failed["kind"] {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../lib/assert.ts";
 import { decide } from "./decide.ts";
+import { baseInCluster } from "./decide-copy.ts";
 import type { Facts } from "./facts.ts";
 import { assertMayPerform } from "./invariants.ts";
 import type { Step } from "./steps.ts";
@@ -13,9 +14,9 @@ const repair = { kind: "loses keys", reason: "" } as const;
 const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
 const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: false };
-const rebase = { action: "rebase", isSingle: false, indexMin: 0, revisionMin: 0 } as const;
+const rebase = baseInCluster();
 const replace: Step = { action: "replace", revisionMin: 5 };
-const lossyRepair: Step = { action: "repair", mayLoseLastWrites: true, isListedAlone: true };
+const lossyRepair: Step = { action: "repair", lossMax: "last writes", isListedAlone: true };
 const keep: Step = { action: "keep", backupRevision: 0, warning: { kind: "kept", reason: "" } };
 const serve: Step = {
   action: "serve",

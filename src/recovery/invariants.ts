@@ -17,7 +17,11 @@ export function assertMayPerform(step: Step, facts: Facts): void {
     case "repair": {
       const { rebase } = unusableData(facts, policy.mayHeal, "heal");
       const hasTriedBackup = rebase !== undefined;
-      assert(hasTriedBackup || !step.mayLoseLastWrites, "recovery: the backup may have what a repair loses");
+      assert(
+        hasTriedBackup || step.lossMax === "nothing",
+        "recovery: the backup may have what a repair loses",
+      );
+      assert(step.lossMax !== "keys", "recovery: only an operator gives up a key");
       return;
     }
     case "rebase": {
@@ -31,11 +35,13 @@ export function assertMayPerform(step: Step, facts: Facts): void {
       return;
     }
     case "replace": {
-      const { rebase, servedRevision = 0 } = unusableData(facts, policy.mayHeal, "heal");
+      const { repair, rebase, servedRevision = 0 } = unusableData(facts, policy.mayHeal, "heal");
       assert(rebase?.kind === "unfit", "recovery: the backup replaces only a WAL that does not continue it");
+
+      const breakEven = repair?.kind === "loses keys" ? repair.breakEvenRevision : undefined;
       assert(
-        step.revisionMin >= servedRevision,
-        "recovery: the backup must have every write that was served",
+        step.revisionMin >= (breakEven ?? servedRevision),
+        "recovery: the backup must not lose more writes than the member's own rows",
       );
       return;
     }

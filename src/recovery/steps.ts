@@ -2,13 +2,12 @@
 import type { Generation } from "../backup/timeline-file.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
-import type { MemberState } from "./facts.ts";
+import type { Loss, MemberState, Reach } from "./facts.ts";
 
 export type Step =
-  /** Loads the data, or bootstraps or joins a cluster. */
-  | { readonly action: "open" }
+  | OpenStep
   /** Sets unusable data aside once the peers or the shared log can supply a copy. */
-  | ({ readonly action: "rejoin" } & RejoinRequest)
+  | ({ readonly action: "rejoin" } & Omit<RejoinRequest, "surveyWal">)
   | { readonly action: "ask backup"; readonly timeoutMs: number }
   | { readonly action: "record"; readonly history: HistoryState; readonly warning?: Warning | undefined }
   /** Starts a new generation with the member's data, although the backup has other writes. */
@@ -40,8 +39,7 @@ export type Step =
   | RebaseStep
   /** Restores the latest recovery point into an empty data directory. */
   | { readonly action: "restore" }
-  /** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
-  | { readonly action: "replace"; readonly revisionMin: number }
+  | ReplaceStep
   /** Finds out whether the backup target is empty after all. */
   | { readonly action: "check target" }
   | WaitStep
@@ -60,13 +58,17 @@ export type Step =
   /** Ends the loop with the reason for a wait that the policy forbids. */
   | { readonly action: "refuse"; readonly wait: WaitStep };
 
-/**
- * Rebuilds the database of a single member from its own rows and its WAL, unless that would lose a key or,
- * without `mayLoseLastWrites`, any write.
- */
+/** Loads the data, or bootstraps or joins a cluster. */
+export interface OpenStep {
+  readonly action: "open";
+  /** @see ReconcileOptions.checksDatabase */
+  readonly checksDatabase?: true;
+}
+
+/** Rebuilds the database of a single member from its own rows and its WAL, unless that loses too much. */
 export interface RepairStep {
   readonly action: "repair";
-  readonly mayLoseLastWrites: boolean;
+  readonly lossMax: Loss;
   /** Whether the member counts as single if its files do not show its membership. */
   readonly isListedAlone: boolean;
 }
@@ -78,7 +80,13 @@ export interface RebaseStep {
   readonly isSingle: boolean;
   /** The base must reach this entry. */
   readonly indexMin: number;
-  /** The base and the WAL together must reach this revision. */
+  /** What the base and the WAL must reach together. */
+  readonly reachMin: Reach;
+}
+
+/** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
+export interface ReplaceStep {
+  readonly action: "replace";
   readonly revisionMin: number;
 }
 

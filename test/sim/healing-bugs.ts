@@ -55,7 +55,7 @@ export const healingBugs: readonly HealingBug[] = [
     firstSeed: 62,
     patchHost(host) {
       const repair = host.repair.bind(host);
-      host.repair = (step) => repair({ ...step, mayLoseLastWrites: true });
+      host.repair = (step, surveyWal) => repair({ ...step, lossMax: "last writes" }, surveyWal);
     },
   },
   {
@@ -83,8 +83,8 @@ export const healingBugs: readonly HealingBug[] = [
 
 function patchCheck(host: SimRecoveryHost, patch: BackupCheck): void {
   const { open } = host;
-  host.open = async () => {
-    const loaded = await open();
+  host.open = async (step) => {
+    const loaded = await open(step);
     if (loaded === "empty") return loaded;
 
     return { ...loaded, serve: (check, hooks) => loaded.serve({ ...check, ...patch }, hooks) };

@@ -4,8 +4,11 @@ import { isNewer } from "../../src/codec/raftpb/entry.ts";
 import { jumpRevisions } from "../../src/lib/ids.ts";
 import type { LogFields } from "../../src/lib/logger.ts";
 import type { Prng } from "../../src/lib/prng.ts";
-import { repairWithBases } from "../../src/recovery/rebuild/for-operator.ts";
-import { type RepairSite, repairMember } from "../../src/recovery/rebuild/rebuild-member.ts";
+import {
+  type OperatorOptions as RepairOptions,
+  repairForOperator,
+} from "../../src/recovery/rebuild/for-operator.ts";
+import { type RepairSite, singleSources } from "../../src/recovery/rebuild/rebuild-member.ts";
 import { newGeneration } from "../../src/server/datadir/history-state.ts";
 import type { LossCheck } from "./check/loss-check.ts";
 import { basesOf } from "./check/readable.ts";
@@ -69,30 +72,37 @@ export class HealingOperator {
   /** Makes the process run the repair before its start, if the operator wants one. */
   attach(host: SimRecoveryHost, member: SimMember): void {
     const { open } = host;
-    host.open = async () => {
+    host.open = async (step) => {
       if (this.#toRepair.delete(member)) await this.#repair(host, member);
-      return open();
+      return open(step);
     };
   }
 
   async #repair(host: SimRecoveryHost, member: SimMember): Promise<void> {
     const { backup, log } = this.#options;
-    const options = {
-      isDryRun: false,
-      hasBackup: backup !== undefined,
-      sourcesOf: async (hasPeers: boolean) => host.sourcesOf(hasPeers),
+    const options: RepairOptions = {
+      withSite: (work) => host.withSite((site) => work(this.#excusingRows(site))),
+      surveyWal: () => host.surveyWal(),
+      clock: host.clock,
+      sourcesOf: async (hasPeers) => host.sourcesOf(hasPeers),
+      backupReaches: backup && ((revisionMin) => backup.reaches(member, revisionMin)),
       onWarning() {},
     };
     const mayRetry = ({ message }: Error) => backup?.isEmpty === false && message.includes("unreachable");
 
     // The error advises a repair without the backup if that is empty, or has a corrupt file.
     const withoutBackup = (error: Error) => {
-      if (mayRetry(error) || !error.message.includes("repair without the backup")) throw error;
-      return host.withSite((site) => repairMember(this.#excusingRows(site), () => true));
+      const advisesRestore =
+        error.message.includes("utl restore --replace") &&
+        basesOf(backup).at(-1)?.index === backup?.position.index;
+      if (advisesRestore || mayRetry(error) || !error.message.includes("repair without the backup"))
+        throw error;
+
+      const sourcesOf: RepairOptions["sourcesOf"] = async () => (_wal, use) => use(singleSources([]));
+      return repairForOperator({ ...options, sourcesOf, backupReaches: undefined });
     };
 
-    await host
-      .withSite((site) => repairWithBases(this.#excusingRows(site), options))
+    await repairForOperator(options)
       .catch(withoutBackup)
       .catch((error: Error) => {
         log(`the repair of ${member.name} has failed: ${error.message}`);

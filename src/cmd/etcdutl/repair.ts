@@ -2,11 +2,13 @@ import type { Config } from "../../config/config.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
-import { repairWithBases } from "../../recovery/rebuild/for-operator.ts";
-import type { WithSources } from "../../recovery/rebuild/perform.ts";
-import { type RepairReport, repairMember } from "../../recovery/rebuild/rebuild-member.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { type OperatorOptions, repairForOperator } from "../../recovery/rebuild/for-operator.ts";
+import { surveyWalIn, type WithSources } from "../../recovery/rebuild/perform.ts";
+import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
-import { withRepairSite } from "../../recovery/rebuild/repair-site.ts";
+import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
+import type { RepairReport } from "../../recovery/report.ts";
 import { lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -26,18 +28,17 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
     const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
       mayLackDatabase: true,
     });
-    const isDryRun = flags.bool("dry-run");
-    const bases = {
-      isDryRun,
-      hasBackup: config.backupTo !== "",
-      sourcesOf: (hasPeers: boolean) => sourcesOf(config, hasPeers),
-      onWarning: (text: string) => output.err(`${text}\n`),
-    };
     const run = async () => {
-      if (!locked.found.isCache) requireOwnWal(locked);
-      return withRepairSite(locked, (site) =>
-        isFromFile ? repairWithBases(site, bases) : repairMember(site, () => !isDryRun),
-      );
+      rejectCache(locked.found);
+      requireOwnWal(locked);
+      return repairForOperator({
+        ...(isFromFile ? await copiesOf(config) : ownFilesOnly),
+        withSite: (work) => withRepairSite(locked, work),
+        surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
+        clock: systemClock,
+        isDryRun: flags.bool("dry-run"),
+        onWarning: (text) => output.err(`${text}\n`),
+      });
     };
 
     const report = await run().finally(locked.release);
@@ -53,17 +54,31 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
   }
 }
 
-async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {
-  const { baseSourcesOf } = await import("../../member/base-sources.ts");
+/** The copies besides the member's own files. */
+type OtherCopies = Pick<OperatorOptions, "sourcesOf" | "backupReaches">;
+
+const ownFilesOnly: OtherCopies = {
+  async sourcesOf(hasPeers) {
+    if (hasPeers) throw new ClusterMemberError();
+    return (_wal, use) => use(singleSources([]));
+  },
+  backupReaches: undefined,
+};
+
+async function copiesOf(config: Config): Promise<OtherCopies> {
+  const { backupReaches, baseSourcesOf } = await import("../../member/base-sources.ts");
   // A discovery service admits each member only once.
   const settings = { ...config, discoveryEndpoints: [] };
   const environment = { config: settings, logger: silentLogger, signal: new AbortController().signal };
-  const withSources = baseSourcesOf(environment, hasPeers);
+  const holding = <T>(work: Promise<T>) => work.finally(holdProcess());
 
-  return (wal, use) => {
-    const releaseProcess = holdProcess();
-    return withSources(wal, use).finally(releaseProcess);
+  const sourcesOf = async (hasPeers: boolean): Promise<WithSources> => {
+    const withSources = baseSourcesOf(environment, hasPeers);
+    return (wal, use) => holding(withSources(wal, use));
   };
+  if (config.backupTo === "") return { sourcesOf, backupReaches: undefined };
+
+  return { sourcesOf, backupReaches: (revisionMin) => holding(backupReaches(environment, revisionMin)) };
 }
 
 /** Compares the revisions before and after the repair. */

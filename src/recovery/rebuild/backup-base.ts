@@ -1,7 +1,7 @@
 /** A recovery point of the backup as a base (recovery/rebuild/DESIGN.md). */
 
-import { listErrorsOf, readCatalog } from "../../backup/catalog.ts";
-import { ownHistories } from "../../backup/compare.ts";
+import { type Catalog, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
+import { ownHistories, revisionOf } from "../../backup/compare.ts";
 import { type Chain, type History, sourcesAfter } from "../../backup/histories.ts";
 import type { BackupPosition } from "../../backup/position.ts";
 import { BadFileError, forEachEntry, type LogFile, logFiles, tryRead } from "../../backup/read-files.ts";
@@ -35,6 +35,25 @@ export const backupBase = (options: BackupBaseOptions): BaseSource => ({
   fetch: async (wanted, staging) => new Search(await options.openTarget(), options, wanted, staging).run(),
 });
 
+/**
+ * Whether the backup has a history of the member that reaches `revisionMin` without a WAL.
+ * @throws if the target is empty or cannot be listed.
+ */
+export async function hasOwnHistory(
+  { openTarget, position }: BackupBaseOptions,
+  revisionMin: number,
+): Promise<boolean> {
+  const { histories } = await readNonEmptyCatalog(await openTarget());
+  return ownHistories(histories, { position }).some((history) => revisionOf(history) >= revisionMin);
+}
+
+/** An empty target may be a share that is not mounted, so it rules out nothing. */
+async function readNonEmptyCatalog(target: BackupTarget): Promise<Catalog> {
+  const catalog = await readCatalog(target, { skipSizes: true });
+  if (catalog.histories.length === 0) throw new Error("the target is empty");
+  return catalog;
+}
+
 class Search {
   readonly #target: BackupTarget;
   readonly #options: BackupBaseOptions;
@@ -53,8 +72,7 @@ class Search {
   async run(): Promise<Backend> {
     const { position, isSingle } = this.#options;
     const { indexMin, wal } = this.#wanted;
-    const { histories, timelines } = await readCatalog(this.#target, { skipSizes: true });
-    if (histories.length === 0) throw new Error("the target is empty");
+    const { histories, timelines } = await readNonEmptyCatalog(this.#target);
 
     // The position may be lost or old, and the entries decide in any case.
     const own = ownHistories(histories, { position });

@@ -23,6 +23,8 @@ export interface Staging {
 export interface BaseSource {
   /** Completes "rebuilt the database from". */
   readonly name: string;
+  /** Set if an earlier source may reach further, so that this one must wait until all those are unfit. */
+  readonly isLastResort?: true;
   /**
    * Builds a base in `staging`, from a history that the WAL does not contradict. The caller closes it.
    * @throws UnfitBaseError if the source certainly has none; any other error if it may have one.

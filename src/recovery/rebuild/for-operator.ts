@@ -1,76 +1,101 @@
-/**
- * `etclite utl repair --config-file`: the steps "repair" and "rebase" for an operator, who accepts a loss.
- */
+/** `etclite utl repair`: performs the choice of decide-copy.ts for an operator, who accepts any loss. */
 
-import { toError } from "../../lib/caught.ts";
-import type { WithSources } from "./perform.ts";
-import {
-  ClusterMemberError,
-  type RebaseOptions,
-  type RepairReport,
-  type RepairSite,
-  rebaseMember,
-  repairMember,
-} from "./rebuild-member.ts";
-import { keepsEveryKey } from "./rebuild-store.ts";
-import { surveyWal } from "./survey-wal.ts";
+import { messageOf } from "../../lib/caught.ts";
+import { baseInCluster, type CopyStep, nextCopy, type Tried } from "../decide-copy.ts";
+import type { RepairReport } from "../report.ts";
+import type { RebaseStep, ReplaceStep } from "../steps.ts";
+import { surveyOnce } from "../survey-once.ts";
+import { type Rebuilder, tryRebase, tryRepair, type WithSources } from "./perform.ts";
 
-export interface RepairWithBasesOptions {
-  readonly isDryRun: boolean;
-  readonly hasBackup: boolean;
+export interface OperatorOptions extends Omit<Rebuilder, "isForOperator"> {
+  /** @throws if the member cannot get a base with these settings. */
   readonly sourcesOf: (hasPeers: boolean) => Promise<WithSources>;
+  /**
+   * Resolves with whether the backup has a history of this member that reaches `revisionMin`, and rejects if
+   * it cannot be read. Undefined without a backup.
+   */
+  readonly backupReaches: ((revisionMin: number) => Promise<boolean>) | undefined;
   readonly onWarning: (text: string) => void;
 }
 
-const isLossless = (report: RepairReport): boolean => keepsEveryKey(report) && report.walLoss === undefined;
+/** The report of the new database, or the failure of a step. */
+type Outcome = { readonly report: RepairReport } | Tried;
+
+const withoutBackup = "repair without the backup: pass --data-dir instead of --config-file";
 
 /**
- * Takes the copy that loses the least: the member's own rows, or a base from the backup or a peer.
+ * Installs the copy that loses the least, unless it is a dry run.
  * @throws Error with a remedy if nothing has changed.
  */
-export async function repairWithBases(
-  site: RepairSite,
-  options: RepairWithBasesOptions,
-): Promise<RepairReport> {
-  const { isDryRun } = options;
-  const repairAtAnyLoss = () => repairMember(site, () => !isDryRun);
-  const wal = await surveyWal(site.files);
-  if (wal === undefined) return repairAtAnyLoss();
+export async function repairForOperator(given: OperatorOptions): Promise<RepairReport> {
+  const options = { ...given, surveyWal: surveyOnce(given.surveyWal), isForOperator: true };
+  const hasBackup = options.backupReaches !== undefined;
 
-  const repairIfLossless = () => repairMember(site, (report) => !isDryRun && isLossless(report));
-  const own = wal.hasPeers ? new ClusterMemberError() : await repairIfLossless().catch(toError);
-  const reached = own instanceof Error ? undefined : own;
-  if (reached !== undefined && isLossless(reached)) return reached;
+  let tried: Tried = {};
+  for (;;) {
+    const { repair } = tried;
+    const step =
+      repair?.kind === "has peers"
+        ? baseInCluster()
+        : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
+    if (step === undefined) throw repair?.error;
 
-  const ownIndex = reached?.recoveredIndex ?? 0;
-  const indexMin = reached !== undefined && keepsEveryKey(reached) ? ownIndex + 1 : 0;
-  const objectionTo: RebaseOptions["objectionTo"] = ({ recoveredIndex, hasPeers }, old) => {
-    // A member of a cluster can still use its own rows, after a forced start.
-    const reach = hasPeers ? (old?.appliedIndex ?? 0) : ownIndex;
-    return recoveredIndex < reach ? "the member's own rows reach further" : undefined;
-  };
+    const outcome = await perform(step, tried, options);
+    if ("report" in outcome) return outcome.report;
+    tried = { ...tried, ...outcome };
+  }
+}
 
-  const hasPeers = own instanceof ClusterMemberError;
-  const withSources = await options.sourcesOf(hasPeers);
-  const wanted = { wal, indexMin, objectionTo, isDryRun, ignoresFailures: true };
-  const result = await withSources(wal, (sources) => rebaseMember(site, { ...wanted, sources }));
-  if (!("kind" in result)) return result;
+async function perform(step: CopyStep, tried: Tried, options: OperatorOptions): Promise<Outcome> {
+  if (step.action === "rebase") return rebase(step, options);
+  if (step.action === "replace") return adviseRestore(step, tried, options);
+
+  const result = await tryRepair(step, options);
+  return "kind" in result ? { repair: result } : { report: result };
+}
+
+/** @throws Error if there is no base, and the repair must not continue without one. */
+async function rebase(step: RebaseStep, options: OperatorOptions): Promise<Outcome> {
+  const result = await tryRebase(step, options, await options.sourcesOf(!step.isSingle));
+  if (!("kind" in result)) return { report: result };
 
   const problem = `found no database that the WAL continues (${result.reason})`;
-  if (hasPeers) {
+  if (!step.isSingle) {
     throw new Error(
       `${problem}. Start the other members, or replace this one if they have a quorum. ` +
         "If no member has better data, start this one with --force-new-cluster, and repair it then",
     );
   }
+  if (options.backupReaches === undefined) return { rebase: result };
 
   // The backup may be the only copy of what this repair would give up.
-  if (result.kind === "blocked" && options.hasBackup)
-    throw new Error(
-      `${problem}. Try again, or repair without the backup: pass --data-dir instead of --config-file`,
-    );
+  if (result.kind === "blocked") throw new Error(`${problem}. Try again, or ${withoutBackup}`);
 
   options.onWarning(problem);
-  if (own instanceof Error) throw own;
-  return repairAtAnyLoss();
+  return { rebase: result };
+}
+
+/**
+ * A restore gives the member a new identity, so it is left to its own command.
+ * @throws Error if the backup alone loses less than the repair, or may do so.
+ */
+async function adviseRestore(
+  { revisionMin }: ReplaceStep,
+  { repair }: Tried,
+  { backupReaches }: OperatorOptions,
+): Promise<Outcome> {
+  const notRestored = { restore: { reason: "a repair does not restore the backup", bytes: 0 } };
+
+  // A repair without a result has an error of its own, which advises a restore.
+  if (repair?.error !== undefined) return notRestored;
+
+  const isBetter = await backupReaches!(revisionMin).catch((error: unknown) => {
+    throw new Error(`cannot read the backup (${messageOf(error)}). Try again, or ${withoutBackup}`);
+  });
+  if (!isBetter) return notRestored;
+
+  throw new Error(
+    `${repair?.reason}, and the backup alone loses less. ` +
+      `Run \`etclite utl restore --replace\` with the same --config-file, or ${withoutBackup}`,
+  );
 }

@@ -1,31 +1,34 @@
-/** The steps "repair" and "rebase". Loaded only when a member needs them. */
+/** Performs the steps "repair" and "rebase", for the loop and for an operator. Loaded only when needed. */
 
-import { messageOf } from "../../lib/caught.ts";
+import { messageOf, toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { DirInUseError, LockFailedError } from "../../lib/runtime/files/dir-lock.ts";
-import { isMissing } from "../../lib/runtime/files/exists.ts";
+import { exists, isMissing } from "../../lib/runtime/files/exists.ts";
+import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import { CopyTooLargeError } from "../../server/datadir/copy-space.ts";
-import { hasEntry, takeInventory } from "../../server/datadir/inventory.ts";
+import { hasEntry, type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { type MemberDirs, names } from "../../server/datadir/layout.ts";
 import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
-import type { BackendPosition } from "../../storage/backend/backend.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
-import type { RepairFailure } from "../facts.ts";
+import { isUnreadable } from "../../storage/wal/salvage.ts";
+import { lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
+import type { RebaseFailure, RepairFailure } from "../facts.ts";
+import type { RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
+import type { SurveyWal } from "../survey-once.ts";
 import type { BaseSource } from "./base-source.ts";
 import {
+  buildFromBase,
+  buildFromOwnFiles,
   ClusterMemberError,
-  type RebaseFailure,
-  type RepairReport,
+  install,
   type RepairSite,
-  rebaseMember,
-  repairMember,
 } from "./rebuild-member.ts";
-import { keepsEveryKey } from "./rebuild-store.ts";
 import { withRepairSite } from "./repair-site.ts";
 import { surveyWal, type WalSurvey } from "./survey-wal.ts";
 
@@ -49,8 +52,8 @@ function isObstacle(error: unknown): boolean {
   if (failedCall === undefined) return false;
 
   // A read that keeps failing with EIO means that the data is lost, and so does a corrupt inode.
-  const isUnreadable = failedCall.code === "EIO" && failedCall.syscall === "read";
-  return !isUnreadable && !isFileSystemCorrupt(failedCall) && !isMissing(failedCall);
+  const isLostRead = failedCall.code === "EIO" && failedCall.syscall === "read";
+  return !isLostRead && !isFileSystemCorrupt(failedCall) && !isMissing(failedCall);
 }
 
 /** Runs `work` on the files of a member that has closed them. */
@@ -58,9 +61,7 @@ export type WithSite = <T>(work: (site: RepairSite) => Promise<T>) => Promise<T>
 
 export function withSiteIn(dirs: MemberDirs): WithSite {
   return async (work) => {
-    const found = await takeInventory(dirs).catch((error: unknown) => {
-      throw new UnavailableError(messageOf(error));
-    });
+    const found = await inventoryOf(dirs);
     if (!found.isWalInside && !found.isBound)
       throw new UnavailableError(`the disk of ${found.log} or ${found.stores} may not be mounted`);
     if (hasEntry(found, names.repaired))
@@ -71,71 +72,69 @@ export function withSiteIn(dirs: MemberDirs): WithSite {
   };
 }
 
-export interface RepairEnvironment {
+/** Surveys the WAL of a member that has closed it. */
+export async function surveyWalIn(dirs: MemberDirs): Promise<WalSurvey | undefined> {
+  const { log } = await inventoryOf(dirs);
+  if (!(await exists(log))) return undefined;
+
+  return surveyWal({ disk: nodeDisk, dir: log, clock: systemClock });
+}
+
+function inventoryOf(dirs: MemberDirs): Promise<Inventory> {
+  return takeInventory(dirs).catch((error: unknown) => {
+    throw new UnavailableError(messageOf(error));
+  });
+}
+
+/** What both steps need. */
+export interface Rebuilder {
   readonly withSite: WithSite;
+  readonly surveyWal: SurveyWal;
   readonly clock: Clock;
-  readonly logger: Logger;
-  /** Called if the new database may lack acknowledged writes. */
-  readonly onLoss: (text: string) => void;
+  /** An operator needs no setting's permission, and does not wait for a source that has failed. */
+  readonly isForOperator?: boolean;
+  /** The new database is built and reported, but not installed. */
+  readonly isDryRun?: boolean;
 }
 
-/**
- * Resolves with undefined if the database was replaced, and the old one kept beside it. Otherwise the data is
- * unchanged. Never rejects.
- */
-export function repairData(
+/** Replaces the database, and keeps the old one beside it. After a failure, the data is unchanged. Never rejects. */
+export async function tryRepair(
   step: RepairStep,
-  environment: RepairEnvironment,
-): Promise<RepairFailure | undefined> {
-  // A loss can lead to a restore, which discards the writes after the backup. One failed call must not cause
-  // that.
-  const lossIn = (failure: RepairFailure | undefined) =>
-    failure?.kind === "blocked" || failure?.kind === "has peers" ? undefined : failure?.reason;
-  return confirmRead(() => repairOnce(step, environment), { clock: environment.clock, findingOf: lossIn });
-}
-
-async function repairOnce(
-  { mayLoseLastWrites, isListedAlone }: RepairStep,
-  environment: RepairEnvironment,
-): Promise<RepairFailure | undefined> {
-  const accepts = (report: RepairReport) =>
-    keepsEveryKey(report) && (mayLoseLastWrites || report.walLoss === undefined);
+  rebuilder: Rebuilder,
+): Promise<RepairReport | RepairFailure> {
+  const { withSite, clock, isDryRun } = rebuilder;
 
   // The stored membership decides. The settings do only if that is lost.
-  let hasPeers = !isListedAlone;
-  try {
-    const report = await environment.withSite(async (site) => {
-      hasPeers = (await surveyWal(site.files))?.hasPeers ?? hasPeers;
-      if (hasPeers) throw new ClusterMemberError();
-      return repairMember(site, accepts);
-    });
-    if (report.quarantine === undefined) return lossOf(report);
+  let hasPeers = !step.isListedAlone;
+  let survey: ReturnType<SurveyWal> | undefined;
 
-    announce(report, environment);
-    return undefined;
+  const repair = async (site: RepairSite) => {
+    survey ??= rebuilder.surveyWal();
+    const wal = await survey;
+    hasPeers = wal?.hasPeers ?? hasPeers;
+    if (hasPeers) throw new ClusterMemberError();
+
+    const rebuilt = await buildFromOwnFiles(site, wal);
+    const shortfall = shortfallOf(step, rebuilt.report, rebuilt.lostWrites);
+    if (shortfall !== undefined) return shortfall;
+    return isDryRun ? rebuilt.report : install(site, rebuilt);
+  };
+
+  // A loss leads to another copy, which may lack the last writes. One failed call must not cause that.
+  const findingOf = (result: RepairReport | RepairFailure) => ("kind" in result ? result.reason : undefined);
+  try {
+    return await confirmRead(() => withSite(repair), { clock, findingOf, isFinal: needsNoConfirmation });
   } catch (error) {
     if (hasPeers || error instanceof ClusterMemberError) return { kind: "has peers", reason: "it has peers" };
-    return { kind: isObstacle(error) ? "blocked" : "loses keys", reason: messageOf(error) };
+
+    const kind = isObstacle(error) ? "blocked" : "loses keys";
+    return { kind, reason: messageOf(error), error: toError(error) };
   }
 }
 
-function lossOf(report: RepairReport): RepairFailure {
-  const reach = { index: report.recoveredIndex, revision: report.recoveredRevision };
-  if (!keepsEveryKey(report)) return { kind: "loses keys", reason: "a repair would lose data", reach };
-
-  return { kind: "loses last writes", reason: `a repair may lose the last writes: ${report.walLoss}`, reach };
-}
-
-function announce(report: RepairReport, { logger, onLoss }: RepairEnvironment): void {
-  const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision } = report;
-  const reach = hasPeers ? { "wal-kept-up-to-entry": report.recoveredIndex } : { revision };
-  logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, "wal-loss": walLoss });
-
-  // A member of a cluster may still get the entries from its peers.
-  if (walLoss !== undefined && !hasPeers)
-    onLoss(
-      `may have lost acknowledged writes: its WAL was readable only up to revision ${recoveredRevision}`,
-    );
+function needsNoConfirmation(error: unknown): boolean {
+  const { isUnconfirmed = false } = error as { isUnconfirmed?: boolean };
+  return error instanceof ClusterMemberError || (isObstacle(error) && !isUnconfirmed);
 }
 
 /** Calls `use` with the sources of a base, in order of preference. */
@@ -144,52 +143,78 @@ export type WithSources = <T>(
   use: (sources: readonly BaseSource[]) => Promise<T>,
 ) => Promise<T>;
 
-/** Like `repairData`, but from a base. */
-export async function rebaseData(
+/** Like `tryRepair`, but from a base. */
+export async function tryRebase(
   step: RebaseStep,
-  environment: RepairEnvironment,
+  rebuilder: Rebuilder,
   withSources: WithSources,
-): Promise<RebaseFailure | undefined> {
-  const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
-    const wal = await surveyWal(site.files);
-    if (wal === undefined)
-      return { kind: "unfit", reason: "the WAL is missing or unreadable", hasCopied: false };
-    if (!step.isSingle && wal.hasPeers === false)
-      return { kind: "blocked", reason: "a single member needs `recovery: automatic`", hasCopied: false };
+): Promise<RepairReport | RebaseFailure> {
+  const { withSite, isForOperator, isDryRun } = rebuilder;
+  const failure = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reason, hasCopied: false });
 
-    const options = { wal, indexMin: step.indexMin, objectionTo: objectionOf(step) };
-    return withSources(wal, (sources) => rebaseMember(site, { ...options, sources }));
+  // The settings permit the step for one kind of member only.
+  const objectionOf = (report: RepairReport, loadableIndex: number) => {
+    const { hasPeers = false } = report;
+    const isPermitted = isForOperator || hasPeers !== step.isSingle;
+    if (isPermitted) return objectionTo(step, report, loadableIndex);
+    return hasPeers ? "it has other members" : "it has no other member";
   };
 
-  try {
-    const result = await environment.withSite(rebase);
-    if ("kind" in result) return result;
+  const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
+    const wal = await rebuilder.surveyWal();
+    if (wal === undefined) return failure("unfit", "the WAL is missing or unreadable");
 
-    announce(result, environment);
-    return undefined;
-  } catch (error) {
-    return { kind: isLostFile(error) ? "unfit" : "blocked", reason: messageOf(error), hasCopied: false };
-  }
-}
+    const isForbidden = !isForOperator && !step.isSingle && wal.hasPeers === false;
+    if (isForbidden) return failure("blocked", "a single member needs `recovery: automatic`");
 
-/** No repair can open the WAL, or the record of its rejected entries. */
-function isLostFile(error: unknown): boolean {
-  const failedCall = systemErrorOf(error);
-  return (
-    error instanceof BackendCorruptError || (failedCall !== undefined && isFileSystemCorrupt(failedCall))
+    const options = {
+      wal,
+      indexMin: step.indexMin,
+      objectionTo: objectionOf,
+      ignoresFailures: isForOperator,
+    };
+    return withSources(wal, async (sources) => {
+      const rebuilt = await buildFromBase(site, { ...options, sources });
+      if ("kind" in rebuilt) return rebuilt;
+      return isDryRun ? rebuilt.report : install(site, rebuilt);
+    });
+  };
+
+  return withSite(rebase).catch((error) =>
+    failure(isLostFile(error) ? "unfit" : "blocked", messageOf(error)),
   );
 }
 
-/** Without an operator, a member gives up nothing that its old database still shows. */
-function objectionOf({ isSingle, revisionMin }: RebaseStep) {
-  return (report: RepairReport, old: BackendPosition | undefined): string | undefined => {
-    const { hasPeers = false, recoveredIndex, recoveredRevision } = report;
-    if (hasPeers === isSingle) return hasPeers ? "it has other members" : "it has no other member";
+/** No repair can read the WAL, or the record of its rejected entries. */
+function isLostFile(error: unknown): boolean {
+  if (error instanceof BackendCorruptError || isUnreadable(error)) return true;
 
-    if (old !== undefined && recoveredIndex < old.appliedIndex)
-      return `the WAL continues it up to entry ${recoveredIndex}, and the old database has entry ${old.appliedIndex}`;
-    if (recoveredRevision < revisionMin)
-      return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${revisionMin}`;
-    return undefined;
-  };
+  const failedCall = systemErrorOf(error);
+  return failedCall !== undefined && isFileSystemCorrupt(failedCall);
+}
+
+/** Where a member reports what the loop has done. */
+export interface Announcer {
+  readonly logger: Logger;
+  /** Called if the new database may lack acknowledged writes. */
+  readonly onLoss: (text: string) => void;
+}
+
+/** Announces a new database and returns undefined, or returns the failure of its step. */
+export function announce<Failure extends RepairFailure | RebaseFailure>(
+  result: RepairReport | Failure,
+  { logger, onLoss }: Announcer,
+): Failure | undefined {
+  if ("kind" in result) return result;
+
+  const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision } = result;
+  const reach = hasPeers ? { "wal-kept-up-to-entry": result.recoveredIndex } : { revision };
+  logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, "wal-loss": walLoss });
+
+  // A member of a cluster may still get the entries from its peers.
+  if (lossOf(result) !== "nothing" && !hasPeers)
+    onLoss(
+      `may have lost acknowledged writes: its WAL was readable only up to revision ${recoveredRevision}`,
+    );
+  return undefined;
 }

@@ -1,13 +1,14 @@
 /**
  * Gives a stopped member a new database: from what is left of its own, or from a base that its WAL continues.
- * It reaches the disk only through a `RepairSite`, so the simulation runs it too.
+ * decide-copy.ts judges the results. It reaches the disk only through a `RepairSite`, so the simulation runs
+ * it too.
  */
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
-import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
 import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
@@ -34,8 +35,11 @@ import {
   type WalFiles,
 } from "../../storage/wal/salvage.ts";
 import { saveToWal, WalCorruptError } from "../../storage/wal/wal.ts";
+import { ownSource } from "../decide-copy.ts";
+import type { RebaseFailure } from "../facts.ts";
+import type { LostWrites, RepairReport } from "../report.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
-import { type Losses, noLosses, type OldDatabase, rebuildStore } from "./rebuild-store.ts";
+import { isLoadable, noLosses, noLostWrites, type OldDatabase, rebuildStore } from "./rebuild-store.ts";
 import { hasOtherMembers, type WalSurvey } from "./survey-wal.ts";
 
 /** The files of a stopped member. */
@@ -55,36 +59,16 @@ export interface RepairSite {
   install(change: Pick<Rebuilt, "bump" | "replacement">): Promise<string>;
 }
 
-export interface RepairReport extends Losses {
-  readonly source: "wal" | "database" | "base";
-  /** With a base: its source. */
-  readonly base?: string;
-  /**
-   * Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base.
-   */
-  readonly hasPeers?: true;
-  /** The revision of the old database. Undefined if it is unreadable. */
-  readonly revisionBefore: Revision | undefined;
-  readonly revision: Revision;
-  /** The last entry that the member keeps. */
-  readonly recoveredIndex: RaftIndex;
-  /** What is wrong with the WAL, if writes after `recoveredIndex` may have been lost with it. */
-  readonly walLoss: string | undefined;
-  /** Where the corrupt database now is. Undefined if the result was not accepted. */
-  readonly quarantine: string | undefined;
-}
-
-interface Rebuilt {
+/** A new database that is complete, and not installed yet. */
+export interface Rebuilt {
   readonly report: RepairReport;
+  readonly lostWrites: LostWrites;
   readonly bump?: RevisionBump | undefined;
   /** Replaces the WAL after the commit. */
   readonly replacement?: ReplacementLog | undefined;
   /** Changes the WAL before the commit, in a way that suits the old database too. */
   readonly prepareWal?: () => Promise<void>;
 }
-
-/** Decides whether the rebuilt database replaces the old one. */
-export type Accepts = (report: RepairReport) => boolean;
 
 /** The data belongs to a cluster of several members. */
 export class ClusterMemberError extends Error {
@@ -99,54 +83,38 @@ export class ClusterMemberError extends Error {
 const logStart = { index: 0 as RaftIndex, term: 0 as Term };
 
 /**
- * Rebuilds the database of a single member from its intact rows and its WAL.
- * @throws ClusterMemberError, or BackendCorruptError if too much is lost. Nothing has changed then.
+ * Builds a database for a single member from its intact rows and its WAL.
+ * @throws ClusterMemberError, or BackendCorruptError if too much is lost.
  */
-export async function repairMember(site: RepairSite, accepts: Accepts): Promise<RepairReport> {
-  const rebuilt = await site.stage(async (staging) => {
-    const { old, salvage, log } = await selectSource(site);
+export function buildFromOwnFiles(site: RepairSite, wal: WalSurvey | undefined): Promise<Rebuilt> {
+  return site.stage(async (staging) => {
+    const { files } = site;
+    const whole = wal?.baseIndexes.includes(0) ? await salvageWal(files, logStart) : undefined;
+    const entries = whole?.entries ?? [];
+    const old = await site.openOld().catch((error: Error) => {
+      if (entries.length === 0 || !(error instanceof BackendCorruptError)) throw error;
+      return undefined;
+    });
+
     try {
+      const applied = old && appliedPosition(old.position);
+      const source = ownSource(entries, applied);
+      const log = (source === "wal" && whole) || (await salvageWal(files, applied!));
+      const salvage = source === "database" ? old : undefined;
+      const origin = { source, revisionBefore: old?.position.revision };
+
       const target = await staging.createBackend();
-      const origin = {
-        source: salvage ? "database" : "wal",
-        revisionBefore: old?.position.revision,
-      } as const;
       return await replayInto(target, site, { log, salvage, origin }).finally(() => target.close());
     } finally {
       old?.close();
     }
   });
-  return installIfAccepted(site, rebuilt, accepts);
 }
 
-async function installIfAccepted(
-  site: RepairSite,
-  rebuilt: Rebuilt,
-  accepts: Accepts,
-): Promise<RepairReport> {
-  const { report } = rebuilt;
-  if (!accepts(report)) return report;
-
+/** Puts the database that was built last in the place of the old one. */
+export async function install(site: RepairSite, rebuilt: Rebuilt): Promise<RepairReport> {
   await rebuilt.prepareWal?.();
-  return { ...report, quarantine: await site.install(rebuilt) };
-}
-
-/**
- * Selects the WAL alone if it has every entry of the old database, and otherwise that database and the
- * entries after it.
- */
-async function selectSource({ files, openOld }: RepairSite) {
-  const whole = await salvageWal(files, logStart);
-  const old = await openOld().catch((error: Error) => {
-    if (whole.entries.length === 0 || !(error instanceof BackendCorruptError)) throw error;
-    return undefined;
-  });
-
-  const applied = old && appliedPosition(old.position);
-  const isSufficient = !applied?.index || whole.entries[applied.index - 1]?.term === applied.term;
-  if (isSufficient) return { old, log: whole };
-
-  return { old, salvage: old, log: await salvageWal(files, applied) };
+  return { ...rebuilt.report, quarantine: await site.install(rebuilt) };
 }
 
 interface Replayed {
@@ -164,7 +132,8 @@ async function replayInto(
   const index = (log.last.index + 1) as RaftIndex;
   const term = termOf(log);
   const { entries } = log;
-  const losses = await rebuildStore(target, { salvage, entries, walFiles: files, rejected, index, term });
+  const source = { salvage, entries, walFiles: files, rejected, index, term };
+  const { losses, lostWrites } = await rebuildStore(target, source);
 
   const confState = storedConfState(target);
   if (confState === undefined)
@@ -192,36 +161,26 @@ async function replayInto(
     walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
     quarantine: undefined,
   };
-  return { report, bump, replacement: replacementOf(target, log, metadata) };
+  return { report, lostWrites, bump, replacement: replacementOf(target, log, metadata) };
 }
 
-export interface RebaseOptions {
+export interface BaseOptions {
   readonly wal: WalSurvey;
   /** In order of preference. */
   readonly sources: readonly BaseSource[];
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
-  /** Returns why the result must not replace the old database, or undefined if it may. */
-  readonly objectionTo: (report: RepairReport, old: BackendPosition | undefined) => string | undefined;
+  /** @see objectionTo in decide-copy.ts */
+  readonly objectionTo: (report: RepairReport, loadableIndex: number) => string | undefined;
   /** For an operator: gives up the entries after a gap even if a source that has failed may bridge it. */
-  readonly ignoresFailures?: boolean;
-  readonly isDryRun?: boolean;
-}
-
-/** Why no base has replaced the database. */
-export interface RebaseFailure {
-  /** "unfit" if there are sources, and it is certain that the WAL continues none. */
-  readonly kind: "unfit" | "blocked";
-  readonly reason: string;
-  /** Whether the attempt has copied data. */
-  readonly hasCopied: boolean;
+  readonly ignoresFailures?: boolean | undefined;
 }
 
 /** Any WAL that starts at the first entry continues an empty database. */
 const emptyBase: BaseSource = {
   name: "an empty database",
   async fetch({ indexMin }, staging) {
-    if (indexMin > 0) throw new UnfitBaseError("the WAL does not start at the first entry");
+    if (indexMin > 0) throw new UnfitBaseError(`a base must reach entry ${indexMin}`);
 
     const backend = await staging.createBackend();
     await backend.sync();
@@ -237,17 +196,21 @@ export function clusterSources(peers: readonly BaseSource[], backup: readonly Ba
   return [...peers, emptyBase, ...backup];
 }
 
+/** Returns the sources for a single member, in order of preference. The backup may reach beyond its WAL. */
+export function singleSources(backup: readonly BaseSource[]): BaseSource[] {
+  return [...backup, { ...emptyBase, isLastResort: true }];
+}
+
 /**
- * Replaces the database with the first base that the WAL continues to its end. If there certainly is none, it
+ * Builds a database from the first base that the WAL continues to its end. If there certainly is none, it
  * takes one that the WAL continues up to the latest gap, and so on.
- * @throws if the installation fails.
  */
-export async function rebaseMember(
+export async function buildFromBase(
   site: RepairSite,
-  options: RebaseOptions,
-): Promise<RepairReport | RebaseFailure> {
+  options: BaseOptions,
+): Promise<Rebuilt | RebaseFailure> {
   const { wal, sources, objectionTo } = options;
-  const old = await positionOfOld(site);
+  const { position: old, loadableIndex } = await inspectOld(site);
   const floors = wal.baseIndexes.map((index) => Math.max(index, options.indexMin));
   const errors = new Map<string, unknown>();
   let hasCopied = false;
@@ -258,7 +221,7 @@ export async function rebaseMember(
       return continueBase(site, source, { files: site.files, wal, indexMin }, observed, old);
     });
 
-    const objection = objectionTo(rebuilt.report, old);
+    const objection = objectionTo(rebuilt.report, loadableIndex);
     if (objection !== undefined) throw new UnfitBaseError(objection);
     return rebuilt;
   };
@@ -266,19 +229,16 @@ export async function rebaseMember(
   const areAllUnfit = () => [...errors.values()].every((error) => error instanceof UnfitBaseError);
   for (const indexMin of new Set(floors)) {
     for (const source of sources) {
+      if (source.isLastResort && !areAllUnfit()) continue;
+
       const rebuilt = await attempt(source, indexMin).catch((error) => void errors.set(source.name, error));
-      if (rebuilt !== undefined) return installIfAccepted(site, rebuilt, () => !options.isDryRun);
+      if (rebuilt !== undefined) return rebuilt;
     }
     if (!areAllUnfit() && !options.ignoresFailures) break;
   }
 
-  const isUnfit = errors.size > 0 && areAllUnfit();
   const reasons = [...errors].map(([name, error]) => `${name}: ${messageOf(error)}`);
-  return {
-    kind: isUnfit ? "unfit" : "blocked",
-    reason: reasons.join("; ") || "there is no backup",
-    hasCopied,
-  };
+  return { kind: areAllUnfit() ? "unfit" : "blocked", reason: reasons.join("; "), hasCopied };
 }
 
 function whenUsed(staging: Staging, onUse: () => void): Staging {
@@ -288,13 +248,18 @@ function whenUsed(staging: Staging, onUse: () => void): Staging {
   };
 }
 
-async function positionOfOld({ openOld }: RepairSite): Promise<BackendPosition | undefined> {
+async function inspectOld({
+  openOld,
+}: RepairSite): Promise<{ position?: BackendPosition; loadableIndex: number }> {
   const old = await openOld().catch((error: unknown) => {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
   });
-  old?.close();
-  return old?.position;
+  if (old === undefined) return { loadableIndex: 0 };
+
+  const { position } = old;
+  const canLoad = await isLoadable(old).finally(() => old.close());
+  return { position, loadableIndex: canLoad ? position.appliedIndex : 0 };
 }
 
 /** @throws UnfitBaseError, or the error of the source. */
@@ -373,7 +338,7 @@ function keepLog(
     walLoss: recovering.lostEnd && describeLoss(log, site.files.dir),
     quarantine: undefined,
   } as const;
-  return { report, prepareWal };
+  return { report, lostWrites: noLostWrites, prepareWal };
 }
 
 /** Resolves with false if the WAL is corrupt, although not where it continues the base. */

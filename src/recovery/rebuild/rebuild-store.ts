@@ -5,9 +5,11 @@
 import type { PutRequest } from "../../codec/kv.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { finish } from "../../lib/steps.ts";
+import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
 import { shrinkBackend } from "../../server/datadir/create-backend.ts";
 import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
@@ -22,17 +24,19 @@ import { everyOp, txn } from "../../state/requests/kv/txn.ts";
 import { plainBuckets } from "../../state/snapshot/etcd-buckets.ts";
 import type { Backend, KeyMetadata, MetaChange, Version } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import type { Salvage, Salvaged } from "../../storage/backend/sqlite/check/salvage.ts";
+import type { HistoryGap, Salvage, Salvaged } from "../../storage/backend/sqlite/check/salvage.ts";
 import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
+import type { Losses, LostWrites } from "../report.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
 const keysPerScan = 1000;
+const bytesPerScan = 1024 * 1024;
 const placeholderFile = "the repaired database";
 
 /** What a repair reads of a corrupt database. */
-export type OldDatabase = Pick<Salvage, "position" | "copyTo" | "close">;
+export type OldDatabase = Pick<Salvage, "position" | "checkMeta" | "copyTo" | "close">;
 
 export interface RebuildSource {
   /** Undefined if `entries` continue the target as it is: a base, or an empty backend. */
@@ -48,22 +52,6 @@ export interface RebuildSource {
   readonly term: Term;
 }
 
-/** What a rebuild could not preserve. */
-export interface Losses {
-  /** Keys that were deleted because their latest value is lost. */
-  readonly keys: readonly KeyMetadata[];
-  /** Rows whose keys are unknown. */
-  readonly unidentifiedRows: readonly string[];
-  /** Writes in the WAL that needed a lost value. They may have been acknowledged. */
-  readonly writes: readonly string[];
-  readonly recreatedLeases: readonly LeaseId[];
-  readonly incompleteBuckets: readonly string[];
-  /** The history before this revision was discarded. Undefined if it is complete. */
-  readonly historyBefore: Revision | undefined;
-  /** The last revision that was recovered, before any was skipped. */
-  readonly recoveredRevision: Revision;
-}
-
 export const noLosses: Omit<Losses, "recoveredRevision"> = {
   keys: [],
   unidentifiedRows: [],
@@ -73,29 +61,40 @@ export const noLosses: Omit<Losses, "recoveredRevision"> = {
   historyBefore: undefined,
 };
 
-/**
- * Whether the result is a state that the member really had. It may lack old versions, the times of revisions
- * and the last writes.
- */
-export function keepsEveryKey({ keys, unidentifiedRows, writes, incompleteBuckets }: Losses): boolean {
-  const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket);
-  return [keys, unidentifiedRows, writes, lostBuckets].every(({ length }) => length === 0);
-}
+export const noLostWrites: LostWrites = { lost: [], latestReadable: [] };
 
 const nothingLost: Salvaged = {
   placeholders: [],
   hasLostVersions: false,
   unidentified: [],
+  gaps: [],
   incompleteBuckets: [],
 };
 
+/** The buckets that a start does not need. */
+const derivedBuckets = [timesBucket, keyCountBucket, sealBucket];
+
+/** Whether a start could load the members, users, leases and alarms of `old`. */
+export async function isLoadable(old: OldDatabase): Promise<boolean> {
+  try {
+    await old.checkMeta({ buckets: plainBuckets, expendableBuckets: derivedBuckets });
+    return true;
+  } catch (error) {
+    if (error instanceof BackendCorruptError) return false;
+    throw error;
+  }
+}
+
 /** Fills `target`. @throws BackendCorruptError if membership or auth data is lost. */
-export async function rebuildStore(target: Backend, source: RebuildSource): Promise<Losses> {
+export async function rebuildStore(
+  target: Backend,
+  source: RebuildSource,
+): Promise<{ losses: Losses; lostWrites: LostWrites }> {
   const { salvage, entries, index, term } = source;
   const salvaged =
     (await salvage?.copyTo(target, {
       buckets: [...plainBuckets, timesBucket],
-      expendableBuckets: [leaseBucket, alarmBucket, timesBucket, keyCountBucket, sealBucket],
+      expendableBuckets: [leaseBucket, alarmBucket, ...derivedBuckets],
       findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
     })) ?? nothingLost;
   // This ends a bulk load.
@@ -109,6 +108,8 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
   const keys = salvaged.placeholders.filter(
     (version) => idOf(target.latestMetadata(version.key)) === idOf(version),
   );
+  const lostWrites = await lostWritesOf(target, keys, salvaged, source.walFiles.clock);
+
   const position = { ...target.position, appliedIndex: index, appliedTerm: term };
   // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.
   const historyBefore = salvaged.hasLostVersions ? ((revisionMax + 2) as Revision) : undefined;
@@ -130,7 +131,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
   const incompleteBuckets = salvaged.incompleteBuckets.filter(
     (name) => name !== keyCountBucket && name !== sealBucket,
   );
-  return {
+  const losses = {
     keys,
     unidentifiedRows: salvaged.unidentified,
     writes,
@@ -139,6 +140,47 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
     historyBefore,
     recoveredRevision: position.revision,
   };
+  return { losses, lostWrites };
+}
+
+/** Call it before `backend` is compacted. `keys` are those whose latest value is lost. */
+async function lostWritesOf(
+  backend: Backend,
+  keys: readonly KeyMetadata[],
+  { gaps, placeholders }: Salvaged,
+  clock: Clock,
+): Promise<LostWrites> {
+  const lost = [...keys.map(({ modRevision }) => modRevision), ...gaps.flatMap(revisionsIn)];
+  lost.sort((a, b) => a - b);
+  if (lost.length === 0) return noLostWrites;
+
+  const unreadable = new Set(placeholders.map(idOf));
+  let readable: number[] = [];
+  for await (const batch of iterateYielding(historyFrom(backend, lost[0]!), clock)) {
+    // The version with the empty key marks a revision bump, which no client has written.
+    const writes = batch.filter((version) => version.key !== "" && !unreadable.has(idOf(version)));
+    readable.push(...writes.map(({ modRevision }) => modRevision));
+    if (readable.length > 2 * lost.length) readable = readable.slice(-lost.length);
+  }
+  return { lost, latestReadable: readable.slice(-lost.length).reverse() };
+}
+
+/** Only the first version of a gap is known to be early. The others count as late, which favours the rows. */
+function revisionsIn({ afterRevision, upToRevision, count }: HistoryGap): number[] {
+  const first = Math.min(afterRevision + 1, upToRevision);
+  return [first, ...Array<number>(count - 1).fill(upToRevision)];
+}
+
+function* historyFrom(backend: Backend, revision: number): Generator<Version[]> {
+  let after = { revision: (revision - 1) as Revision, sub: Number.MAX_SAFE_INTEGER };
+  for (;;) {
+    const batch = backend.history(after, keysPerScan, bytesPerScan);
+    const last = batch.at(-1);
+    if (last === undefined) return;
+
+    yield batch;
+    after = { revision: last.modRevision, sub: last.sub };
+  }
 }
 
 /** Includes puts that never took effect. */

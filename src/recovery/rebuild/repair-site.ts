@@ -29,11 +29,7 @@ export async function withRepairSite<T>(
   { store, found }: LockedDataDir,
   work: (site: RepairSite) => Promise<T>,
 ): Promise<T> {
-  if (found.isCache) {
-    throw new Error(
-      "the data directory is the cache of a shared log and needs no repair: remove it, and the member reloads its data from the log",
-    );
-  }
+  rejectCache(found);
 
   await nodeDisk.makeDir(found.log);
   const files = { disk: nodeDisk, dir: found.log, clock: systemClock };
@@ -75,6 +71,14 @@ export async function withRepairSite<T>(
     },
   };
   return work(site).finally(() => remove(dir));
+}
+
+/** @throws Error if the data directory is the cache of a shared log. */
+export function rejectCache({ isCache }: Inventory): void {
+  if (!isCache) return;
+  throw new Error(
+    "the data directory is the cache of a shared log and needs no repair: remove it, and the member reloads its data from the log",
+  );
 }
 
 const remove = (dir: string): Promise<void> => rm(dir, { recursive: true, force: true });

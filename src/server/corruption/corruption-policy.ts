@@ -122,7 +122,7 @@ export class CorruptionPolicy implements EntryRejections {
     if (stored !== undefined) {
       const finding: Finding = { error: new CorruptionError(stored), state: "new" };
       this.#findings.set("stored", finding);
-      if (journal?.isRefuted) this.#clear("stored");
+      if (backend.wasFoundIntact) this.#clear("stored");
       else this.#advance(finding, "lasting");
     }
     backend.onCorruption?.((error, retry) => {

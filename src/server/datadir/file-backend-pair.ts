@@ -27,9 +27,9 @@ interface NamedBackend {
 
 /**
  * Opens a backend. `isBulkLoad` denotes a new backend that is discarded unless it is filled completely, and
- * is read only after it has been synced.
+ * is read only after it has been synced. One that `isSuspect` is first checked in full.
  */
-export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
+export type OpenStore = (dir: string, isBulkLoad: boolean, isSuspect?: boolean) => Promise<Backend>;
 
 /** Opens the backends in `dir`, and removes any that is incomplete. */
 export async function openBackendPair(dir: string, open: OpenStore): Promise<FileBackendPair> {
@@ -85,6 +85,15 @@ export class FileBackendPair implements BackendPair {
 
   get next(): Backend | undefined {
     return this.#complete ? this.#next?.backend : undefined;
+  }
+
+  async checkCurrent(): Promise<boolean> {
+    const { name } = this.#current;
+    await this.#current.backend.close();
+
+    const backend = await this.#open(join(this.#dir, name), false, true);
+    this.#current = { name, backend };
+    return backend.wasFoundIntact === true;
   }
 
   async createNext(): Promise<Backend> {

@@ -205,7 +205,7 @@ async function openLocked(
 function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
   const systemBytes = () => systemMemory().bytes;
   const memory = followMemoryBudget(config, systemBytes);
-  return openBackendPair(dir, (storeDir, isBulkLoad) =>
+  return openBackendPair(dir, (storeDir, isBulkLoad, isSuspect = false) =>
     openBackend({
       kind: "sqlite",
       dir: storeDir,
@@ -220,6 +220,7 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
       quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,
       sync: !config.unsafeNoFsync,
       isBulkLoad,
+      isSuspect,
       isUnreferenced: config.library !== undefined,
       logger: logger.at("datadir"),
     }),

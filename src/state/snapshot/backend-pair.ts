@@ -12,6 +12,11 @@ export interface BackendPair {
   readonly displayName: string;
   /** A complete next store that was found at startup. */
   readonly next: Backend | undefined;
+  /**
+   * Reads the current store in full, and resolves with whether it is intact. It is opened again for that, so
+   * nothing may use it yet.
+   */
+  checkCurrent(): Promise<boolean>;
   /** Creates an empty next store, replacing any existing one. A crash before `completeNext` discards it. */
   createNext(): Promise<Backend>;
   /** Marks the next store as complete and durable. */
@@ -52,6 +57,10 @@ export class MemoryBackendPair implements BackendPair {
 
   get next(): Backend | undefined {
     return this.#next;
+  }
+
+  async checkCurrent(): Promise<boolean> {
+    return true;
   }
 
   async createNext(): Promise<Backend> {

@@ -275,10 +275,6 @@ export type Retry = () => Promise<unknown>;
 export interface CorruptionJournal {
   /** The records that existed when the backend was opened. */
   readonly records: readonly CorruptionRecord[];
-  /**
-   * Set if the records hold an alarm, but a check of the entire store found no problem when it was opened.
-   */
-  readonly isRefuted?: boolean;
   /** Resolves when the record is durable. */
   append(record: CorruptionRecord): Promise<void>;
   /**
@@ -292,6 +288,11 @@ export interface Backend {
   readonly name: string;
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
+  /**
+   * Whether the entire store was checked when it was opened, without a finding. That happens on request, and
+   * if the journal holds an alarm.
+   */
+  readonly wasFoundIntact?: boolean;
   /**
    * Sets the listener that receives every corruption error before it is thrown, except those of `write` and
    * `compact`, which only their callers may repeat. If corruption was already detected, the listener is

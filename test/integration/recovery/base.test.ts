@@ -8,7 +8,7 @@ import type { EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import type { BaseSource } from "../../../src/recovery/rebuild/base-source.ts";
 import { withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
-import { rebaseMember } from "../../../src/recovery/rebuild/rebuild-member.ts";
+import { buildFromBase } from "../../../src/recovery/rebuild/rebuild-member.ts";
 import { surveyWal } from "../../../src/recovery/rebuild/survey-wal.ts";
 import type { Backend } from "../../../src/storage/backend/backend.ts";
 import { flipBit, segmentsOf } from "../../framework/corrupt-files.ts";
@@ -171,8 +171,8 @@ describe("the base of a single member", () => {
         const files = { ...site.files, disk: { ...disk, open } };
 
         const wal = (await surveyWal(files))!;
-        const options = { wal, sources: [source], indexMin: 0, objectionTo: () => undefined, isDryRun: true };
-        await rebaseMember({ ...site, files, rejected: [wal.lastWriteIndex] }, options);
+        const options = { wal, sources: [source], indexMin: 0, objectionTo: () => undefined };
+        await buildFromBase({ ...site, files, rejected: [wal.lastWriteIndex] }, options);
       });
       assert.equal(revisionAtLastRead, 3);
     },

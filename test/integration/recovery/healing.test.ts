@@ -7,19 +7,22 @@ import { after, describe, it } from "node:test";
 import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
-import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
-import { repairData, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
+import { surveyWalIn, tryRepair, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
-const repair = ({ dataDir }: MemberWithBackup, mayLoseLastWrites = true, walDir?: string) =>
-  repairData(
-    { action: "repair", mayLoseLastWrites, isListedAlone: true },
-    { withSite: withSiteIn({ dataDir, walDir }), clock: systemClock, logger: silentLogger, onLoss() {} },
+/** Resolves with undefined if the database was replaced. */
+async function repair({ dataDir }: MemberWithBackup, mayLoseLastWrites = true, walDir?: string) {
+  const dirs = { dataDir, walDir };
+  const result = await tryRepair(
+    { action: "repair", lossMax: mayLoseLastWrites ? "last writes" : "nothing", isListedAlone: true },
+    { withSite: withSiteIn(dirs), surveyWal: () => surveyWalIn(dirs), clock: systemClock },
   );
+  return "kind" in result ? result : undefined;
+}
 
 describe("a repair that a failed call has ended", {
   skip: process.platform === "win32" && "needs symlinks",

@@ -94,6 +94,7 @@ export class DurableStore implements Backend {
   readonly #inner: MemoryBackend;
   readonly #delay: Delay;
   readonly corruptionJournal: CorruptionJournal;
+  readonly wasFoundIntact: boolean;
   /** Whether the disk currently fails every read. */
   failsReads = () => false;
   /** Whether the disk has this many free bytes. */
@@ -107,10 +108,11 @@ export class DurableStore implements Backend {
     this.#image = image;
     this.#inner = inner;
     this.#delay = delay;
+    this.wasFoundIntact = !isCorrupt(image);
+
     const records = [...image.journal];
     this.corruptionJournal = {
       records,
-      isRefuted: image.corruptKeys.size === 0,
       append: async (record) => void image.journal.push(record),
       async dropRejectionsAfter(lastIndex) {
         const kept = records.filter((record) => record.event !== "rejected" || record.index <= lastIndex);

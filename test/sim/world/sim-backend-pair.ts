@@ -9,6 +9,7 @@ import {
   emptyImage,
   imageAfterKill,
   imageAfterLoss,
+  isCorrupt,
   openDurableStore,
   type StoreImage,
 } from "./durable-store.ts";
@@ -86,6 +87,10 @@ export class SimBackendPair implements BackendPair {
 
   get next(): Backend | undefined {
     return this.#images.unfinished === undefined ? this.#next?.store : undefined;
+  }
+
+  async checkCurrent(): Promise<boolean> {
+    return !isCorrupt(this.#current.image);
   }
 
   async createNext(): Promise<Backend> {

@@ -6,6 +6,7 @@ import type { Revision } from "../../../src/lib/ids.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import type { RepairSite } from "../../../src/recovery/rebuild/rebuild-member.ts";
 import type { OldDatabase } from "../../../src/recovery/rebuild/rebuild-store.ts";
+import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-wal.ts";
 import { afterBump } from "../../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
@@ -19,9 +20,20 @@ export const segmentBytes = 32 * 1024;
 const writeMs = 2;
 const everything = Number.MAX_SAFE_INTEGER;
 
-export const walFilesOf = ({ disk, clock }: SimMember): WalFiles => ({ disk, dir: walDir, clock: clock! });
+const walFilesOf = ({ disk, clock }: SimMember): WalFiles => ({ disk, dir: walDir, clock: clock! });
 
 /** The member's process must be running, with its data closed. */
+export async function surveySimWal(member: SimMember): Promise<WalSurvey | undefined> {
+  const { disk } = member;
+  await disk.makeDir(walDir);
+
+  disk.hook = async ({ kind }) => (kind === "read" && member.failsReads ? { code: "EIO" } : undefined);
+  return surveyWal(walFilesOf(member)).finally(() => {
+    disk.hook = undefined;
+  });
+}
+
+/** Like `surveySimWal`, it needs a running process. */
 export async function withSimSite<T>(
   member: SimMember,
   newGenerationId: () => string,
@@ -81,6 +93,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
   return {
     position,
     close() {},
+    async checkMeta() {},
 
     async copyTo(target, { buckets, findValues }) {
       const versions = intact.history({ revision: 0 as Revision, sub: 0 }, everything, everything);
@@ -99,6 +112,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
         placeholders,
         hasLostVersions: placeholders.length > 0,
         unidentified: [],
+        gaps: [],
         incompleteBuckets: [],
       };
     },

@@ -7,7 +7,8 @@ import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadat
 import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { UnusableFilesError } from "../../../lib/lost-data-error.ts";
+import { FailedCheckError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
+import { whileWorking } from "../../../lib/service-status.ts";
 import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { computeClusterId, memberFromRow } from "../../../state/membership/member.ts";
@@ -37,6 +38,13 @@ export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly name?: string;
   /** `--force-new-cluster`: the operator accepts any loss. */
   readonly forceNewCluster: boolean;
+  /**
+   * Called before the WAL is replaced. Rejects if the member could not start from the current store, because
+   * that WAL may continue a better one.
+   */
+  readonly requireLoadable?: () => Promise<unknown>;
+  /** Whether a sole voter also checks all rows of that store first, because it could be healed. */
+  readonly checksDatabase?: boolean | undefined;
   /** Called if a sole voter continues from its database. Raft reports the loss of any other member. */
   readonly onLoss?: () => void;
 }
@@ -51,7 +59,8 @@ const lastResort = "--force-new-cluster starts a single-member cluster with what
 /**
  * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
  * WAL that does not is replaced by what can be salvaged.
- * @throws UnusableFilesError if an operator or the peers must supply the data. The WAL is then unchanged.
+ * @throws UnusableFilesError if an operator or the peers must supply the data; FailedCheckError. The WAL is
+ * then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
   const { stores, walFiles } = options;
@@ -176,12 +185,13 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
 
 async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void> {
   const { stores, logger, forceNewCluster: isForced } = options;
-  const backend = stores.current;
-  const { position } = backend;
+  const { position } = stores.current;
   const { revision } = position;
   const log = await salvageWal(files, appliedPosition(position));
-  const { action, problem, metadata } = planSalvage({
-    database: backend,
+
+  await options.requireLoadable?.();
+  const { action, problem, metadata, isSoleVoter } = planSalvage({
+    database: stores.current,
     databaseName: stores.displayName,
     walDir: files.dir,
     log,
@@ -189,6 +199,10 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     memberName: options.name,
   });
 
+  // Once the WAL is replaced, it continues no recovery point, and a corrupt row is lost for good.
+  if (options.checksDatabase && isSoleVoter && !isForced) await requireIntact(options, revision);
+
+  const backend = stores.current;
   if (action === "keep") {
     await replaceWal(files, replacementOf(backend, log, metadata));
     logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
@@ -206,6 +220,16 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     const fields = { problem, revision, "last-index": log.last.index };
     logger.warn("this member has lost the end of its log, and continues with what is left", fields);
   }
+}
+
+/** @throws FailedCheckError */
+async function requireIntact({ stores, logger }: ReconcileOptions, revision: number): Promise<void> {
+  logger.info("checking the database, because it is about to replace the WAL", { path: stores.displayName });
+  const isIntact = await whileWorking(logger, "checking the database", () => stores.checkCurrent());
+  if (isIntact) return;
+
+  const problem = `${stores.displayName} is corrupt, and so is the WAL or its end; \`etclite utl check\` has the details`;
+  throw new FailedCheckError(problem, revision);
 }
 
 export const appliedPosition = ({ appliedIndex, appliedTerm }: StoredState["position"]): LogPosition => ({

@@ -102,6 +102,8 @@ export interface SqliteBackendOptions {
    * first `sync` ends it; reads are not allowed before that.
    */
   readonly isBulkLoad?: boolean;
+  /** The entire store is checked first. `wasFoundIntact` has the result. */
+  readonly isSuspect?: boolean;
   /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
   readonly missesBeforeFilter?: number;
   /** How long a checkpoint waits for readers. Default 10 s. */
@@ -139,7 +141,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   const readEpoch = new SharedArrayBuffer(4);
   const suspensions = new SharedArrayBuffer(4);
   const journal = await openCorruptionJournal(options.dir);
-  const isSuspect = storedAlarm(journal.records) !== undefined;
+  const isSuspect = options.isSuspect === true || storedAlarm(journal.records) !== undefined;
   const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
     if (!isCheckpointBlocked)
       return options.logger?.info("SQLite checkpoint is no longer blocked", { path: file });
@@ -179,12 +181,11 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   if (options.isUnreferenced) client.unref();
 
   try {
-    const checked = { ...journal, isRefuted: isSuspect && client.wasIntact };
     return await confirmRead(async () => {
       let db: SqliteDatabase | undefined;
       try {
         db = openReader(driver, file, readerCacheBytesOf(options));
-        return new SqliteBackend(file, db, client, { ...options, readEpoch, suspensions }, checked);
+        return new SqliteBackend(file, db, client, { ...options, readEpoch, suspensions }, journal);
       } catch (error) {
         db?.close();
         // The writer has just read the same pages.
@@ -234,6 +235,7 @@ export class SqliteBackend implements Backend {
   readonly #timer: ReadTimer;
   readonly #warmer: CacheWarmer;
   readonly corruptionJournal: CorruptionJournal | undefined;
+  readonly wasFoundIntact: boolean;
   #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   #lastCorruption: [BackendCorruptError, Retry] | undefined;
   /** Opened on first use. It stays open, because closing it would release SQLite's locks. */
@@ -266,6 +268,7 @@ export class SqliteBackend implements Backend {
     this.#suspensions = options.suspensions ?? new SharedArrayBuffer(4);
     this.#logger = options.logger;
     this.corruptionJournal = journal;
+    this.wasFoundIntact = client.wasIntact === true;
     this.#keys = new KnownKeys(options.missesBeforeFilter);
     const { state, durable } = client.status;
     this.file = file;

@@ -39,6 +39,8 @@ export interface WriterClient {
   readonly status: WriterStatus;
   /** @see Backend.failed */
   readonly failed?: Promise<Error>;
+  /** @see Backend.wasFoundIntact */
+  readonly wasIntact?: boolean;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
   releaseMemory?(sizes: WriterSizes): void;

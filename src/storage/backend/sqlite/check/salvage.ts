@@ -20,7 +20,7 @@ import type {
   SealedMemtable,
   Version,
 } from "../../backend.ts";
-import { BackendCorruptError } from "../../errors.ts";
+import { BackendCorruptError, BackendIoError } from "../../errors.ts";
 import { metaRowChecksum } from "../format/checksums.ts";
 import { openReader, pragmaValue, verify } from "../format/connection.ts";
 import { toBackendError } from "../format/failures.ts";
@@ -72,7 +72,18 @@ export interface Salvaged {
    * was.
    */
   readonly unidentified: readonly string[];
+  /** Where in the history those rows were that both tables have lost, in ascending order. */
+  readonly gaps: readonly HistoryGap[];
   readonly incompleteBuckets: readonly string[];
+}
+
+/** Consecutive versions that are lost without a trace. */
+export interface HistoryGap {
+  /** The revisions of the versions before and after them, or else the first and the last revision. */
+  readonly afterRevision: number;
+  readonly upToRevision: number;
+  /** 1 within compacted history, where their number is unknown. */
+  readonly count: number;
 }
 
 /** The findings of a pass over `log`. Keys are stored keys. */
@@ -149,9 +160,17 @@ export class Salvage {
     this.#db.close();
   }
 
+  /** @throws BackendCorruptError for a corrupt row in a bucket that is not expendable. */
+  async checkMeta(options: SalvageOptions): Promise<void> {
+    await confirmStoreRead(this.#file, async () => {
+      this.#db.exec("PRAGMA shrink_memory");
+      this.#readMeta(options);
+    });
+  }
+
   /**
    * Copies the intact data into `target`. Holds every key in memory, but no values.
-   * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable.
+   * @throws as `checkMeta`; BackendIoError with `isUnconfirmed` if the rows differ between two reads.
    */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
     // Nothing counts as lost until two surveys agree.
@@ -167,12 +186,14 @@ export class Salvage {
       await options.findValues?.((key, value) => this.#offerValue(survey, key, value));
     }
 
-    const { placeholders, withoutKey } = await this.#copyRows(target, survey, meta);
-    const unidentified = survey.isIndexIntact ? withoutKey : [...survey.unexplained, ...withoutKey];
+    const traceless = survey.isIndexIntact ? [] : survey.unexplained;
+    const gaps = new GapFinder(traceless, this.position);
+    const { placeholders, withoutKey } = await this.#copyRows(target, survey, meta, gaps);
     return {
       placeholders,
       hasLostVersions: survey.hasLostRows || placeholders.length > 0 || withoutKey.length > 0,
-      unidentified: this.#describe(unidentified),
+      unidentified: this.#describe([...traceless, ...withoutKey]),
+      gaps: gaps.finish(),
       incompleteBuckets,
     };
   }
@@ -191,7 +212,7 @@ export class Salvage {
    * Writes the versions, and `meta` with the last of them. `withoutKey` has the seqs of the rows that it had
    * to omit.
    */
-  async #copyRows(target: Pick<Backend, "write">, survey: Survey, meta: MetaChange[]) {
+  async #copyRows(target: Pick<Backend, "write">, survey: Survey, meta: MetaChange[], gaps: GapFinder) {
     const placeholders: Version[] = [];
     const withoutKey: number[] = [];
     const batch = new ImportBatch();
@@ -199,6 +220,7 @@ export class Salvage {
     let valueCount = 0;
 
     for (const { row, value } of this.#merged(survey.replacements)) {
+      gaps.pass(row.seq, row.modRevision);
       rowCount++;
       if (value !== undefined) valueCount++;
       if (survey.undecodable.has(row.key)) {
@@ -216,7 +238,8 @@ export class Salvage {
 
     const matchesSurvey = rowCount === survey.rowCount && valueCount === survey.valueCount + this.#found.size;
     if (!matchesSurvey) {
-      throw new Error(`${this.#file} returned different rows when read again: check the disk and try again`);
+      const what = "check the disk and try again: a second read has returned different rows";
+      throw Object.assign(new BackendIoError(this.#file, what, false), { isUnconfirmed: true });
     }
     await target.write({ ...this.position, versions: batch.versions, meta, isImport: true });
     return { placeholders, withoutKey };
@@ -447,6 +470,37 @@ export class Salvage {
       if (error instanceof BackendCorruptError) return undefined;
       throw error;
     }
+  }
+}
+
+/** Finds the revisions around lost seqs, while the remaining rows pass in order. */
+class GapFinder {
+  readonly #lostSeqs: readonly number[];
+  readonly #position: BackendPosition;
+  readonly #gaps: HistoryGap[] = [];
+  #next = 0;
+  #afterRevision = 1;
+
+  constructor(lostSeqs: readonly number[], position: BackendPosition) {
+    this.#lostSeqs = lostSeqs;
+    this.#position = position;
+  }
+
+  pass(seq: number, revision: number): void {
+    const first = this.#next;
+    while (this.#next < this.#lostSeqs.length && this.#lostSeqs[this.#next]! < seq) this.#next++;
+
+    const afterRevision = this.#afterRevision;
+    this.#afterRevision = revision;
+    if (this.#next === first) return;
+
+    const isCompacted = afterRevision <= this.#position.compactRevision;
+    this.#gaps.push({ afterRevision, upToRevision: revision, count: isCompacted ? 1 : this.#next - first });
+  }
+
+  finish(): HistoryGap[] {
+    this.pass(Number.POSITIVE_INFINITY, this.#position.revision);
+    return this.#gaps;
   }
 }
 

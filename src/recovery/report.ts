@@ -1,0 +1,48 @@
+/** What rebuild/ reports about a new database, and decide-copy.ts judges. */
+
+import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
+import type { KeyMetadata } from "../storage/backend/backend.ts";
+
+/** `etclite utl repair --write-out json` prints all of it. */
+export interface RepairReport extends Losses {
+  readonly source: "wal" | "database" | "base";
+  /** With a base: its source. */
+  readonly base?: string;
+  /**
+   * Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base.
+   */
+  readonly hasPeers?: true;
+  /** The revision of the old database. Undefined if it is unreadable. */
+  readonly revisionBefore: Revision | undefined;
+  readonly revision: Revision;
+  /** The last entry that the member keeps. */
+  readonly recoveredIndex: RaftIndex;
+  /** What is wrong with the WAL, if writes after `recoveredIndex` may have been lost with it. */
+  readonly walLoss: string | undefined;
+  /** Where the corrupt database now is. Undefined until the new one is installed. */
+  readonly quarantine: string | undefined;
+}
+
+/** What a rebuild could not preserve. */
+export interface Losses {
+  /** Keys that were deleted because their latest value is lost. */
+  readonly keys: readonly KeyMetadata[];
+  /** Rows whose keys are unknown. */
+  readonly unidentifiedRows: readonly string[];
+  /** Writes in the WAL that needed a lost value. They may have been acknowledged. */
+  readonly writes: readonly string[];
+  readonly recreatedLeases: readonly LeaseId[];
+  readonly incompleteBuckets: readonly string[];
+  /** The history before this revision was discarded. Undefined if it is complete. */
+  readonly historyBefore: Revision | undefined;
+  /** The last revision that was recovered, before any was skipped. */
+  readonly recoveredRevision: Revision;
+}
+
+/** What it takes to weigh the lost keys against an intact copy that ends earlier. */
+export interface LostWrites {
+  /** The revision of each lost write that may be its key's latest, in ascending order. */
+  readonly lost: readonly number[];
+  /** The revisions of the last readable writes, the latest first, and at most as many as are lost. */
+  readonly latestReadable: readonly number[];
+}
