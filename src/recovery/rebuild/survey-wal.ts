@@ -137,7 +137,15 @@ class Surveyor implements SalvageSink {
 
   snapshot(snapshot: SnapshotMetadata): void {
     this.#snapshot = snapshot;
-    if (snapshot.index > this.#end.index) this.position(snapshot.index, snapshot.term);
+
+    // A later term shows that the entries read so far have been overwritten.
+    const isWithinLog = snapshot.index <= this.#end.index && snapshot.term <= this.#end.term;
+    if (isWithinLog) return;
+
+    // Unlike a leader's snapshot, the member's own does not show where the unreadable data has ended the log.
+    const followsUnreadable = this.#followsUnreadable;
+    this.position(snapshot.index, snapshot.term);
+    this.#followsUnreadable = followsUnreadable;
   }
 
   entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {

@@ -321,6 +321,8 @@ class Salvager implements SalvageSink {
    * Whether the WAL has a different entry at `#after`, so that the following ones are from another leader.
    */
   #isStale = false;
+  /** Whether data was unreadable since the last record that shows where the log ends. */
+  #followsUnreadable = false;
   /** Unreadable data that no later record has made irrelevant, for the entries and for the hard state. */
   #hidesEntries: WalCorruptError | undefined;
   #hidesHardState: WalCorruptError | undefined;
@@ -362,6 +364,7 @@ class Salvager implements SalvageSink {
 
   unreadable(error: WalCorruptError): void {
     this.#path = error.file;
+    this.#followsUnreadable = true;
     this.#hidesEntries ??= error;
     this.#hidesHardState ??= error;
   }
@@ -379,12 +382,23 @@ class Salvager implements SalvageSink {
   }
 
   position(index: RaftIndex, term: Term): void {
-    this.#end = { index, term };
-    if (index <= this.#after.index) {
-      this.#entries.length = 0;
-      this.#isStale = index === this.#after.index && term !== this.#after.term;
-    }
+    this.#continueIn(term);
+    this.#reach(index, term);
     if (index <= this.#after.index || this.#isAtEnd) this.#hidesEntries = undefined;
+  }
+
+  /** If the term has changed within unreadable data, its leader may have overwritten the stale entry there. */
+  #continueIn(term: Term): void {
+    if (this.#followsUnreadable && term !== this.#end.term) this.#isStale = false;
+    this.#followsUnreadable = false;
+  }
+
+  #reach(index: RaftIndex, term: Term): void {
+    this.#end = { index, term };
+    if (index > this.#after.index) return;
+
+    this.#entries.length = 0;
+    this.#isStale = index === this.#after.index && term !== this.#after.term;
   }
 
   snapshot({ index, term }: SnapshotMetadata): void {
@@ -395,12 +409,18 @@ class Salvager implements SalvageSink {
     const conflicts = at === 0 ? this.#isStale : hasOtherTerm;
 
     if (conflicts) this.#entries.length = 0;
-    if (conflicts || index > this.#end.index) this.position(index, term);
+    if (!conflicts && index <= this.#end.index) return;
+
+    // A leader's snapshot ends the log, but the member's own may be followed by the entries in unreadable data.
+    if (this.#followsUnreadable) this.#reach(index, term);
+    else this.position(index, term);
   }
 
   entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {
     const at = index - this.#after.index - 1;
     const previous = at === 0 ? this.#after : this.#entries[at - 1];
+    this.#continueIn(term);
+
     // Neighbors of one term come from one leader, whatever was written between them.
     const isCertain = at === 0 || !this.#hidesEntries || term === previous?.term;
     const continuesLog = previous !== undefined && previous.term <= term && !this.#isStale;
