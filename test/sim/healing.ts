@@ -3,6 +3,7 @@
  * unreadable. Such a cluster may lose writes, so the checkers of `Simulation` do not apply.
  * check/loss-check.ts derives from the faults what it must keep, and when it may need an operator.
  */
+
 import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
 import { Prng } from "../../src/lib/prng.ts";
@@ -12,6 +13,9 @@ import { type BaseSource, UnfitBaseError } from "../../src/recovery/rebuild/base
 import type { WithSources } from "../../src/recovery/rebuild/perform.ts";
 import { isFarAbove } from "../../src/replication/raft/revision-bump.ts";
 import { inSync } from "../../src/server/datadir/history-state.ts";
+import { authBuckets } from "../../src/state/auth/auth-state.ts";
+import { membershipBuckets } from "../../src/state/membership/cluster.ts";
+import { metaBucket } from "../../src/state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
 import type { Wal } from "../../src/storage/wal/wal.ts";
 import { bytesOf, textOf } from "../framework/test-client.ts";
@@ -65,8 +69,15 @@ const effects = [
   "frame",
   "row",
   "both",
+  "meta",
+  "meta and frame",
   "lost disk",
 ] as const;
+
+/** A start reads the first of these to compare the database with the WAL, and the others only afterwards. */
+const metaBuckets = [metaBucket, membershipBuckets.members, authBuckets.users];
+/** The reset of a card reader. Two in a row are still shorter than a lasting error. */
+const burstMsMax = 4_000;
 
 const faultyMs = { single: 50_000, cluster: 30_000 };
 const faultEveryMs = 4_000;
@@ -460,11 +471,27 @@ export class HealingSimulation {
     const hasOneDatabase = member.images.stores.length === 1 && member.disk.paths().some(isSegment);
     if ((effect === "database" || effect === "both") && hasOneDatabase)
       member.startError = new BackendCorruptError("store", "page", "corrupt");
-    if (effect === "frame" || effect === "both") await this.#marks.corruptFrame(member, this.#random);
+    if (effect.startsWith("meta") && hasOneDatabase)
+      member.images.stores[0]!.corruptBucket = this.#random.pick(metaBuckets);
+    if (effect.endsWith("frame") || effect === "both") await this.#marks.corruptFrame(member, this.#random);
     if (effect === "row") this.#corruptRow(member);
+    if (this.#random.chance(0.4)) this.#planBurst(member);
 
     // With `--recovery off`, the member would start a new cluster beside the backup.
     if (effect === "lost disk" && member.recovery !== "off") member.loseDisk();
+  }
+
+  /** The errors pass, so they excuse nothing. They may start at any read of a recovery's many scans. */
+  #planBurst(member: SimMember): void {
+    const random = this.#random;
+    const readsBefore = random.below(random.pick([5, 30, 150]));
+    const durationMs = random.below(burstMsMax);
+
+    const start = () => {
+      this.#log(`${member.name}: reads fail for ${durationMs} ms`);
+      member.readsFailUntilMs = this.cluster.events.nowMs + durationMs;
+    };
+    member.plannedBurst = { readsBefore, start };
   }
 
   #corruptRow(member: SimMember): void {

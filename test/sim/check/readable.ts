@@ -103,8 +103,11 @@ export class Marks {
   }
 
   async copyOf(member: SimMember): Promise<Copy> {
-    const isTorn = member.startError !== undefined;
-    const databases = member.images.stores.map((image) => ({ ...baseOf(image, member), isTorn }));
+    // Without its members or its users, a database is of no more use than without its header.
+    const databases = member.images.stores.map((image) => {
+      const isTorn = member.startError !== undefined || image.corruptBucket !== undefined;
+      return { ...baseOf(image, member), isTorn };
+    });
 
     const log = new Map<number, LogEntry>();
     const frames = await this.#framesOf(member.disk);

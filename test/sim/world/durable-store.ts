@@ -40,6 +40,8 @@ export interface StoreImage {
   durable: BackendPosition;
   /** The keys whose values fail their checksums. */
   readonly corruptKeys: Set<BinaryKey>;
+  /** A bucket of `meta` in which a row fails its checksum. */
+  corruptBucket?: string | undefined;
   readonly journal: CorruptionRecord[];
 }
 
@@ -53,7 +55,14 @@ export function emptyImage(): StoreImage {
   };
 }
 
-export const isCorrupt = ({ corruptKeys }: StoreImage): boolean => corruptKeys.size > 0;
+export const isCorrupt = ({ corruptKeys, corruptBucket }: StoreImage): boolean =>
+  corruptKeys.size > 0 || corruptBucket !== undefined;
+
+/** @throws BackendCorruptError if the row of `meta` that is marked as corrupt is in one of `buckets`. */
+export function requireIntactMeta({ corruptBucket }: StoreImage, buckets: readonly string[]): void {
+  if (corruptBucket === undefined || !buckets.includes(corruptBucket)) return;
+  throw new BackendCorruptError("store", `bucket ${corruptBucket}`, "a row fails its checksum");
+}
 
 /** The image after a power failure. */
 export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
@@ -193,7 +202,10 @@ export class DurableStore implements Backend {
     return this.#read(() => this.#inner.keysOfLease(lease, after, limit));
   }
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[] {
-    return this.#read(() => this.#inner.meta(bucket, after, limit));
+    return this.#read(() => {
+      requireIntactMeta(this.#image, [bucket]);
+      return this.#inner.meta(bucket, after, limit);
+    });
   }
 
   write(memtable: SealedMemtable): Promise<void> {

@@ -4,6 +4,7 @@ import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { noBytes, sameBytes } from "../../../src/lib/bytes.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
+import type { DiskFault } from "../../../src/lib/testing/fault-disk.ts";
 import type { RepairSite } from "../../../src/recovery/rebuild/rebuild-member.ts";
 import type { OldDatabase } from "../../../src/recovery/rebuild/rebuild-store.ts";
 import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-wal.ts";
@@ -11,7 +12,13 @@ import { afterBump } from "../../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { replaceWal, type WalFiles } from "../../../src/storage/wal/salvage.ts";
-import { emptyImage, imageAfterKill, openDurableStore, type StoreImage } from "./durable-store.ts";
+import {
+  emptyImage,
+  imageAfterKill,
+  openDurableStore,
+  requireIntactMeta,
+  type StoreImage,
+} from "./durable-store.ts";
 import type { SimMember } from "./sim-member.ts";
 
 export const walDir = "log";
@@ -27,7 +34,7 @@ export async function surveySimWal(member: SimMember): Promise<WalSurvey | undef
   const { disk } = member;
   await disk.makeDir(walDir);
 
-  disk.hook = async ({ kind }) => (kind === "read" && member.failsReads ? { code: "EIO" } : undefined);
+  disk.hook = async ({ kind }) => (kind === "read" ? readFaultOf(member) : undefined);
   return surveyWal(walFilesOf(member)).finally(() => {
     disk.hook = undefined;
   });
@@ -78,11 +85,20 @@ export async function withSimSite<T>(
   await disk.makeDir(walDir);
   disk.hook = async ({ kind }) => {
     if (kind !== "read" && kind !== "open") await delay();
-    return kind === "read" && member.failsReads ? { code: "EIO" } : undefined;
+    return kind === "read" ? readFaultOf(member) : undefined;
   };
   return work(site).finally(() => {
     disk.hook = undefined;
   });
+}
+
+/** Counts one read of the WAL, and returns its fault. */
+function readFaultOf(member: SimMember): DiskFault | undefined {
+  const burst = member.plannedBurst;
+  if (burst?.readsBefore === 0) burst.start();
+  if (burst !== undefined) burst.readsBefore--;
+
+  return member.failsReads ? { code: "EIO" } : undefined;
 }
 
 async function openOld(image: StoreImage, startError: Error | undefined): Promise<OldDatabase> {
@@ -93,9 +109,11 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
   return {
     position,
     close() {},
-    async checkMeta() {},
+    checkMeta: async ({ buckets }) => requireIntactMeta(image, buckets),
 
     async copyTo(target, { buckets, findValues }) {
+      requireIntactMeta(image, buckets);
+
       const versions = intact.history({ revision: 0 as Revision, sub: 0 }, everything, everything);
       let placeholders = versions.filter(({ key }) => image.corruptKeys.has(key));
       await findValues?.((key, value) => {
