@@ -36,6 +36,7 @@ import {
   type LogColumns,
   type MetaRow,
 } from "../format/schema.ts";
+import { sealedLogRows } from "../format/seal.ts";
 import { emptyState, readState, type State, toPosition } from "../format/state.ts";
 import { referenceOf, ValueReader } from "../format/value-file.ts";
 import { intactKeyRow, intactLogRow, keyName } from "../format/verify-row.ts";
@@ -82,7 +83,7 @@ export interface HistoryGap {
   /** The revisions of the versions before and after them, or else the first and the last revision. */
   readonly afterRevision: number;
   readonly upToRevision: number;
-  /** 1 within compacted history, where their number is unknown. */
+  /** At least 1. Within compacted history, it is an estimate. */
   readonly count: number;
 }
 
@@ -187,13 +188,14 @@ export class Salvage {
     }
 
     const traceless = survey.isIndexIntact ? [] : survey.unexplained;
-    const gaps = new GapFinder(traceless, this.position);
+    const gaps = new GapFinder(traceless);
     const { placeholders, withoutKey } = await this.#copyRows(target, survey, meta, gaps);
+    const sealedRows = this.#attempt(() => sealedLogRows(this.#db, this.#state)) ?? 0;
     return {
       placeholders,
       hasLostVersions: survey.hasLostRows || placeholders.length > 0 || withoutKey.length > 0,
       unidentified: this.#describe([...traceless, ...withoutKey]),
-      gaps: gaps.finish(),
+      gaps: gaps.finish(this.position.revision, sealedRows - survey.rowCount),
       incompleteBuckets,
     };
   }
@@ -476,31 +478,38 @@ export class Salvage {
 /** Finds the revisions around lost seqs, while the remaining rows pass in order. */
 class GapFinder {
   readonly #lostSeqs: readonly number[];
-  readonly #position: BackendPosition;
   readonly #gaps: HistoryGap[] = [];
   #next = 0;
   #afterRevision = 1;
 
-  constructor(lostSeqs: readonly number[], position: BackendPosition) {
+  constructor(lostSeqs: readonly number[]) {
     this.#lostSeqs = lostSeqs;
-    this.#position = position;
   }
 
   pass(seq: number, revision: number): void {
     const first = this.#next;
     while (this.#next < this.#lostSeqs.length && this.#lostSeqs[this.#next]! < seq) this.#next++;
 
-    const afterRevision = this.#afterRevision;
+    const count = this.#next - first;
+    if (count > 0) this.#gaps.push({ afterRevision: this.#afterRevision, upToRevision: revision, count });
     this.#afterRevision = revision;
-    if (this.#next === first) return;
-
-    const isCompacted = afterRevision <= this.#position.compactRevision;
-    this.#gaps.push({ afterRevision, upToRevision: revision, count: isCompacted ? 1 : this.#next - first });
   }
 
-  finish(): HistoryGap[] {
-    this.pass(Number.POSITIVE_INFINITY, this.#position.revision);
-    return this.#gaps;
+  /**
+   * A lost seq need not have had a row, because compaction removes rows. It starts with the earliest ones, so
+   * the latest gaps get their share of `missingRows` first.
+   */
+  finish(lastRevision: number, missingRows: number): HistoryGap[] {
+    this.pass(Number.POSITIVE_INFINITY, lastRevision);
+
+    const gaps: HistoryGap[] = [];
+    let remaining = missingRows;
+    for (const gap of this.#gaps.toReversed()) {
+      const count = Math.max(1, Math.min(gap.count, remaining));
+      remaining -= count;
+      gaps.push({ ...gap, count });
+    }
+    return gaps.reverse();
   }
 }
 

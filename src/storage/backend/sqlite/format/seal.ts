@@ -168,6 +168,12 @@ export function sealProblems(db: SqliteDatabase, state: State): string[] {
   return problems;
 }
 
+/** The number of rows that `log` has if it is intact. Undefined without a seal. */
+export function sealedLogRows(db: SqliteDatabase, state: State): number | undefined {
+  const seal = readSeal(db);
+  return seal && state.next_seq - 1 - seal.removedRows;
+}
+
 /** Returns undefined if the row is missing or fails its checksum. */
 function readSeal(db: SqliteDatabase): Seal | undefined {
   const select = "SELECT value, row_check FROM meta WHERE bucket = +? AND key = +?";
