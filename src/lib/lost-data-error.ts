@@ -7,8 +7,8 @@ export class LostDataError extends BootstrapError {}
 export class UnusableFilesError extends LostDataError {}
 
 /**
- * A sole voter's database has failed its check, before it replaced a WAL that does not continue it. The member
- * can still serve its intact rows.
+ * A sole voter's database has failed its check, before it replaced a WAL that does not continue it. The
+ * member can still serve its intact rows.
  */
 export class FailedCheckError extends UnusableFilesError {
   readonly revision: number;

@@ -87,6 +87,15 @@ describe("attemptsAfter", () => {
     );
   });
 
+  it("delays the next attempt of a member that has stopped serving, even if it turns out to have peers", () => {
+    const step = { action: "repair", lossMax: "nothing", isListedAlone: true } as const;
+    const dueAfter = (servedRevision: number | undefined) => {
+      const member = failed({ servedRevision });
+      return after(step, member, {}, 0, { ...member, repair: { kind: "has peers", reason: "" } }).healDueMs;
+    };
+    assert.deepEqual([dueAfter(undefined), dueAfter(100)], [0, 6_000]);
+  });
+
   it("delays a cluster member's next request for a base only if it has copied data", () => {
     const step = baseInCluster();
     const dueAfter = (hasCopied: boolean) =>

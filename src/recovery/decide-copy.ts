@@ -88,7 +88,9 @@ const losses: readonly Loss[] = ["nothing", "last writes", "keys"];
 export const isWithin = (loss: Loss, lossMax: Loss): boolean =>
   losses.indexOf(loss) <= losses.indexOf(lossMax);
 
-/** Old versions and the times of revisions do not count: without them, the state is one that the member had. */
+/**
+ * Old versions and the times of revisions do not count: without them, the state is one that the member had.
+ */
 export function lossOf(report: RepairReport): Loss {
   const { keys, unidentifiedRows, writes, incompleteBuckets } = report;
   const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket);

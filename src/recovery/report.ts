@@ -1,4 +1,4 @@
-/** What rebuild/ reports about a new database, and decide-copy.ts judges. */
+/** What rebuild/ reports about a new database, and decide-copy.ts evaluates. */
 
 import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
 import type { KeyMetadata } from "../storage/backend/backend.ts";

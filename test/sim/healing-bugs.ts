@@ -2,7 +2,9 @@
  * Bugs of the recovery rules, for `HealingSimulation`. Each changes what the host does with a step, which has
  * the effect of a wrong rule in `decide`, and gets past the loop's own assertions.
  */
+
 import type { BackupCheck } from "../../src/replication/raft/start/bootstrap.ts";
+import type { WalFiles } from "../../src/storage/wal/salvage.ts";
 import type { HealingOptions } from "./healing.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
@@ -17,7 +19,7 @@ export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "
 const lostWrite = /durable: /;
 const noBase = { kind: "unfit", reason: "no base was tried", hasCopied: false } as const;
 
-/** The first three are rules of 0.2.0. */
+/** The first three are rules of 0.2.0, and the fifth and the sixth are rules of 0.3.0. */
 export const healingBugs: readonly HealingBug[] = [
   {
     name: "a restore ignores the WAL",
@@ -34,7 +36,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 3,
     found: /liveness/,
-    firstSeed: 5,
+    firstSeed: 6,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -44,7 +46,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 2,
     found: /unique revisions/,
-    firstSeed: 124,
+    firstSeed: 422,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -52,10 +54,37 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 62,
+    firstSeed: 92,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step, surveyWal) => repair({ ...step, lossMax: "last writes" }, surveyWal);
+    },
+  },
+  {
+    name: "a base must reach a database that nothing can use",
+    recovery: "automatic",
+    size: 1,
+    found: lostWrite,
+    firstSeed: 166,
+    patchHost(host) {
+      const rebase = host.rebase.bind(host);
+      const oldIndex = () => host.withSite(async (site) => (await site.openOld()).position.appliedIndex);
+      host.rebase = async (step, surveyWal) => {
+        const index = await oldIndex().catch(() => 0);
+        return rebase({ ...step, reachMin: { ...step.reachMin, index } }, surveyWal);
+      };
+    },
+  },
+  {
+    name: "a WAL counts as missing after one failed read",
+    recovery: "automatic",
+    size: 1,
+    found: lostWrite,
+    firstSeed: 215,
+    patchHost(host) {
+      const rebase = host.rebase.bind(host);
+      const isReadable = () => host.withSite(({ files }) => canReadFirstSegment(files)).catch(() => false);
+      host.rebase = async (step, surveyWal) => ((await isReadable()) ? rebase(step, surveyWal) : noBase);
     },
   },
   {
@@ -63,7 +92,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "off",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 6,
+    firstSeed: 16,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -89,4 +118,12 @@ function patchCheck(host: SimRecoveryHost, patch: BackupCheck): void {
 
     return { ...loaded, serve: (check, hooks) => loaded.serve({ ...check, ...patch }, hooks) };
   };
+}
+
+/** @throws if the one read fails. */
+async function canReadFirstSegment({ disk, dir }: WalFiles): Promise<boolean> {
+  const [name] = await disk.list(dir);
+  const file = await disk.open(`${dir}/${name}`, "read");
+  await file.read(new Uint8Array(1), 0).finally(() => file.close());
+  return true;
 }

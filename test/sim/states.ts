@@ -68,6 +68,7 @@ export const healing: RequiredStates = {
   rare: [
     "waiting for an operator",
     "checking the database for a member that has lost its own",
+    "checking the database, because it is about to replace the WAL",
     "restoring the backup",
     "waiting to restore the backup",
     "keeping this data although the backup has other writes",

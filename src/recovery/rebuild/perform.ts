@@ -97,7 +97,10 @@ export interface Rebuilder {
   readonly isDryRun?: boolean;
 }
 
-/** Replaces the database, and keeps the old one beside it. After a failure, the data is unchanged. Never rejects. */
+/**
+ * Replaces the database, and keeps the old one beside it. After a failure, the data is unchanged. Never
+ * rejects.
+ */
 export async function tryRepair(
   step: RepairStep,
   rebuilder: Rebuilder,

@@ -1,6 +1,6 @@
 /**
  * Gives a stopped member a new database: from what is left of its own, or from a base that its WAL continues.
- * decide-copy.ts judges the results. It reaches the disk only through a `RepairSite`, so the simulation runs
+ * decide-copy.ts evaluates the results. It reaches the disk only through a `RepairSite`, so the simulation runs
  * it too.
  */
 

@@ -387,7 +387,9 @@ class Salvager implements SalvageSink {
     if (index <= this.#after.index || this.#isAtEnd) this.#hidesEntries = undefined;
   }
 
-  /** If the term has changed within unreadable data, its leader may have overwritten the stale entry there. */
+  /**
+   * If the term has changed within unreadable data, its leader may have overwritten the stale entry there.
+   */
   #continueIn(term: Term): void {
     if (this.#followsUnreadable && term !== this.#end.term) this.#isStale = false;
     this.#followsUnreadable = false;
@@ -411,7 +413,8 @@ class Salvager implements SalvageSink {
     if (conflicts) this.#entries.length = 0;
     if (!conflicts && index <= this.#end.index) return;
 
-    // A leader's snapshot ends the log, but the member's own may be followed by the entries in unreadable data.
+    // A leader's snapshot ends the log, but the member's own may be followed by the entries in unreadable
+    // data.
     if (this.#followsUnreadable) this.#reach(index, term);
     else this.position(index, term);
   }

@@ -2,11 +2,13 @@
  * Recovers a single member from every pair of faults in its database and its WAL. The results are compared
  * only with each other and with the faults, so the test needs no model of the recovery.
  */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { shareOf } from "../../../src/lib/testing/share.ts";
 import {
   corruptText,
   databaseOf,
@@ -93,6 +95,13 @@ interface Outcome extends Pair {
   readonly repairedLater?: number;
 }
 
+/**
+ * A member that cannot start without giving up keys leaves them on its disk, for an operator. It must not
+ * serve an older copy instead, although it would with more faults.
+ */
+const keysLeft = ({ served, repairedLater = 0 }: Outcome): number =>
+  served.length > 0 ? served.length : repairedLater;
+
 const slow = { timeout: 600_000 };
 
 describe("a single member with `recovery: automatic`", () => {
@@ -156,7 +165,7 @@ describe("a single member with `recovery: automatic`", () => {
     assertNoRows(["First scan that fails", "Keys"], rows);
   });
 
-  for (const backup of backupStates) {
+  for (const backup of shareOf(backupStates)) {
     describe(`with every pair of faults (backup: ${backup})`, () => {
       const outcomes: Outcome[] = [];
       before(async () => {
@@ -200,10 +209,10 @@ async function keysDespiteBurst(member: AgedMember, firstScan: number): Promise<
 /** Returns a row for the best outcome that includes the faults of `outcome`, if it has more keys. */
 function gainsFromMoreFaults(outcome: Outcome, outcomes: readonly Outcome[]): Cell[][] {
   const withMore = outcomes.filter((other) => includes(other, outcome));
-  const best = withMore.reduce((a, b) => (b.served.length > a.served.length ? b : a), outcome);
+  const best = withMore.reduce((a, b) => (keysLeft(b) > keysLeft(a) ? b : a), outcome);
   if (best === outcome) return [];
 
-  const cellsOf = ({ database, wal, served }: Outcome) => [database, wal, served.length];
+  const cellsOf = (one: Outcome) => [one.database, one.wal, keysLeft(one)];
   const lacking = outcome.served.filter((key) => !best.served.includes(key));
   return [[...cellsOf(outcome), ...cellsOf(best), lacking.length]];
 }

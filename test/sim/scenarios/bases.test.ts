@@ -1,7 +1,9 @@
 /** Members of a cluster lose their databases or parts of their WALs, and no intact leader is left. */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { membershipBuckets } from "../../../src/state/membership/cluster.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
@@ -73,6 +75,18 @@ describe("a member without a database", { timeout: 120_000 }, () => {
       cluster.members.map(({ id }) => id),
       ids,
     );
+  });
+
+  it("takes a base that ends before its old database, if no start could load that", async () => {
+    const { cluster, client, leader, lagging, current } = await withLaggingFollower();
+    for (const member of [leader, current]) {
+      member.images.stores[0]!.corruptBucket = membershipBuckets.members;
+      for (let count = 0; count < 8; count++) cutLastFrame(member);
+    }
+    cluster.startAll();
+
+    await untilRecovered(cluster);
+    assert.ok(await hasLastWrite(client, lagging, "early"));
   });
 
   it("prefers a peer's database to an empty one, which needs the whole WAL in memory", async () => {
