@@ -19,6 +19,7 @@ import {
   factsOf,
   failed,
   loaded,
+  ownResult,
   serving,
   silent,
   starting,
@@ -31,7 +32,7 @@ type Situation = readonly [description: string, facts: Facts];
 type Column = readonly [heading: string, settings: Partial<Config>];
 
 const empty = factsOf({ state: "empty" });
-const unrepaired = (kind: RepairFailure["kind"]) => ({ kind, reason: "", reach: { index: 9, revision: 90 } });
+const unrepaired = (kind: RepairFailure["kind"]) => ({ kind, reason: "", result: ownResult });
 const noBase = (kind: "unfit" | "blocked") => ({ kind, reason: "", hasCopied: false });
 const rebase = noBase("blocked");
 
@@ -65,8 +66,8 @@ const healing: readonly Situation[] = [
     factsOf(failed({ repair: unrepaired("loses keys") })),
   ],
   [
-    "The WAL continues no recovery point, or the backup reaches further",
-    factsOf(failed({ repair: unrepaired("loses keys"), rebase: noBase("unfit") })),
+    "The repair has no result at all, and the WAL continues no recovery point",
+    factsOf(failed({ repair: unrepaired("no result"), rebase: noBase("unfit") })),
   ],
   [
     "The backup is no better or is unreachable, and a repair keeps every key",
@@ -143,7 +144,7 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
       return "Restores its own history";
     case "rebase":
       return step.isSingle
-        ? "Applies its WAL after a recovery point"
+        ? "Takes a recovery point, and the WAL after it"
         : "Keeps its ID and WAL, and gets a base";
     case "repair":
       return step.lossMax === "nothing" ? "Repairs" : "Repairs without the last writes";

@@ -3,10 +3,13 @@
 import { randomBytes } from "node:crypto";
 import { openTarget } from "../backup/open-target.ts";
 import { MeteredTarget } from "../backup/restore/metered-target.ts";
+import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
-import { type BackupBaseOptions, backupBase, hasOwnHistory } from "../recovery/rebuild/backup-base.ts";
+import { backupBase } from "../recovery/rebuild/backup-base.ts";
+import type { BaseSource } from "../recovery/rebuild/base-source.ts";
 import { peerBases } from "../recovery/rebuild/peer-base.ts";
 import type { WithSources } from "../recovery/rebuild/perform.ts";
 import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
@@ -19,12 +22,18 @@ interface Environment {
   readonly signal: AbortSignal;
 }
 
-/** A member with peers binds the peer port, which receives their databases. */
-export function baseSourcesOf(environment: Environment, hasPeers: boolean): WithSources {
+/**
+ * A member with peers binds the peer port, which receives their databases.
+ * @param responseMsMax Limits the wait for the backup's first response.
+ */
+export function baseSourcesOf(
+  environment: Environment,
+  hasPeers: boolean,
+  responseMsMax?: number,
+): WithSources {
   const createNonce = () => randomBytes(16).toString("hex");
   return async (wal, use) => {
-    const hasBackup = environment.config.backupTo !== "";
-    const backup = hasBackup ? [backupBase(await backupOptionsOf(environment, !hasPeers))] : [];
+    const backup = await backupSources(environment, !hasPeers, responseMsMax);
     if (!hasPeers) return use(singleSources(backup));
 
     return withoutDatabase(networkHostOf(environment), wal, (network) =>
@@ -33,22 +42,28 @@ export function baseSourcesOf(environment: Environment, hasPeers: boolean): With
   };
 }
 
-/** Whether the member's backup alone reaches `revisionMin`. @throws if the target is empty or unreadable. */
-export async function backupReaches(environment: Environment, revisionMin: number): Promise<boolean> {
-  return hasOwnHistory(await backupOptionsOf(environment, true), revisionMin);
-}
-
-async function backupOptionsOf(
+async function backupSources(
   { config, logger, signal }: Environment,
   isSingle: boolean,
-): Promise<BackupBaseOptions> {
+  responseMsMax: number | undefined,
+): Promise<BaseSource[]> {
   const { backupTo, backupKeyFile, library } = config;
+  if (backupTo === "") return [];
+
   const open = async () => {
     const target = await openTarget(backupTo, backupKeyFile, false, {
       isUnreferenced: library !== undefined,
     });
+    if (responseMsMax !== undefined) await requireResponse(target, responseMsMax);
     return new MeteredTarget(target, signal);
   };
   const position = await readPosition(config);
-  return { openTarget: open, position, logger: logger.at("backup"), isSingle };
+  return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle })];
+}
+
+/** Without a limit, the requests to a silent target would be repeated for minutes. */
+async function requireResponse(target: BackupTarget, msMax: number): Promise<void> {
+  const { promise: timeout, reject } = Promise.withResolvers<never>();
+  const timer = systemClock.after(msMax, () => reject(new Error(`no response within ${msMax / 1000} s`)));
+  await Promise.race([target.has("probe"), timeout]).finally(() => timer.cancel());
 }

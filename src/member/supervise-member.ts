@@ -240,7 +240,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const { baseSourcesOf } = await import("./base-sources.ts");
     const rebuilder = { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock };
     const environment = { config: this.#config, logger: this.logger, signal: this.signal };
-    const sources = baseSourcesOf(environment, !step.isSingle);
+    const sources = baseSourcesOf(environment, !step.isSingle, step.responseMsMax);
     const rebase = () => this.#whileRepairing(() => tryRebase(step, rebuilder, sources));
 
     // In a cluster, the bootstrap listener serves the probes.

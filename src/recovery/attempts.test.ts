@@ -80,7 +80,7 @@ describe("attemptsAfter", () => {
     assert.deepEqual(timesOf(after(repair, failed(), earlier, 6_001 + dayMs)), [1, dayMs + 12_001]);
     assert.deepEqual(timesOf(after(repair, failed(), { heals: 99 })), [100, dayMs + 1_000]);
 
-    const unrepaired = failed({ repair: { kind: "loses keys", reason: "" } });
+    const unrepaired = failed({ repair: { kind: "no result", reason: "" } });
     assert.deepEqual(
       timesOf(after({ action: "replace", revisionMin: 0 }, unrepaired, earlier, 50_000)),
       [1, 56_000],

@@ -2,18 +2,20 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
+import type { BackendPosition } from "../storage/backend/backend.ts";
 import {
   baseInCluster,
   breakEvenOf,
+  disablesAuth,
   lossOf,
   nextCopy,
   objectionTo,
   shortfallOf,
   type Terms,
-  type Tried,
 } from "./decide-copy.ts";
 import type { RepairFailure } from "./facts.ts";
-import type { RepairReport } from "./report.ts";
+import type { Candidate, OldState, RepairReport } from "./report.ts";
+import { ownResult } from "./testing/examples.ts";
 
 /** A new database that ends at entry 9 and revision 90, as the old one did. */
 const reportOf = (changes: Partial<RepairReport> = {}): RepairReport => ({
@@ -33,10 +35,23 @@ const reportOf = (changes: Partial<RepairReport> = {}): RepairReport => ({
   ...changes,
 });
 
-const reach = { index: 9, revision: 90 };
-const losesKeys: RepairFailure = { kind: "loses keys", reason: "", reach };
-const hasNoResult: RepairFailure = { kind: "loses keys", reason: "" };
-const losesWrites: RepairFailure = { kind: "loses last writes", reason: "", reach };
+const candidateOf = (report: Partial<RepairReport> = {}, changes: Partial<Candidate> = {}): Candidate => ({
+  report: reportOf(report),
+  auth: ownResult.auth,
+  lostWrites: { lost: [], latestReadable: [], compactRevision: 0 },
+  ...changes,
+});
+
+/** An old database that has one entry more. */
+const later: OldState = {
+  position: { appliedIndex: 10 } as BackendPosition,
+  isLoadable: true,
+  isAuthEnabled: false,
+};
+
+const losesKeys: RepairFailure = { kind: "loses keys", reason: "", result: ownResult };
+const hasNoResult: RepairFailure = { kind: "no result", reason: "" };
+const losesWrites: RepairFailure = { kind: "loses last writes", reason: "", result: ownResult };
 const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 const restore = { reason: "", bytes: 0 };
 
@@ -46,8 +61,7 @@ const forOperator: Terms = { ...inLoop, lossMax: "keys" };
 describe("nextCopy", () => {
   it("gives the loop and an operator the same steps, up to the last resort", () => {
     for (const repair of [undefined, losesKeys, hasNoResult, losesWrites]) {
-      for (const tried of [{ repair }, { repair, rebase: unfit }])
-        assert.deepEqual(nextCopy(tried, inLoop), nextCopy(tried, forOperator));
+      assert.deepEqual(nextCopy({ repair }, inLoop), nextCopy({ repair }, forOperator));
     }
   });
 
@@ -63,16 +77,9 @@ describe("nextCopy", () => {
   });
 
   it("restores no backup if there is none", () => {
-    const step = nextCopy({ repair: losesWrites, rebase: unfit }, { ...inLoop, hasBackup: false });
-    assert.equal(step?.action, "repair");
-  });
-
-  it("demands only the break-even revision of a copy that replaces lost keys", () => {
-    const tried: Tried = { repair: { ...losesKeys, breakEvenRevision: 70 }, servedRevision: 90 };
-    const reachMin = { index: 0, revision: 70 };
-
-    assert.deepEqual(nextCopy(tried, inLoop), { action: "rebase", isSingle: true, indexMin: 0, reachMin });
-    assert.deepEqual(nextCopy({ ...tried, rebase: unfit }, inLoop), { action: "replace", revisionMin: 70 });
+    const tried = { repair: hasNoResult, rebase: unfit };
+    assert.equal(nextCopy(tried, inLoop)?.action, "replace");
+    assert.equal(nextCopy(tried, { ...inLoop, hasBackup: false }), undefined);
   });
 });
 
@@ -88,60 +95,93 @@ describe("lossOf", () => {
   });
 
   it("finds lost writes in the WAL, and by the revision of the old database", () => {
-    const later = { revisionBefore: 91 as Revision };
+    const hadMore = { revisionBefore: 91 as Revision };
     assert.equal(lossOf(reportOf({ walLoss: "short" })), "last writes");
-    assert.equal(lossOf(reportOf(later)), "last writes");
+    assert.equal(lossOf(reportOf(hadMore)), "last writes");
 
     // The revision of a cluster member is that of its base, before its WAL is applied.
-    assert.equal(lossOf(reportOf({ ...later, hasPeers: true })), "nothing");
+    assert.equal(lossOf(reportOf({ ...hadMore, hasPeers: true })), "nothing");
   });
 });
 
 describe("breakEvenOf", () => {
+  const breakEven = (lost: number[], latestReadable: number[], compactRevision = 0) =>
+    breakEvenOf({ lost, latestReadable, compactRevision });
+
   it("gives up no readable write for one lost key", () => {
-    assert.equal(breakEvenOf({ lost: [5], latestReadable: [90] }), 90);
+    assert.equal(breakEven([5], [90]), 90);
   });
 
   it("gives up fewer readable writes than it regains", () => {
-    assert.equal(breakEvenOf({ lost: [5, 6, 7], latestReadable: [90, 80, 70] }), 70);
+    assert.equal(breakEven([5, 6, 7], [90, 80, 70]), 70);
   });
 
   it("does not count the lost writes that the copy lacks too", () => {
-    assert.equal(breakEvenOf({ lost: [5, 85, 86], latestReadable: [90, 80, 70] }), 85);
+    assert.equal(breakEven([5, 85, 86], [90, 80, 70]), 85);
   });
 
   it("needs at least one lost write in the copy", () => {
-    assert.equal(breakEvenOf({ lost: [5, 6], latestReadable: [] }), 5);
-    assert.equal(breakEvenOf({ lost: [], latestReadable: [] }), Number.POSITIVE_INFINITY);
+    assert.equal(breakEven([5, 6], []), 5);
+    assert.equal(breakEven([], []), Number.POSITIVE_INFINITY);
+  });
+
+  it("gives up no compacted revision, which may have deleted any number of keys", () => {
+    assert.equal(breakEven([5, 6, 7], [90, 80, 70], 85), 85);
   });
 });
 
 describe("shortfallOf", () => {
-  it("keeps the demand for every entry unless a copy may end at an earlier revision", () => {
+  it("demands the revision of the repair from another copy, or else the break-even revision", () => {
     const step = { action: "repair", lossMax: "nothing", isListedAlone: true } as const;
-    const reachMinWith = (readableRevision: number) => {
-      const lostWrites = { lost: [5], latestReadable: [readableRevision] };
-      const repair = shortfallOf(step, reportOf({ unidentifiedRows: ["row 5"] }), lostWrites);
-      const next = nextCopy({ repair }, inLoop);
-      return next?.action === "rebase" && next.reachMin;
+    const resultWith = (lost: number[]) => {
+      const lostWrites = { lost, latestReadable: [80], compactRevision: 0 };
+      const failure = shortfallOf(step, candidateOf({ writes: ["a put"] }, { lostWrites }));
+      return failure?.kind === "loses keys" && failure.result;
     };
-    assert.deepEqual([reachMinWith(90), reachMinWith(89)], [reach, { index: 0, revision: 89 }]);
+
+    assert.deepEqual([resultWith([]), resultWith([5])], [ownResult, { ...ownResult, revisionMin: 80 }]);
+    assert.equal(shortfallOf(step, candidateOf()), undefined);
   });
 });
 
 describe("objectionTo", () => {
   const single = { ...baseInCluster(), isSingle: true };
 
-  it("compares a single member's base with its repair, and not with a database that nothing can use", () => {
-    assert.equal(objectionTo(single, reportOf(), 10), undefined);
-    assert.equal(objectionTo({ ...single, reachMin: reach }, reportOf(), 10), undefined);
-    assert.match(objectionTo({ ...single, reachMin: { ...reach, index: 10 } }, reportOf(), 0)!, /entry 10/);
-    assert.match(objectionTo({ ...single, reachMin: { ...reach, revision: 91 } }, reportOf(), 0)!, /91/);
+  it("demands the step's revision", () => {
+    assert.equal(
+      objectionTo({ ...single, own: ownResult, revisionMin: 90 }, candidateOf(), later),
+      undefined,
+    );
+    assert.match(objectionTo({ ...single, own: ownResult, revisionMin: 91 }, candidateOf(), later)!, /91/);
   });
 
-  it("compares a cluster member's base with the database that a forced start could load", () => {
-    const report = reportOf({ hasPeers: true });
-    assert.equal(objectionTo(baseInCluster(), report, 9), undefined);
-    assert.match(objectionTo(baseInCluster(), report, 10)!, /entry 10/);
+  it("lets a base end before a repair only if it has the same users", () => {
+    const objectionAt = (index: number, auth: Candidate["auth"]) =>
+      objectionTo({ ...single, own: { ...ownResult, index, auth } }, candidateOf(), later);
+
+    assert.equal(objectionAt(10, ownResult.auth), undefined);
+    assert.match(objectionAt(10, { isEnabled: true, revision: 1 })!, /users/);
+    assert.match(objectionAt(10, { isEnabled: false, revision: 2 })!, /users/);
+    assert.equal(objectionAt(9, { isEnabled: true, revision: 2 }), undefined);
+  });
+
+  it("without a repair, demands the entries of the old database only if a start could load that", () => {
+    for (const step of [single, baseInCluster()]) {
+      assert.match(objectionTo(step, candidateOf(), later)!, /entry 10/);
+      assert.equal(objectionTo(step, candidateOf(), { ...later, isLoadable: false }), undefined);
+    }
+  });
+});
+
+describe("disablesAuth", () => {
+  const withAuth = { ...later, isAuthEnabled: true };
+
+  it("holds only for a single member's copy that ends before a database with authentication", () => {
+    assert.equal(disablesAuth(candidateOf(), withAuth), true);
+
+    assert.equal(disablesAuth(candidateOf(), later), false);
+    assert.equal(disablesAuth(candidateOf({}, { auth: { isEnabled: true, revision: 1 } }), withAuth), false);
+    assert.equal(disablesAuth(candidateOf({ recoveredIndex: 11 as RaftIndex }), withAuth), false);
+    assert.equal(disablesAuth(candidateOf({ hasPeers: true }), withAuth), false);
   });
 });

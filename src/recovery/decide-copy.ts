@@ -5,8 +5,9 @@
 
 import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
-import type { Failed, Loss, Reach, RepairFailure } from "./facts.ts";
-import type { LostWrites, RepairReport } from "./report.ts";
+import { recoveryOfflineAfterMs } from "./decide-history.ts";
+import type { Failed, Loss, RepairFailure } from "./facts.ts";
+import type { Candidate, LostWrites, OldState, RepairReport } from "./report.ts";
 import type { RebaseStep, RepairStep, ReplaceStep } from "./steps.ts";
 
 export type CopyStep = RepairStep | RebaseStep | ReplaceStep;
@@ -22,8 +23,6 @@ export interface Terms {
   readonly isListedAlone: boolean;
 }
 
-const nowhere: Reach = { index: 0, revision: 0 };
-
 // ---- the order of the copies ----
 
 /** Returns the next copy to try for a single member, or undefined if there is none. */
@@ -34,40 +33,41 @@ export function nextCopy(tried: Tried, { lossMax, hasBackup, isListedAlone }: Te
   if (repair === undefined) return { action: "repair", lossMax: "nothing", isListedAlone };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
 
-  const reachMin = reachToMatch(repair, servedRevision);
-  // If its own files have every key, only a copy that reaches further is worth its download.
-  const toExceed = repair.kind === "loses last writes" ? repair.reach : undefined;
+  // 2. A base, with as much of the WAL as continues it.
+  if (rebase === undefined) return baseInsteadOf(repair, tried.servedRevision);
 
-  // 2. A base, and the WAL after it.
-  const indexMin = toExceed ? toExceed.index + 1 : 0;
-  if (rebase === undefined) return { action: "rebase", isSingle: true, indexMin, reachMin };
+  // 3. Its own files, at a loss.
+  if (repair.kind !== "no result") {
+    const loss = repair.kind === "loses keys" ? "keys" : "last writes";
+    return isWithin(loss, lossMax) ? { action: "repair", lossMax, isListedAlone } : undefined;
+  }
 
-  // 3. The backup alone. That sets the WAL aside, so it must be certain that the WAL continues no base.
+  // 4. A restore. That sets the WAL aside, so it must be certain that the WAL continues no base.
   const mayRestore = hasBackup && rebase.kind === "unfit" && restore === undefined;
-  const revisionMin = Math.max(reachMin.revision, toExceed ? toExceed.revision + 1 : 0);
-  if (mayRestore) return { action: "replace", revisionMin };
-
-  // 4. Its own files, at a loss.
-  const loss = repair.kind === "loses keys" ? "keys" : "last writes";
-  const isAcceptable = repair.reach !== undefined && isWithin(loss, lossMax);
-  return isAcceptable ? { action: "repair", lossMax, isListedAlone } : undefined;
+  const revisionMin = Math.max(servedRevision, rebase.loadableRevision ?? 0);
+  return mayRestore ? { action: "replace", revisionMin } : undefined;
 }
 
-/** Returns how far another copy must reach to lose no more than the member's own files. */
-function reachToMatch(
-  repair: Exclude<RepairFailure, { kind: "blocked" | "has peers" }>,
-  servedRevision: number,
-): Reach {
-  const hasBreakEven = repair.kind === "loses keys" && repair.breakEvenRevision !== undefined;
-  if (hasBreakEven) return { index: 0, revision: repair.breakEvenRevision };
+function baseInsteadOf(repair: RepairFailure, servedRevision: number | undefined): RebaseStep {
+  const step: RebaseStep = {
+    action: "rebase",
+    isSingle: true,
+    indexMin: 0,
+    revisionMin: servedRevision ?? 0,
+    // An offline device must boot.
+    ...(servedRevision !== undefined && { responseMsMax: recoveryOfflineAfterMs }),
+  };
+  if (!("result" in repair)) return step;
 
-  const { index, revision } = repair.reach ?? nowhere;
-  return { index, revision: Math.max(revision, servedRevision) };
+  // If its own files have every key, only a base that reaches further is worth its download.
+  const own = repair.result;
+  const indexMin = repair.kind === "loses last writes" ? own.index + 1 : 0;
+  return { ...step, indexMin, revisionMin: own.revisionMin, own };
 }
 
 /** The rows of a cluster member could make it diverge, so its only copy is a base that reaches `indexMin`. */
 export function baseInCluster(indexMin = 0): RebaseStep {
-  return { action: "rebase", isSingle: false, indexMin, reachMin: nowhere };
+  return { action: "rebase", isSingle: false, indexMin, revisionMin: 0 };
 }
 
 /**
@@ -106,29 +106,28 @@ export function lossOf(report: RepairReport): Loss {
 /** Returns why a repair loses too much for its step, or undefined if its result may be installed. */
 export function shortfallOf(
   { lossMax }: RepairStep,
-  report: RepairReport,
-  lostWrites: LostWrites,
+  { report, auth, lostWrites }: Candidate,
 ): RepairFailure | undefined {
   const loss = lossOf(report);
   if (isWithin(loss, lossMax)) return undefined;
 
-  const reach = { index: report.recoveredIndex, revision: report.recoveredRevision };
-  if (loss === "last writes") {
-    const reason = `a repair may lose the last writes: ${report.walLoss}`;
-    return { kind: "loses last writes", reason, reach };
-  }
+  const revisionMin = Math.min(report.recoveredRevision, breakEvenOf(lostWrites));
+  const result = { index: report.recoveredIndex, auth, revisionMin };
+  if (loss === "keys") return { kind: "loses keys", reason: "a repair would lose data", result };
 
-  const breakEven = breakEvenOf(lostWrites);
-  const breakEvenRevision = breakEven < reach.revision ? breakEven : undefined;
-  return { kind: "loses keys", reason: "a repair would lose data", reach, breakEvenRevision };
+  return {
+    kind: "loses last writes",
+    reason: `a repair may lose the last writes: ${report.walLoss}`,
+    result,
+  };
 }
 
 /**
- * Returns the lowest revision at which an intact copy has more of the lost writes than it lacks of the
- * readable ones; Infinity if none is lost. One lost key so never costs a readable write, and a lost table
+ * Returns the lowest revision at which an intact copy certainly has more of the lost writes than it lacks of
+ * the other ones; Infinity if none is lost. So one lost key never costs a readable write, and a lost table
  * does not outweigh a copy that lacks only the last writes.
  */
-export function breakEvenOf({ lost, latestReadable }: LostWrites): number {
+export function breakEvenOf({ lost, latestReadable, compactRevision }: LostWrites): number {
   let lowest = Number.POSITIVE_INFINITY;
 
   // A copy that has `count + 1` of the lost writes may lack `count` readable ones.
@@ -136,26 +135,35 @@ export function breakEvenOf({ lost, latestReadable }: LostWrites): number {
     const readableRevision = latestReadable[count] ?? 0;
     lowest = Math.min(lowest, Math.max(lostRevision, readableRevision));
   }
-  return lowest;
+  return Math.max(lowest, compactRevision);
 }
 
 // ---- whether another copy is good enough ----
 
-/**
- * Returns why a base with the WAL must not replace the old database, or undefined if it may.
- * @param loadableIndex The applied index of the old database; 0 if no start could load that.
- */
+/** Returns why the candidate from a base must not replace the old database, or undefined if it may. */
 export function objectionTo(
-  { reachMin }: RebaseStep,
-  { hasPeers, recoveredIndex, recoveredRevision }: RepairReport,
-  loadableIndex: number,
+  { revisionMin, own }: RebaseStep,
+  { report: { recoveredIndex, recoveredRevision }, auth }: Candidate,
+  { position, isLoadable }: OldState,
 ): string | undefined {
-  // A cluster member has tried no repair, but can still use its own rows after a forced start.
-  const indexMin = hasPeers ? loadableIndex : reachMin.index;
-  if (recoveredIndex < indexMin)
-    return `the WAL continues it up to entry ${recoveredIndex}, and the old database has entry ${indexMin}`;
+  if (recoveredRevision < revisionMin)
+    return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${revisionMin}`;
 
-  if (recoveredRevision < reachMin.revision)
-    return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${reachMin.revision}`;
+  if (own !== undefined) {
+    const hasSameUsers = auth.isEnabled === own.auth.isEnabled && auth.revision === own.auth.revision;
+    const revertsUsers = recoveredIndex < own.index && !hasSameUsers;
+    return revertsUsers ? "it lacks a change of users, roles or authentication" : undefined;
+  }
+
+  // No repair has valued the old rows. But they can still be used, after a forced start or without the WAL.
+  const loadableIndex = isLoadable ? position!.appliedIndex : 0;
+  if (recoveredIndex < loadableIndex)
+    return `the WAL continues it up to entry ${recoveredIndex}, and the old database has entry ${loadableIndex}`;
   return undefined;
+}
+
+/** Whether the candidate ends before authentication was enabled. Only an operator installs such a one. */
+export function disablesAuth({ report, auth }: Candidate, { position, isAuthEnabled }: OldState): boolean {
+  const endsEarlier = report.recoveredIndex < (position?.appliedIndex ?? 0);
+  return !report.hasPeers && endsEarlier && isAuthEnabled && !auth.isEnabled;
 }

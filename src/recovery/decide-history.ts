@@ -61,7 +61,7 @@ import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 /** An offline device serves its own data after this long. */
 const offlineAfterMs = 3_000;
 /** A start that is rare, and likely to lack writes, waits longer for a slow link. */
-const recoveryOfflineAfterMs = 15_000;
+export const recoveryOfflineAfterMs = 15_000;
 /**
  * A member that lacks writes usually gets them from a peer. It calls for an operator only if it has no leader
  * this long after its start.

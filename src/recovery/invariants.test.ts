@@ -6,11 +6,20 @@ import { baseInCluster } from "./decide-copy.ts";
 import type { Facts } from "./facts.ts";
 import { assertMayPerform } from "./invariants.ts";
 import type { Step } from "./steps.ts";
-import { behind, clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
+import {
+  behind,
+  clusterVoter,
+  error,
+  factsOf,
+  failed,
+  loaded,
+  ownResult,
+  serving,
+} from "./testing/examples.ts";
 
 const rejoins = { policy: { onUnusable: "rejoin" } } as const;
 const heals = { policy: { onUnusable: "heal", mayHeal: true } } as const;
-const repair = { kind: "loses keys", reason: "" } as const;
+const repair = { kind: "no result", reason: "" } as const;
 const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
 const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: false };
@@ -59,6 +68,10 @@ const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<s
     forbidden: {
       "before a base was tried": factsOf(failed({ repair }), heals),
       "if a base may fit": factsOf(failed({ repair, rebase: { ...unfit, kind: "blocked" } }), heals),
+      "over rows that a repair can use": factsOf(
+        failed({ repair: { kind: "loses keys", reason: "", result: ownResult }, rebase: unfit }),
+        heals,
+      ),
       "below a served revision": factsOf(failed({ repair, rebase: unfit, servedRevision: 6 }), heals),
     },
   },

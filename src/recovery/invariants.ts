@@ -37,11 +37,10 @@ export function assertMayPerform(step: Step, facts: Facts): void {
     case "replace": {
       const { repair, rebase, servedRevision = 0 } = unusableData(facts, policy.mayHeal, "heal");
       assert(rebase?.kind === "unfit", "recovery: the backup replaces only a WAL that does not continue it");
-
-      const breakEven = repair?.kind === "loses keys" ? repair.breakEvenRevision : undefined;
+      assert(repair?.kind === "no result", "recovery: only a base replaces rows that a repair can use");
       assert(
-        step.revisionMin >= (breakEven ?? servedRevision),
-        "recovery: the backup must not lose more writes than the member's own rows",
+        step.revisionMin >= servedRevision,
+        "recovery: the backup must have every write that was served",
       );
       return;
     }

@@ -1,7 +1,7 @@
 /** What rebuild/ reports about a new database, and decide-copy.ts evaluates. */
 
 import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
-import type { KeyMetadata } from "../storage/backend/backend.ts";
+import type { BackendPosition, KeyMetadata } from "../storage/backend/backend.ts";
 
 /** `etclite utl repair --write-out json` prints all of it. */
 export interface RepairReport extends Losses {
@@ -45,4 +45,32 @@ export interface LostWrites {
   readonly lost: readonly number[];
   /** The revisions of the last readable writes, the latest first, and at most as many as are lost. */
   readonly latestReadable: readonly number[];
+  /**
+   * Up to here, the history does not show all writes: compaction removes deletions and overwritten values.
+   */
+  readonly compactRevision: number;
+}
+
+/** Changes of users and roles take no revision, so they are compared separately. */
+export interface AuthVersion {
+  readonly isEnabled: boolean;
+  /** The auth revision, which every such change raises. */
+  readonly revision: number;
+}
+
+/** A new database that is complete, and not installed yet. */
+export interface Candidate {
+  readonly report: RepairReport;
+  readonly auth: AuthVersion;
+  readonly lostWrites: LostWrites;
+}
+
+/** What the old database shows without a repair. */
+export interface OldState {
+  /** Undefined if not even that is readable. */
+  readonly position: BackendPosition | undefined;
+  /** Whether a start could load its members, users, leases and alarms. */
+  readonly isLoadable: boolean;
+  /** False also if that row is lost. */
+  readonly isAuthEnabled: boolean;
 }

@@ -2,7 +2,7 @@
 import type { Generation } from "../backup/timeline-file.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
-import type { Loss, MemberState, Reach } from "./facts.ts";
+import type { Loss, MemberState, OwnResult } from "./facts.ts";
 
 export type Step =
   | OpenStep
@@ -80,8 +80,12 @@ export interface RebaseStep {
   readonly isSingle: boolean;
   /** The base must reach this entry. */
   readonly indexMin: number;
-  /** What the base and the WAL must reach together. */
-  readonly reachMin: Reach;
+  /** The base and the WAL together must reach this revision. */
+  readonly revisionMin: number;
+  /** Set if a repair has a result. Then a base that the WAL does not continue is tried too, as the last. */
+  readonly own?: OwnResult;
+  /** Set for a member that can serve without a base: how long it waits for the backup's first response. */
+  readonly responseMsMax?: number;
 }
 
 /** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */

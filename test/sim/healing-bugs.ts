@@ -68,10 +68,10 @@ export const healingBugs: readonly HealingBug[] = [
     firstSeed: 166,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
-      const oldIndex = () => host.withSite(async (site) => (await site.openOld()).position.appliedIndex);
+      const oldRevision = () => host.withSite(async (site) => (await site.openOld()).position.revision);
       host.rebase = async (step, surveyWal) => {
-        const index = await oldIndex().catch(() => 0);
-        return rebase({ ...step, reachMin: { ...step.reachMin, index } }, surveyWal);
+        const revisionMin = await oldRevision().catch(() => 0);
+        return rebase({ ...step, revisionMin }, surveyWal);
       };
     },
   },

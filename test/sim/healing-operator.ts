@@ -85,21 +85,17 @@ export class HealingOperator {
       surveyWal: () => host.surveyWal(),
       clock: host.clock,
       sourcesOf: async (hasPeers) => host.sourcesOf(hasPeers),
-      backupReaches: backup && ((revisionMin) => backup.reaches(member, revisionMin)),
+      hasBackup: backup !== undefined,
       onWarning() {},
     };
     const mayRetry = ({ message }: Error) => backup?.isEmpty === false && message.includes("unreachable");
 
     // The error advises a repair without the backup if that is empty, or has a corrupt file.
     const withoutBackup = (error: Error) => {
-      const advisesRestore =
-        error.message.includes("utl restore --replace") &&
-        basesOf(backup).at(-1)?.index === backup?.position.index;
-      if (advisesRestore || mayRetry(error) || !error.message.includes("repair without the backup"))
-        throw error;
+      if (mayRetry(error) || !error.message.includes("repair without the backup")) throw error;
 
       const sourcesOf: RepairOptions["sourcesOf"] = async () => (_wal, use) => use(singleSources([]));
-      return repairForOperator({ ...options, sourcesOf, backupReaches: undefined });
+      return repairForOperator({ ...options, sourcesOf, hasBackup: false });
     };
 
     await repairForOperator(options)

@@ -3,7 +3,7 @@ import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { type OperatorOptions, repairForOperator } from "../../recovery/rebuild/for-operator.ts";
+import { repairForOperator } from "../../recovery/rebuild/for-operator.ts";
 import { surveyWalIn, type WithSources } from "../../recovery/rebuild/perform.ts";
 import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
@@ -32,7 +32,8 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
       rejectCache(locked.found);
       requireOwnWal(locked);
       return repairForOperator({
-        ...(isFromFile ? await copiesOf(config) : ownFilesOnly),
+        sourcesOf: isFromFile ? (hasPeers) => sourcesOf(config, hasPeers) : withoutSettings,
+        hasBackup: isFromFile && config.backupTo !== "",
         withSite: (work) => withRepairSite(locked, work),
         surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
         clock: systemClock,
@@ -54,31 +55,23 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
   }
 }
 
-/** The copies besides the member's own files. */
-type OtherCopies = Pick<OperatorOptions, "sourcesOf" | "backupReaches">;
+/** Without a configuration file, neither the backup nor the peers are known. */
+async function withoutSettings(hasPeers: boolean): Promise<WithSources> {
+  if (hasPeers) throw new ClusterMemberError();
+  return (_wal, use) => use(singleSources([]));
+}
 
-const ownFilesOnly: OtherCopies = {
-  async sourcesOf(hasPeers) {
-    if (hasPeers) throw new ClusterMemberError();
-    return (_wal, use) => use(singleSources([]));
-  },
-  backupReaches: undefined,
-};
-
-async function copiesOf(config: Config): Promise<OtherCopies> {
-  const { backupReaches, baseSourcesOf } = await import("../../member/base-sources.ts");
+async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {
+  const { baseSourcesOf } = await import("../../member/base-sources.ts");
   // A discovery service admits each member only once.
   const settings = { ...config, discoveryEndpoints: [] };
   const environment = { config: settings, logger: silentLogger, signal: new AbortController().signal };
-  const holding = <T>(work: Promise<T>) => work.finally(holdProcess());
+  const withSources = baseSourcesOf(environment, hasPeers);
 
-  const sourcesOf = async (hasPeers: boolean): Promise<WithSources> => {
-    const withSources = baseSourcesOf(environment, hasPeers);
-    return (wal, use) => holding(withSources(wal, use));
+  return (wal, use) => {
+    const releaseProcess = holdProcess();
+    return withSources(wal, use).finally(releaseProcess);
   };
-  if (config.backupTo === "") return { sourcesOf, backupReaches: undefined };
-
-  return { sourcesOf, backupReaches: (revisionMin) => holding(backupReaches(environment, revisionMin)) };
 }
 
 /** Compares the revisions before and after the repair. */

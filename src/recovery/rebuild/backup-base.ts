@@ -1,6 +1,6 @@
 /** A recovery point of the backup as a base (recovery/rebuild/DESIGN.md). */
 
-import { type Catalog, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
+import { listErrorsOf, readCatalog } from "../../backup/catalog.ts";
 import { ownHistories, revisionOf } from "../../backup/compare.ts";
 import { type Chain, type History, sourcesAfter } from "../../backup/histories.ts";
 import type { BackupPosition } from "../../backup/position.ts";
@@ -35,25 +35,6 @@ export const backupBase = (options: BackupBaseOptions): BaseSource => ({
   fetch: async (wanted, staging) => new Search(await options.openTarget(), options, wanted, staging).run(),
 });
 
-/**
- * Whether the backup has a history of the member that reaches `revisionMin` without a WAL.
- * @throws if the target is empty or cannot be listed.
- */
-export async function hasOwnHistory(
-  { openTarget, position }: BackupBaseOptions,
-  revisionMin: number,
-): Promise<boolean> {
-  const { histories } = await readNonEmptyCatalog(await openTarget());
-  return ownHistories(histories, { position }).some((history) => revisionOf(history) >= revisionMin);
-}
-
-/** An empty target may be a share that is not mounted, so it rules out nothing. */
-async function readNonEmptyCatalog(target: BackupTarget): Promise<Catalog> {
-  const catalog = await readCatalog(target, { skipSizes: true });
-  if (catalog.histories.length === 0) throw new Error("the target is empty");
-  return catalog;
-}
-
 class Search {
   readonly #target: BackupTarget;
   readonly #options: BackupBaseOptions;
@@ -71,12 +52,14 @@ class Search {
 
   async run(): Promise<Backend> {
     const { position, isSingle } = this.#options;
-    const { indexMin, wal } = this.#wanted;
-    const { histories, timelines } = await readNonEmptyCatalog(this.#target);
+    const { indexMin, revisionMin = 0, wal } = this.#wanted;
+    const { histories, timelines } = await readCatalog(this.#target, { skipSizes: true });
+    if (histories.length === 0) throw new Error("the target is empty");
 
     // The position may be lost or old, and the entries decide in any case.
     const own = ownHistories(histories, { position });
-    const candidates = [...new Set([...own, ...histories])].filter(({ endIndex }) => endIndex >= indexMin);
+    const mayReach = (history: History) => history.endIndex >= indexMin && revisionOf(history) >= revisionMin;
+    const candidates = [...new Set([...own, ...histories])].filter(mayReach);
 
     for (const history of candidates) {
       const shared = await sharedPrefix(this.#wanted, this.#partsOf(history), knownIndex(history, position));
@@ -88,10 +71,12 @@ class Search {
 
     const [listError] = listErrorsOf(timelines.values());
     if (listError !== undefined) throw new Error(listError);
-    throw (
-      this.#badFile ??
-      new UnfitBaseError(`it has no recovery point at or after entry ${indexMin} that the WAL continues`)
-    );
+
+    const wanted =
+      revisionMin > 0
+        ? `that the WAL continues, or that reaches revision ${revisionMin} by itself`
+        : `at or after entry ${indexMin} that the WAL continues`;
+    throw this.#badFile ?? new UnfitBaseError(`it has no recovery point ${wanted}`);
   }
 
   /** The history's files that overlap the WAL, the latest first. */
@@ -99,7 +84,7 @@ class Search {
     const { baseIndexes, end } = this.#wanted.wal;
 
     for (const { first, last } of history.segments.toReversed()) {
-      const afterIndex = Math.max(baseIndexes.at(-1)!, first.firstIndex - 1);
+      const afterIndex = Math.max(baseIndexes.at(-1) ?? 0, first.firstIndex - 1);
       const toIndex = Math.min(end.index, last.index);
       const files: LogFile[] = [];
       const sources = sourcesAfter(history, afterIndex);

@@ -10,6 +10,8 @@ export interface WantedBase {
   readonly wal: WalSurvey;
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
+  /** Set if the WAL will not continue the base: the revision that the base must reach by itself. */
+  readonly revisionMin?: number | undefined;
 }
 
 /** Where a new database is built. Each call discards what an earlier one has left, which must be closed. */

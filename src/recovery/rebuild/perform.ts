@@ -16,21 +16,22 @@ import { type MemberDirs, names } from "../../server/datadir/layout.ts";
 import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { isUnreadable } from "../../storage/wal/salvage.ts";
-import { lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
+import { disablesAuth, lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
 import type { RebaseFailure, RepairFailure } from "../facts.ts";
-import type { RepairReport } from "../report.ts";
+import type { Candidate, OldState, RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import type { SurveyWal } from "../survey-once.ts";
-import type { BaseSource } from "./base-source.ts";
+import { type BaseSource, UnfitBaseError } from "./base-source.ts";
 import {
   buildFromBase,
   buildFromOwnFiles,
   ClusterMemberError,
+  inspectOld,
   install,
   type RepairSite,
 } from "./rebuild-member.ts";
 import { withRepairSite } from "./repair-site.ts";
-import { surveyWal, type WalSurvey } from "./survey-wal.ts";
+import { noWal, surveyWal, type WalSurvey } from "./survey-wal.ts";
 
 /** The files cannot be changed now, which says nothing about the data. */
 class UnavailableError extends Error {}
@@ -109,16 +110,15 @@ export async function tryRepair(
 
   // The stored membership decides. The settings do only if that is lost.
   let hasPeers = !step.isListedAlone;
-  let survey: ReturnType<SurveyWal> | undefined;
+  let wal: WalSurvey | undefined;
 
   const repair = async (site: RepairSite) => {
-    survey ??= rebuilder.surveyWal();
-    const wal = await survey;
+    wal ??= await rebuilder.surveyWal();
     hasPeers = wal?.hasPeers ?? hasPeers;
     if (hasPeers) throw new ClusterMemberError();
 
     const rebuilt = await buildFromOwnFiles(site, wal);
-    const shortfall = shortfallOf(step, rebuilt.report, rebuilt.lostWrites);
+    const shortfall = shortfallOf(step, rebuilt);
     if (shortfall !== undefined) return shortfall;
     return isDryRun ? rebuilt.report : install(site, rebuilt);
   };
@@ -130,7 +130,7 @@ export async function tryRepair(
   } catch (error) {
     if (hasPeers || error instanceof ClusterMemberError) return { kind: "has peers", reason: "it has peers" };
 
-    const kind = isObstacle(error) ? "blocked" : "loses keys";
+    const kind = isObstacle(error) ? "blocked" : "no result";
     return { kind, reason: messageOf(error), error: toError(error) };
   }
 }
@@ -153,27 +153,29 @@ export async function tryRebase(
   withSources: WithSources,
 ): Promise<RepairReport | RebaseFailure> {
   const { withSite, isForOperator, isDryRun } = rebuilder;
-  const failure = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reason, hasCopied: false });
-
-  // The settings permit the step for one kind of member only.
-  const objectionOf = (report: RepairReport, loadableIndex: number) => {
-    const { hasPeers = false } = report;
-    const isPermitted = isForOperator || hasPeers !== step.isSingle;
-    if (isPermitted) return objectionTo(step, report, loadableIndex);
-    return hasPeers ? "it has other members" : "it has no other member";
-  };
+  let old: OldState | undefined;
 
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
-    const wal = await rebuilder.surveyWal();
-    if (wal === undefined) return failure("unfit", "the WAL is missing or unreadable");
+    const state = await inspectOld(site);
+    old = state;
+
+    const wal = (await rebuilder.surveyWal()) ?? (step.own && noWal);
+    if (wal === undefined) return failureOf("unfit", "the WAL is missing or unreadable");
 
     const isForbidden = !isForOperator && !step.isSingle && wal.hasPeers === false;
-    if (isForbidden) return failure("blocked", "a single member needs `recovery: automatic`");
+    if (isForbidden) return failureOf("blocked", "a single member needs `recovery: automatic`");
 
+    const accept = (candidate: Candidate) => {
+      const objection = objectionTo(step, candidate, state);
+      if (objection !== undefined) throw new UnfitBaseError(objection);
+      if (!isForOperator) requirePermitted(step, candidate, state);
+    };
     const options = {
       wal,
       indexMin: step.indexMin,
-      objectionTo: objectionOf,
+      revisionWithoutWal: step.own && step.revisionMin,
+      old: state.position,
+      accept,
       ignoresFailures: isForOperator,
     };
     return withSources(wal, async (sources) => {
@@ -183,9 +185,25 @@ export async function tryRebase(
     });
   };
 
-  return withSite(rebase).catch((error) =>
-    failure(isLostFile(error) ? "unfit" : "blocked", messageOf(error)),
+  const result = await withSite(rebase).catch((error) =>
+    failureOf(isLostFile(error) ? "unfit" : "blocked", messageOf(error)),
   );
+  if (!("kind" in result)) return result;
+  return { ...result, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
+}
+
+const failureOf = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reason, hasCopied: false });
+
+/** @throws if only an operator may install the candidate. */
+function requirePermitted({ isSingle }: RebaseStep, candidate: Candidate, old: OldState): void {
+  // The settings permit the step for one kind of member only.
+  const { hasPeers = false } = candidate.report;
+  if (hasPeers === isSingle)
+    throw new UnfitBaseError(hasPeers ? "it has other members" : "it has no other member");
+
+  // A restore would lack that too, so the base does not count as unfit.
+  if (disablesAuth(candidate, old))
+    throw new Error("it ends before authentication was enabled, so only `etclite utl repair` installs it");
 }
 
 /** No repair can read the WAL, or the record of its rejected entries. */

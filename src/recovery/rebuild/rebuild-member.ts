@@ -1,7 +1,7 @@
 /**
  * Gives a stopped member a new database: from what is left of its own, or from a base that its WAL continues.
- * decide-copy.ts evaluates the results. It reaches the disk only through a `RepairSite`, so the simulation runs
- * it too.
+ * decide-copy.ts evaluates the results. It reaches the disk only through a `RepairSite`, so the simulation
+ * runs it too.
  */
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -37,9 +37,16 @@ import {
 import { saveToWal, WalCorruptError } from "../../storage/wal/wal.ts";
 import { ownSource } from "../decide-copy.ts";
 import type { RebaseFailure } from "../facts.ts";
-import type { LostWrites, RepairReport } from "../report.ts";
+import type { Candidate, OldState, RepairReport } from "../report.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
-import { isLoadable, noLosses, noLostWrites, type OldDatabase, rebuildStore } from "./rebuild-store.ts";
+import {
+  authVersionOf,
+  noLosses,
+  noLostWrites,
+  type OldDatabase,
+  rebuildStore,
+  stateOf,
+} from "./rebuild-store.ts";
 import { hasOtherMembers, type WalSurvey } from "./survey-wal.ts";
 
 /** The files of a stopped member. */
@@ -59,10 +66,7 @@ export interface RepairSite {
   install(change: Pick<Rebuilt, "bump" | "replacement">): Promise<string>;
 }
 
-/** A new database that is complete, and not installed yet. */
-export interface Rebuilt {
-  readonly report: RepairReport;
-  readonly lostWrites: LostWrites;
+export interface Rebuilt extends Candidate {
   readonly bump?: RevisionBump | undefined;
   /** Replaces the WAL after the commit. */
   readonly replacement?: ReplacementLog | undefined;
@@ -151,7 +155,8 @@ async function replayInto(
   const onBump = async (made: RevisionBump) => {
     bump = made;
   };
-  if (mayLackWrites) await bumpRevision(target, term, { onBump }, log.last.index);
+  const issuedRevision = origin.revisionBefore;
+  if (mayLackWrites) await bumpRevision(target, term, { onBump, issuedRevision }, log.last.index);
 
   const report = {
     ...losses,
@@ -161,7 +166,8 @@ async function replayInto(
     walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
     quarantine: undefined,
   };
-  return { report, lostWrites, bump, replacement: replacementOf(target, log, metadata) };
+  const replacement = replacementOf(target, log, metadata);
+  return { report, auth: authVersionOf(target), lostWrites, bump, replacement };
 }
 
 export interface BaseOptions {
@@ -170,8 +176,11 @@ export interface BaseOptions {
   readonly sources: readonly BaseSource[];
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
-  /** @see objectionTo in decide-copy.ts */
-  readonly objectionTo: (report: RepairReport, loadableIndex: number) => string | undefined;
+  /** If set, the last choice is a base that reaches this revision without the WAL. */
+  readonly revisionWithoutWal?: number | undefined;
+  readonly old: BackendPosition | undefined;
+  /** @throws UnfitBaseError, or another error if the candidate rules out the remaining copies too. */
+  readonly accept: (candidate: Candidate) => void;
   /** For an operator: gives up the entries after a gap even if a source that has failed may bridge it. */
   readonly ignoresFailures?: boolean | undefined;
 }
@@ -179,7 +188,8 @@ export interface BaseOptions {
 /** Any WAL that starts at the first entry continues an empty database. */
 const emptyBase: BaseSource = {
   name: "an empty database",
-  async fetch({ indexMin }, staging) {
+  async fetch({ wal, indexMin }, staging) {
+    if (!wal.baseIndexes.includes(0)) throw new UnfitBaseError("the WAL does not start at the first entry");
     if (indexMin > 0) throw new UnfitBaseError(`a base must reach entry ${indexMin}`);
 
     const backend = await staging.createBackend();
@@ -209,29 +219,26 @@ export async function buildFromBase(
   site: RepairSite,
   options: BaseOptions,
 ): Promise<Rebuilt | RebaseFailure> {
-  const { wal, sources, objectionTo } = options;
-  const { position: old, loadableIndex } = await inspectOld(site);
-  const floors = wal.baseIndexes.map((index) => Math.max(index, options.indexMin));
+  const { sources, old, accept } = options;
   const errors = new Map<string, unknown>();
   let hasCopied = false;
 
-  const attempt = async (source: BaseSource, indexMin: number) => {
+  const attempt = async (source: BaseSource, wanted: WantedBase) => {
     const rebuilt = await site.stage((staging) => {
       const observed = whenUsed(staging, () => (hasCopied = true));
-      return continueBase(site, source, { files: site.files, wal, indexMin }, observed, old);
+      return continueBase(site, source, wanted, observed, old);
     });
 
-    const objection = objectionTo(rebuilt.report, loadableIndex);
-    if (objection !== undefined) throw new UnfitBaseError(objection);
+    accept(rebuilt);
     return rebuilt;
   };
 
   const areAllUnfit = () => [...errors.values()].every((error) => error instanceof UnfitBaseError);
-  for (const indexMin of new Set(floors)) {
+  for (const wanted of wantedBases(site.files, options)) {
     for (const source of sources) {
       if (source.isLastResort && !areAllUnfit()) continue;
 
-      const rebuilt = await attempt(source, indexMin).catch((error) => void errors.set(source.name, error));
+      const rebuilt = await attempt(source, wanted).catch((error) => void errors.set(source.name, error));
       if (rebuilt !== undefined) return rebuilt;
     }
     if (!areAllUnfit() && !options.ignoresFailures) break;
@@ -241,6 +248,16 @@ export async function buildFromBase(
   return { kind: areAllUnfit() ? "unfit" : "blocked", reason: reasons.join("; "), hasCopied };
 }
 
+/** In order of preference. */
+function wantedBases(files: WalFiles, { wal, indexMin, revisionWithoutWal }: BaseOptions): WantedBase[] {
+  const floors = new Set(wal.baseIndexes.map((index) => Math.max(index, indexMin)));
+  const continued = [...floors].map((floor) => ({ files, wal, indexMin: floor }));
+
+  // The lowest floor may have admitted every base already.
+  if (revisionWithoutWal === undefined || floors.has(indexMin)) return continued;
+  return [...continued, { files, wal, indexMin, revisionMin: revisionWithoutWal }];
+}
+
 function whenUsed(staging: Staging, onUse: () => void): Staging {
   return {
     createBackend: () => staging.createBackend().finally(onUse),
@@ -248,18 +265,15 @@ function whenUsed(staging: Staging, onUse: () => void): Staging {
   };
 }
 
-async function inspectOld({
-  openOld,
-}: RepairSite): Promise<{ position?: BackendPosition; loadableIndex: number }> {
+/** @throws if the old database may be intact, but cannot be read now. */
+export async function inspectOld({ openOld }: RepairSite): Promise<OldState> {
   const old = await openOld().catch((error: unknown) => {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
   });
-  if (old === undefined) return { loadableIndex: 0 };
+  if (old === undefined) return { position: undefined, isLoadable: false, isAuthEnabled: false };
 
-  const { position } = old;
-  const canLoad = await isLoadable(old).finally(() => old.close());
-  return { position, loadableIndex: canLoad ? position.appliedIndex : 0 };
+  return stateOf(old).finally(() => old.close());
 }
 
 /** @throws UnfitBaseError, or the error of the source. */
@@ -338,7 +352,7 @@ function keepLog(
     walLoss: recovering.lostEnd && describeLoss(log, site.files.dir),
     quarantine: undefined,
   } as const;
-  return { report, lostWrites: noLostWrites, prepareWal };
+  return { report, auth: authVersionOf(base), lostWrites: noLostWrites, prepareWal };
 }
 
 /** Resolves with false if the WAL is corrupt, although not where it continues the base. */

@@ -12,6 +12,7 @@ import { finish } from "../../lib/steps.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
 import { shrinkBackend } from "../../server/datadir/create-backend.ts";
+import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
 import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
 import { tombstone } from "../../state/mvcc/overlay/memtable.ts";
 import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";
@@ -27,7 +28,7 @@ import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { HistoryGap, Salvage, Salvaged } from "../../storage/backend/sqlite/check/salvage.ts";
 import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
-import type { Losses, LostWrites } from "../report.ts";
+import type { AuthVersion, Losses, LostWrites, OldState } from "../report.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
@@ -36,7 +37,7 @@ const bytesPerScan = 1024 * 1024;
 const placeholderFile = "the repaired database";
 
 /** What a repair reads of a corrupt database. */
-export type OldDatabase = Pick<Salvage, "position" | "checkMeta" | "copyTo" | "close">;
+export type OldDatabase = Pick<Salvage, "position" | "readMeta" | "copyTo" | "close">;
 
 export interface RebuildSource {
   /** Undefined if `entries` continue the target as it is: a base, or an empty backend. */
@@ -61,7 +62,7 @@ export const noLosses: Omit<Losses, "recoveredRevision"> = {
   historyBefore: undefined,
 };
 
-export const noLostWrites: LostWrites = { lost: [], latestReadable: [] };
+export const noLostWrites: LostWrites = { lost: [], latestReadable: [], compactRevision: 0 };
 
 const nothingLost: Salvaged = {
   placeholders: [],
@@ -74,15 +75,22 @@ const nothingLost: Salvaged = {
 /** The buckets that a start does not need. */
 const derivedBuckets = [timesBucket, keyCountBucket, sealBucket];
 
-/** Whether a start could load the members, users, leases and alarms of `old`. */
-export async function isLoadable(old: OldDatabase): Promise<boolean> {
-  try {
-    await old.checkMeta({ buckets: plainBuckets, expendableBuckets: derivedBuckets });
-    return true;
-  } catch (error) {
-    if (error instanceof BackendCorruptError) return false;
-    throw error;
-  }
+/** Reads what `old` shows without a repair. */
+export async function stateOf(old: OldDatabase): Promise<OldState> {
+  const { meta, incompleteBuckets } = await old.readMeta(plainBuckets);
+  const isLoadable = incompleteBuckets.every((name) => derivedBuckets.includes(name));
+
+  const { isEnabled } = authVersionIn(meta.filter(({ bucket }) => bucket === authBuckets.auth));
+  return { position: old.position, isLoadable, isAuthEnabled: isEnabled };
+}
+
+export const authVersionOf = (backend: Backend): AuthVersion =>
+  authVersionIn(backend.meta(authBuckets.auth, undefined, Number.MAX_SAFE_INTEGER));
+
+function authVersionIn(rows: readonly Pick<MetaChange, "key" | "value">[]): AuthVersion {
+  const auth = new AuthState();
+  auth.load(new Map(rows.map(({ key, value }) => [key, value!])), new Map(), new Map());
+  return { isEnabled: auth.enabled, revision: auth.revision };
 }
 
 /** Fills `target`. @throws BackendCorruptError if membership or auth data is lost. */
@@ -162,7 +170,9 @@ async function lostWritesOf(
     readable.push(...writes.map(({ modRevision }) => modRevision));
     if (readable.length > 2 * lost.length) readable = readable.slice(-lost.length);
   }
-  return { lost, latestReadable: readable.slice(-lost.length).reverse() };
+
+  const latestReadable = readable.slice(-lost.length).reverse();
+  return { lost, latestReadable, compactRevision: backend.position.compactRevision };
 }
 
 /** Only the first version of a gap is known to be early. The others count as late, which favours the rows. */

@@ -28,7 +28,7 @@ export interface WalSurvey {
   /** The last entry that may have changed a key or a lease; 0 if there is none. */
   readonly lastWriteIndex: number;
   /**
-   * For each run of entries without a gap, the index before it; the latest run first, and never empty. A base
+   * For each run of entries without a gap, the index before it; the latest run first. A base
    * that reaches the first is continued to `end`, and one that ends before the last is not continued at all.
    */
   readonly baseIndexes: readonly number[];
@@ -37,6 +37,18 @@ export interface WalSurvey {
   /** Whether reads have failed, so that a later survey may find more. */
   readonly hasReadErrors: boolean;
 }
+
+/** Stands for a missing WAL. */
+export const noWal: WalSurvey = {
+  memberId: noMember,
+  clusterId: 0n as ClusterId,
+  end: { index: 0 as RaftIndex, term: 0 as Term },
+  commit: 0,
+  lastWriteIndex: 0,
+  baseIndexes: [],
+  hasPeers: undefined,
+  hasReadErrors: false,
+};
 
 /**
  * Resolves with undefined if the WAL is missing, or has no valid frame.

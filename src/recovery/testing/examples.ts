@@ -5,7 +5,16 @@
 import type { ClusterId, RaftIndex } from "../../lib/ids.ts";
 import type { VoterData } from "../../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness } from "../../server/datadir/history-state.ts";
-import type { BackupState, Comparison, Facts, Failed, MemberState, Policy, Serving } from "../facts.ts";
+import type {
+  BackupState,
+  Comparison,
+  Facts,
+  Failed,
+  MemberState,
+  OwnResult,
+  Policy,
+  Serving,
+} from "../facts.ts";
 import { initialFacts } from "../loop.ts";
 
 export const policy: Policy = {
@@ -50,6 +59,9 @@ export const ahead = { state: "compared", staleness, ofCluster: [historyTo(200)]
 export const silent: BackupState = { state: "silent", reason: "no response" };
 
 export const error = new Error("the data is unusable");
+
+/** A repair that ends at entry 9 and revision 90. */
+export const ownResult: OwnResult = { index: 9, auth: { isEnabled: false, revision: 1 }, revisionMin: 90 };
 
 export const loaded = (data: Partial<VoterData> = {}): MemberState => ({
   state: "loaded",

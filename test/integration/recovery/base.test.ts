@@ -171,7 +171,7 @@ describe("the base of a single member", () => {
         const files = { ...site.files, disk: { ...disk, open } };
 
         const wal = (await surveyWal(files))!;
-        const options = { wal, sources: [source], indexMin: 0, objectionTo: () => undefined };
+        const options = { wal, sources: [source], indexMin: 0, old: undefined, accept() {} };
         await buildFromBase({ ...site, files, rejected: [wal.lastWriteIndex] }, options);
       });
       assert.equal(revisionAtLastRead, 3);

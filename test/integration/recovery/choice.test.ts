@@ -2,13 +2,18 @@
  * One case for each rule of the choice between copies that corruption-pairs.test.ts does not reach: a WAL
  * that starts at the first entry, other settings, and what a member or `utl repair` reports.
  */
+
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import type { EtcdOptions } from "../../../src/embed/index.ts";
+import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { corruptText, segmentsOf, truncateWalAt, zeroTable } from "../../framework/corrupt-files.ts";
+import { SkippingClock } from "./injected-host.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-choice-"));
@@ -29,6 +34,20 @@ async function withShortWal(): Promise<MemberWithBackup> {
 async function keysAfterStart(site: MemberWithBackup, options?: EtcdOptions): Promise<string[]> {
   await using etcd = await site.start(options);
   return await keysOf(etcd);
+}
+
+/** Sets environment variables until the result is disposed of. */
+function withVariables(variables: Record<string, string>): Disposable {
+  const before = { ...process.env };
+  Object.assign(process.env, variables);
+
+  const restore = () => {
+    for (const name of Object.keys(variables)) {
+      if (name in before) process.env[name] = before[name];
+      else delete process.env[name];
+    }
+  };
+  return { [Symbol.dispose]: restore };
 }
 
 function configFileOf({ dir, dataDir, backupTo }: MemberWithBackup): string {
@@ -86,6 +105,33 @@ describe("a database that is about to replace a short WAL", () => {
       assert.equal((await etcd.client.kv.get(key))?.value, `value of ${key}`);
   });
 
+  it("serves them although the backup does not respond", slow, async () => {
+    const site = await withShortWal();
+    site.corruptValue("k2");
+
+    using clock = new SkippingClock();
+    const sockets: Socket[] = [];
+    const silent = createServer((socket) => {
+      sockets.push(socket);
+      clock.skip(15_000);
+    });
+    await once(silent.listen(0, "127.0.0.1"), "listening");
+    const { port } = silent.address() as AddressInfo;
+
+    using _ = withVariables({
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
+      AWS_ACCESS_KEY_ID: "id",
+      AWS_SECRET_ACCESS_KEY: "secret",
+    });
+    const lines: string[] = [];
+    const etcd = await site.start({ backupTo: "s3://bucket/site", onLog: (line) => lines.push(line) });
+    for (const socket of sockets) socket.destroy();
+    silent.close();
+    await etcd.close();
+
+    assert.ok(lines.some((line) => line.includes("the backup: no response within 15 s")));
+  });
+
   it("leaves the WAL unchanged if it cannot be loaded, whatever the settings", slow, async () => {
     const site = await withShortWal();
     corruptText(site.database, "clientURLs");
@@ -97,16 +143,93 @@ describe("a database that is about to replace a short WAL", () => {
   });
 });
 
+describe("a copy that ends before the old database", () => {
+  /** Runs `change` while the backup gets no upload. */
+  async function changeOffline(site: MemberWithBackup, change: (etcd: Etcd) => Promise<unknown>) {
+    await using etcd = await site.start(noBackup);
+    await change(etcd);
+  }
+
+  async function enableAuth(etcd: Etcd): Promise<void> {
+    const calls = {
+      "user/add": { name: "root", password: "secret" },
+      "role/add": { name: "root" },
+      "user/grant": { user: "root", role: "root" },
+      enable: {},
+    };
+    for (const [path, body] of Object.entries(calls)) {
+      const response = await fetch(`${etcd.endpoint}/v3/auth/${path}`, {
+        method: "POST",
+        body: JSON.stringify(body),
+      });
+      assert.ok(response.ok, await response.text());
+    }
+  }
+
+  it("does not bring back keys whose deletion is compacted", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    await changeOffline(site, async ({ client, endpoint }) => {
+      for (const key of ["k3", "k4"]) await client.kv.delete(key);
+      const revision = await client.kv.put("k5", "value of k5");
+
+      const body = JSON.stringify({ revision, physical: true });
+      assert.ok((await fetch(`${endpoint}/v3/kv/compaction`, { method: "POST", body })).ok);
+    });
+    site.removeWalSegments();
+    for (const key of ["k1", "k2"]) site.corruptValue(key);
+
+    await utl("repair", "--config-file", configFileOf(site));
+    assert.deepEqual(await keysAfterStart(site, noBackup), ["k5"]);
+  });
+
+  it("does not undo a change of users for a corrupt key", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    await changeOffline(site, enableAuth);
+    site.removeWalSegments();
+    site.corruptValue("k2");
+
+    await using etcd = await site.start();
+    await assert.rejects(keysOf(etcd), /user name is empty/);
+  });
+
+  it("turns authentication off only for an operator", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    await changeOffline(site, enableAuth);
+    truncateWalAt(site.dataDir, "value of k4");
+    corruptText(site.database, "clientURLs");
+
+    await assert.rejects(site.start(), /store\.db/);
+    await utl("repair", "--config-file", configFileOf(site));
+    assert.deepEqual(await keysAfterStart(site), keys);
+  });
+
+  it("rises above a revision that the old database has reached by a bump", slow, async () => {
+    const site = await withShortWal();
+    site.corruptValue("k2");
+    corruptText(segmentsOf(site.dataDir), "value of k2");
+
+    const revisionAfterStart = async (options?: EtcdOptions) => {
+      await using etcd = await site.start(options);
+      return Number((await etcd.client.kv.txn({})).header!.revision);
+    };
+    const bumped = await revisionAfterStart({ ...noBackup, recovery: "manual" });
+
+    assert.match(await utl("repair", "--config-file", configFileOf(site)), /from the backup/);
+    assert.ok((await revisionAfterStart()) > bumped + jumpRevisions / 2);
+  });
+});
+
 describe("`utl repair --config-file` without a WAL", () => {
-  it("deletes no key that the backup has, and names the restore that keeps it", slow, async () => {
+  it("deletes no key that the backup has", slow, async () => {
     const site = new MemberWithBackup(root);
     await site.write(keys);
     site.removeWalSegments();
     site.corruptValue("k2");
 
-    const file = configFileOf(site);
-    await assert.rejects(utl("repair", "--config-file", file), /etclite utl restore --replace/);
-    await utl("restore", "--replace", "--config-file", file);
+    assert.match(await utl("repair", "--config-file", configFileOf(site)), /from the backup/);
     assert.deepEqual(await keysAfterStart(site), keys);
   });
 

@@ -46,8 +46,8 @@ describe("a repair that cannot open a WAL segment", {
   skip: process.platform !== "linux" && "injects Linux's errors",
 }, () => {
   const kinds = {
-    EBADMSG: "loses keys",
-    EUCLEAN: "loses keys",
+    EBADMSG: "no result",
+    EUCLEAN: "no result",
     EMFILE: "blocked",
     EACCES: "blocked",
   } as const;
@@ -121,7 +121,7 @@ describe("the automatic repair", () => {
 
     const failure = await repair(site, false);
     assert.ok(failure?.kind === "loses last writes");
-    assert.equal(failure.reach.revision, revision);
+    assert.equal(failure.result.revisionMin, revision);
     assert.equal(await repair(site, true), undefined);
   });
 

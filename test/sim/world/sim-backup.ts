@@ -194,12 +194,6 @@ export class SimBackup {
     return { name: "the backup", fetch };
   }
 
-  /** As `hasOwnHistory` in recovery/rebuild/backup-base.ts, which reads only the names of the files. */
-  async reaches({ backupPosition }: SimMember, revisionMin: number): Promise<boolean> {
-    if (!this.isReachable || this.isEmpty) throw new Error("the target is unreachable or empty");
-    return backupPosition?.history === this.#history && this.revision >= revisionMin;
-  }
-
   /** Why the latest point must not replace the member's data; undefined if it may. */
   whyNoReplacement({ backupPosition }: SimMember, revisionMin: number): string | undefined {
     const latest = this.#latest;

@@ -106,10 +106,19 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
 
   const { intact } = await openDurableStore(imageAfterKill(image), async () => {});
   const { position } = intact;
+  const metaOf = (buckets: readonly string[]) =>
+    buckets.flatMap((bucket) =>
+      intact.meta(bucket, undefined, everything).map((row) => ({ bucket, ...row })),
+    );
+
   return {
     position,
     close() {},
-    checkMeta: async ({ buckets }) => requireIntactMeta(image, buckets),
+
+    async readMeta(buckets) {
+      const incompleteBuckets = buckets.filter((bucket) => bucket === image.corruptBucket);
+      return { meta: metaOf(buckets), incompleteBuckets };
+    },
 
     async copyTo(target, { buckets, findValues }) {
       requireIntactMeta(image, buckets);
@@ -122,10 +131,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
         );
       });
 
-      const meta = buckets.flatMap((bucket) =>
-        intact.meta(bucket, undefined, everything).map((row) => ({ bucket, ...row })),
-      );
-      await target.write({ ...position, versions, meta, isImport: true });
+      await target.write({ ...position, versions, meta: metaOf(buckets), isImport: true });
       return {
         placeholders,
         hasLostVersions: placeholders.length > 0,

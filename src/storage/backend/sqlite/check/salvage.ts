@@ -78,6 +78,11 @@ export interface Salvaged {
   readonly incompleteBuckets: readonly string[];
 }
 
+export interface SalvagedMeta {
+  readonly meta: MetaChange[];
+  readonly incompleteBuckets: string[];
+}
+
 /** Consecutive versions that are lost without a trace. */
 export interface HistoryGap {
   /** The revisions of the versions before and after them, or else the first and the last revision. */
@@ -161,23 +166,31 @@ export class Salvage {
     this.#db.close();
   }
 
-  /** @throws BackendCorruptError for a corrupt row in a bucket that is not expendable. */
-  async checkMeta(options: SalvageOptions): Promise<void> {
-    await confirmStoreRead(this.#file, async () => {
+  /** Returns the intact rows of `buckets`, and the names of all buckets that have lost any. */
+  readMeta(buckets: readonly string[]): Promise<SalvagedMeta> {
+    const read = async () => {
       this.#db.exec("PRAGMA shrink_memory");
-      this.#readMeta(options);
-    });
+      return this.#readMeta(buckets);
+    };
+    return confirmStoreRead(
+      this.#file,
+      read,
+      ({ incompleteBuckets }) => incompleteBuckets.join() || undefined,
+    );
   }
 
   /**
    * Copies the intact data into `target`. Holds every key in memory, but no values.
-   * @throws as `checkMeta`; BackendIoError with `isUnconfirmed` if the rows differ between two reads.
+   * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable; BackendIoError with
+   * `isUnconfirmed` if the rows differ between two reads.
    */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
     // Nothing counts as lost until two surveys agree.
     const readAll = async () => {
       this.#db.exec("PRAGMA shrink_memory");
-      return { ...this.#readMeta(options), survey: await this.#survey() };
+      const found = this.#readMeta(options.buckets);
+      this.#requireBuckets(found, options);
+      return { ...found, survey: await this.#survey() };
     };
     const { meta, incompleteBuckets, survey } = await confirmStoreRead(this.#file, readAll, (found) =>
       summaryOf(found.survey, found.meta),
@@ -407,28 +420,25 @@ export class Salvage {
     }
   }
 
-  #readMeta({ buckets, expendableBuckets }: SalvageOptions) {
-    const incomplete = new Set<string>();
-    const lose = (bucket: string) => {
-      if (!expendableBuckets.includes(bucket)) {
-        throw new BackendCorruptError(
-          this.#file,
-          `bucket ${keyName(bucket)}`,
-          "a row that cannot be dropped is corrupt",
-        );
-      }
-      incomplete.add(bucket);
-    };
+  #requireBuckets({ incompleteBuckets }: SalvagedMeta, { expendableBuckets }: SalvageOptions): void {
+    const bucket = incompleteBuckets.find((name) => !expendableBuckets.includes(name));
+    if (bucket === undefined) return;
 
+    const location = `bucket ${keyName(bucket)}`;
+    throw new BackendCorruptError(this.#file, location, "a row that cannot be dropped is corrupt");
+  }
+
+  #readMeta(buckets: readonly string[]): SalvagedMeta {
+    const incomplete = new Set<string>();
     const meta: MetaChange[] = [];
     const select = this.#db.prepare<MetaRow>("SELECT * FROM meta WHERE bucket = +?");
     for (const bucket of buckets) {
       const rows = this.#attempt(() => select.all(bucket));
-      if (rows === undefined) lose(bucket);
+      if (rows === undefined) incomplete.add(bucket);
       for (const { key, value, row_check } of rows ?? []) {
         const isIntact = metaRowChecksum(bucket, key, value) === row_check;
         if (isIntact) meta.push({ bucket, key: toBinaryKey(key), value });
-        else lose(bucket);
+        else incomplete.add(bucket);
       }
     }
 
@@ -438,7 +448,8 @@ export class Salvage {
     );
     for (const { bucket, key, value, row_check } of all ?? []) {
       // The copy builds its own free list.
-      if (bucket !== blocksBucket && metaRowChecksum(bucket, key, value) !== row_check) lose(bucket);
+      if (bucket !== blocksBucket && metaRowChecksum(bucket, key, value) !== row_check)
+        incomplete.add(bucket);
     }
     return { meta, incompleteBuckets: [...incomplete] };
   }
