@@ -1,39 +1,74 @@
 /** The part of `checkStore` that checks the value file against the references and the free list. */
 import { statSync } from "node:fs";
+import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { BackendCorruptError } from "../../errors.ts";
+import { unlessCorrupt } from "../../errors.ts";
 import { readBlockTotals, readFreeExtents } from "../format/free-blocks.ts";
+import { LogTable } from "../format/log-table.ts";
 import type { Row } from "../format/record.ts";
-import { blockBytes, referenceOf, ValueReader, valueFileOf } from "../format/value-file.ts";
+import {
+  blockBytes,
+  type Extent,
+  referenceOf,
+  ValueReader,
+  type ValueReference,
+  valueFileOf,
+} from "../format/value-file.ts";
+import { describeVersion, type Findings } from "./findings.ts";
+import { IntegerSet } from "./integer-set.ts";
+
+/** Limits the memory for values that are yet to be read to about 8 MiB. More take several sweeps. */
+const queuedValuesMax = 32_768;
+
+interface QueuedValue {
+  readonly seq: number;
+  readonly reference: ValueReference;
+}
 
 export class ValueFileCheck {
+  readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #findings: Findings;
   readonly #reader: ValueReader;
-  /** The bounds of all extents seen so far. */
-  readonly #starts: number[] = [];
-  readonly #ends: number[] = [];
+  #queue: QueuedValue[] = [];
+  /** As large as the largest value so far. */
+  #buffer = new Uint8Array(0);
+  /** The blocks of all extents so far. */
+  readonly #blocks = new IntegerSet();
+  #lastBlock = -1;
+  /** A block that two extents contain. */
+  #sharedBlock: number | undefined;
 
   /** `file` is the path of the database. */
-  constructor(file: string) {
+  constructor(db: SqliteDatabase, file: string, findings: Findings) {
+    this.#db = db;
     this.#file = file;
+    this.#findings = findings;
     this.#reader = new ValueReader(file);
   }
 
-  /** Reads and verifies the row's value if it is in the value file. */
-  valueProblem(row: Row): string | undefined {
+  /** If the value of this row of `log` is in the value file, it is verified by `readQueue` at the latest. */
+  add(row: Row): void {
     const reference = referenceOf(row);
-    if (reference === undefined) return undefined;
+    if (reference === undefined) return;
 
-    for (const { start, end } of reference.extents) {
-      this.#starts.push(start);
-      this.#ends.push(end);
-    }
-    try {
-      this.#reader.valueOf(row);
-      return undefined;
-    } catch (error) {
-      if (!(error instanceof BackendCorruptError)) throw error;
-      return `log row ${row.seq}: the value fails its checksum in ${error.file}`;
+    for (const extent of reference.extents) this.#claim(extent);
+    this.#queue.push({ seq: row.seq, reference });
+    if (this.#queue.length >= queuedValuesMax) this.readQueue();
+  }
+
+  /** Verifies the added values, in the order of the file. */
+  readQueue(): void {
+    const values = this.#queue.sort((a, b) => a.reference.extents[0]!.start - b.reference.extents[0]!.start);
+    this.#queue = [];
+
+    for (const { seq, reference } of values) {
+      if (this.#isIntact(reference)) continue;
+
+      // Not counted as a corrupt row: files that were copied at different times fail in the same way.
+      const problem = `log row ${seq}: the value fails its checksum in ${valueFileOf(this.#file)}`;
+      const row = new LogTable(this.#db, this.#file).get(seq);
+      this.#findings.report(row === undefined ? problem : `${problem}, ${describeVersion(row)}`);
     }
   }
 
@@ -42,30 +77,44 @@ export class ValueFileCheck {
    * problem: compaction leaves such blocks behind when it removes a corrupt reference.
    * @throws BackendCorruptError if a row of the free list is corrupt.
    */
-  allocationProblems(db: SqliteDatabase): string[] {
-    const totals = readBlockTotals(db, this.#file);
+  checkAllocation(): void {
+    const totals = readBlockTotals(this.#db, this.#file);
     const path = valueFileOf(this.#file);
-    const problems: string[] = [];
+    const report = (problem: string) => this.#findings.report(`${path}: ${problem}`);
+
     let free = 0;
-    for (const { start, end } of readFreeExtents(db, this.#file)) {
-      this.#starts.push(start);
-      this.#ends.push(end);
-      free += end - start;
+    for (const extent of readFreeExtents(this.#db, this.#file)) {
+      this.#claim(extent);
+      free += extent.end - extent.start;
     }
-    if (free !== totals.free) problems.push(`${path}: ${free} free blocks, ${totals.free} expected`);
-    const starts = Float64Array.from(this.#starts).sort();
-    const ends = Float64Array.from(this.#ends).sort();
-    const shared = ends.find((end, i) => end > (starts[i + 1] ?? totals.end));
-    if (shared !== undefined)
-      problems.push(`${path}: block ${shared - 1} is allocated twice, or is also free`);
+    if (free !== totals.free) report(`${free} free blocks, ${totals.free} expected`);
+
+    // All blocks after the end are free too.
+    const shared = this.#lastBlock >= totals.end ? this.#lastBlock : this.#sharedBlock;
+    if (shared !== undefined) report(`block ${shared} is allocated twice, or is also free`);
+
     const fileBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-    if (fileBytes < totals.end * blockBytes) {
-      problems.push(`${path}: the file has ${fileBytes} bytes, ${totals.end * blockBytes} expected`);
-    }
-    return problems;
+    const expectedBytes = totals.end * blockBytes;
+    if (fileBytes < expectedBytes) report(`the file has ${fileBytes} bytes, ${expectedBytes} expected`);
   }
 
   close(): void {
     this.#reader.close();
+  }
+
+  #claim({ start, end }: Extent): void {
+    for (let block = start; block < end; block++) {
+      if (this.#blocks.has(block)) this.#sharedBlock = block;
+      this.#blocks.add(block);
+    }
+    this.#lastBlock = Math.max(this.#lastBlock, end - 1);
+  }
+
+  #isIntact(reference: ValueReference): boolean {
+    if (this.#buffer.length < reference.valueBytes) this.#buffer = new Uint8Array(reference.valueBytes);
+
+    const value = this.#buffer.subarray(0, reference.valueBytes);
+    const isComplete = unlessCorrupt(() => this.#reader.read(reference.extents, value));
+    return isComplete === true && crc32(value) === reference.crc32;
   }
 }

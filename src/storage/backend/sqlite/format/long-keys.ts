@@ -190,8 +190,7 @@ export class StemWriter {
    * Removes those stems of a stored key that no key continues any more. A stem next to a corrupt row stays.
    */
   release(stored: Uint8Array): void {
-    for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) {
-      const stem = stored.subarray(0, at);
+    for (const stem of stemsOf(stored)) {
       if (this.#isContinued(stem)) continue;
 
       const seq = unlessCorrupt(() => this.codec.findStem(stem)?.seq);
@@ -208,8 +207,13 @@ export class StemWriter {
   }
 }
 
+/** Yields the stems of a stored key as views, shortest first. */
+export function* stemsOf(stored: Uint8Array): Generator<Uint8Array> {
+  for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) yield stored.subarray(0, at);
+}
+
 /** Whether the row's stored key differs from its key. */
-const hasLongKey = ({ keyAt, keyEnd }: Row): boolean => keyEnd - keyAt > plainKeyBytesMax;
+export const hasLongKey = ({ keyAt, keyEnd }: Row): boolean => keyEnd - keyAt > plainKeyBytesMax;
 
 function codeOf(common: number, isAbove: boolean): Uint8Array {
   const code = isAbove ? ~common : common;

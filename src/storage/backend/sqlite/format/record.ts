@@ -320,8 +320,13 @@ export function decodeKeyedRecord(key: SqliteValue, record: SqliteValue): Row | 
   const joined = new Uint8Array(key.length + record.length);
   joined.set(key);
   joined.set(record, key.length);
+  return decodeJoinedRecord(joined, key.length);
+}
+
+/** Like `decodeKeyedRecord`, for a key of `keyBytes` that is directly followed by its `record` column. */
+export function decodeJoinedRecord(joined: SqliteValue, keyBytes: number): Row | undefined {
   const row = decodeRecord(joined);
-  return row?.keyAt === 0 && row.keyEnd === key.length ? row : undefined;
+  return row?.keyAt === 0 && row.keyEnd === keyBytes ? row : undefined;
 }
 
 /** Decodes concatenated records. Returns undefined if any of them is corrupt. */

@@ -11,7 +11,7 @@ import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { metaRowChecksum, stateChecksum } from "./checksums.ts";
 import type { MetaRow } from "./schema.ts";
-import type { State } from "./state.ts";
+import { emptyState, type State } from "./state.ts";
 
 /** Not one of etcd's buckets: it is never hashed, exported or sent to peers. */
 export const sealBucket = "sqlite";
@@ -153,13 +153,17 @@ export function continuesClosedFile(db: SqliteDatabase, file: string, closedStat
   return seal.fileId === fileId && seal.mtimeNs === mtimeNs;
 }
 
-/** Compares the seal with the tables. Scans `log` and `meta`. */
-export function sealProblems(db: SqliteDatabase, state: State): string[] {
+/** Compares the seal with the tables. Scans `meta`, and also `log` unless the number of its rows is given. */
+export function sealProblems(db: SqliteDatabase, state: State, logRows?: number): string[] {
   const seal = readSeal(db);
-  if (seal === undefined) return [];
+  if (seal === undefined) {
+    // Every transaction writes the seal. A stale page that lacks it may lack other rows of `meta` too.
+    const isNew = stateChecksum(state) === stateChecksum(emptyState);
+    return isNew ? [] : ["meta: the seal is missing"];
+  }
   if (seal.state !== stateChecksum(state)) return ["state and meta are from different transactions"];
 
-  const { metaSum, removedRows } = countTotals(db, state);
+  const { metaSum, removedRows } = countTotals(db, state, logRows);
   const problems: string[] = [];
   if (metaSum !== seal.metaSum) problems.push("meta: the rows do not match the last transaction");
   if (removedRows !== seal.removedRows) {
@@ -182,11 +186,14 @@ function readSeal(db: SqliteDatabase): Seal | undefined {
   return JSON.parse(new TextDecoder().decode(row.value)) as Seal;
 }
 
-function countTotals(db: SqliteDatabase, state: State): Totals {
-  const select = `SELECT (SELECT count(*) FROM log) AS count,
-    (SELECT coalesce(sum(row_check), 0) & 4294967295 FROM meta WHERE bucket != +?) AS sum`;
-  const { count, sum } = db.prepare<{ count: number; sum: number }>(select).get(sealBucket)!;
-  return { metaSum: sum, removedRows: state.next_seq - 1 - count };
+function countTotals(db: SqliteDatabase, state: State, logRows = countLogRows(db)): Totals {
+  const select = "SELECT coalesce(sum(row_check), 0) & 4294967295 AS sum FROM meta WHERE bucket != +?";
+  const { sum } = db.prepare<{ sum: number }>(select).get(sealBucket)!;
+  return { metaSum: sum, removedRows: state.next_seq - 1 - logRows };
+}
+
+function countLogRows(db: SqliteDatabase): number {
+  return db.prepare<{ count: number }>("SELECT count(*) AS count FROM log").get()!.count;
 }
 
 function identify(file: string): { fileId: string; mtimeNs: string } {

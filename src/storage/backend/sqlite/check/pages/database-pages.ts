@@ -1,0 +1,120 @@
+/** Reads the current version of a database's pages from its files, without SQLite. */
+import { closeSync, openSync, statSync } from "node:fs";
+import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
+import { BackendCorruptError } from "../../../errors.ts";
+import { pragmaValue } from "../../format/connection.ts";
+import { committedFrames, readFully } from "./committed-frames.ts";
+
+/** Consecutive pages are read together, up to this size. */
+const readBytesMax = 256 * 1024;
+/** The offset in the database's header of the number of unused bytes at the end of each page. */
+const reservedBytesAt = 20;
+
+export const uint16At = (bytes: Uint8Array, at: number): number => (bytes[at]! << 8) | bytes[at + 1]!;
+
+export const uint32At = (bytes: Uint8Array, at: number): number =>
+  uint16At(bytes, at) * 0x1_0000 + uint16At(bytes, at + 2);
+
+/**
+ * The two files of a database, of which the -wal file may be missing. They must stay open for as long as any
+ * connection: closing the database file releases SQLite's locks.
+ */
+export class DatabaseFiles {
+  readonly file: string;
+  #database: number | undefined;
+  #wal: number | undefined;
+
+  constructor(file: string) {
+    this.file = file;
+  }
+
+  get database(): number {
+    this.#database ??= openSync(this.file, "r");
+    return this.#database;
+  }
+
+  get wal(): number | undefined {
+    const path = `${this.file}-wal`;
+    const mustOpen = this.#wal === undefined && statSync(path, { throwIfNoEntry: false }) !== undefined;
+    if (mustOpen) this.#wal = openSync(path, "r");
+    return this.#wal;
+  }
+
+  close(): void {
+    if (this.#database !== undefined) closeSync(this.#database);
+    if (this.#wal !== undefined) closeSync(this.#wal);
+  }
+}
+
+/**
+ * Pages are numbered from 1. Nothing may write to the database meanwhile. Reads throw a `node:fs` error, or
+ * BackendCorruptError if the file ends before the page.
+ */
+export class DatabasePages {
+  readonly count: number;
+  readonly pageSize: number;
+  /** The bytes at the start of each page that SQLite uses. */
+  readonly usableBytes: number;
+  /** How many pages have been read so far, including repeated reads. */
+  readCount = 0;
+  readonly #files: DatabaseFiles;
+  /** The offsets of the pages whose current version is in the -wal file. */
+  readonly #walOffsets: ReadonlyMap<number, number>;
+
+  /** `db` is a connection to the same database. */
+  constructor(files: DatabaseFiles, db: SqliteDatabase) {
+    this.#files = files;
+    this.count = Number(pragmaValue(db, "page_count"));
+    this.pageSize = Number(pragmaValue(db, "page_size"));
+
+    const { wal } = files;
+    this.#walOffsets = wal === undefined ? new Map() : committedFrames(wal, this.pageSize);
+    this.usableBytes = this.pageSize - this.read(1)[reservedBytesAt]!;
+  }
+
+  read(page: number): Uint8Array {
+    const bytes = new Uint8Array(this.pageSize);
+    this.#readRun(page, bytes);
+    return bytes;
+  }
+
+  /** Reads the page of each item, in the given order. `bytes` is valid only during the call of `visit`. */
+  readEach<T extends { readonly page: number }>(
+    items: readonly T[],
+    visit: (item: T, bytes: Uint8Array) => void,
+  ): void {
+    const { pageSize } = this;
+    const buffer = new Uint8Array(Math.min(readBytesMax, items.length * pageSize));
+
+    for (let start = 0, end = 0; start < items.length; start = end) {
+      const endMax = Math.min(items.length, start + buffer.length / pageSize);
+      end++;
+      while (end < endMax && this.#areAdjacent(items[end - 1]!.page, items[end]!.page)) end++;
+
+      this.#readRun(items[start]!.page, buffer.subarray(0, (end - start) * pageSize));
+      for (let i = start; i < end; i++) {
+        const at = (i - start) * pageSize;
+        visit(items[i]!, buffer.subarray(at, at + pageSize));
+      }
+    }
+  }
+
+  #areAdjacent(page: number, next: number): boolean {
+    return next === page + 1 && !this.#walOffsets.has(page) && !this.#walOffsets.has(next);
+  }
+
+  /** Fills `into` with adjacent pages. */
+  #readRun(first: number, into: Uint8Array): void {
+    const { file, database } = this.#files;
+    const walOffset = this.#walOffsets.get(first);
+    const descriptor = walOffset === undefined ? database : this.#files.wal!;
+    const offset = walOffset ?? (first - 1) * this.pageSize;
+
+    const count = readFully(descriptor, into, offset);
+    if (count < into.length) {
+      const page = first + Math.floor(count / this.pageSize);
+      throw new BackendCorruptError(file, `page ${page}`, "the file is truncated");
+    }
+    this.readCount += into.length / this.pageSize;
+  }
+}
