@@ -37,7 +37,7 @@ export class MismatchNamer {
 
   #compareWithLog(table: string, row: Row | undefined): void {
     if (row === undefined) return;
-    const { facts, findings } = this.#context;
+    const { facts } = this.#context;
     facts.selectKeyOf(row);
     if (facts.isKeyBalanced) return;
 
