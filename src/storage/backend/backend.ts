@@ -98,10 +98,11 @@ export interface BackendSizes {
 }
 
 /**
- * What a scan of the history reads of large values: their bytes, or only the length and CRC-32C that they
- * were written with.
+ * What a scan of the history returns of large values: their bytes, or only the length and CRC-32C that they
+ * were written with. A verified digest is returned only once its value has been read and has passed its
+ * checksum.
  */
-export type HistoryContent = "values" | "digests";
+export type HistoryContent = "values" | "digests" | "verified digests";
 
 /** `Backend.encodedHistory` for any backend. */
 export function historyToEncode(

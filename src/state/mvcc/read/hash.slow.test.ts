@@ -27,14 +27,13 @@ function history(flushEach: boolean) {
 }
 
 describe("HashKV", () => {
-  it("has the same value for a compaction if the backend returns digests instead of values", () => {
+  it("has the same value if the backend returns digests instead of values", () => {
     const { backend, step, put, hash } = history(true);
     step(() => put("large", "v".repeat(200_000), { lease: leaseId(7) }));
     const expected = hash(7, -1);
-    let calls = 0;
+    const contents = new Set<string>();
     const encodedHistory: Backend["encodedHistory"] = (after, limit, bytes, content) => {
-      if (content === "values") return backend.history(after, limit, bytes);
-      calls++;
+      contents.add(content);
       return backend.history(after, limit, bytes).map((version) => {
         const digest = { valueBytes: version.value.length, crc32c: crc32c(version.value) };
         return digest.valueBytes === 0 ? version : { ...version, value: new Uint8Array(), digest };
@@ -42,9 +41,11 @@ describe("HashKV", () => {
     };
     Object.assign(backend, { encodedHistory });
     assert.equal(hash(7), expected);
-    assert.equal(calls, 0, "HashKV must read the values");
+    assert.deepEqual([...contents], ["verified digests"], "HashKV must read the values");
+
+    contents.clear();
     assert.equal(hash(7, -1), expected);
-    assert.ok(calls > 0);
+    assert.deepEqual([...contents], ["digests"], "a compaction must not read the values");
   });
 
   for (const flushed of [false, true]) {

@@ -141,7 +141,7 @@ class Hasher {
     if (mayUseSpans) return yield* this.#runOnSpans(spans);
 
     // HashKV verifies every value. A compaction's hash would read the entire store every few minutes.
-    const content = this.#isCompactionHash ? "digests" : "values";
+    const content = this.#isCompactionHash ? "digests" : "verified digests";
     const prefetcher = view.backend.prefetchHistory?.(content);
     let position = { revision: 0 as Revision, sub: 0 };
     for (;;) {

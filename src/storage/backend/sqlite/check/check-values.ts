@@ -1,6 +1,6 @@
 /** The part of `checkStore` that checks the value file against the references and the free list. */
 import { statSync } from "node:fs";
-import { crc32 } from "../../../../lib/runtime/crc32.ts";
+import { Arena } from "../../../../lib/arena.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { unlessCorrupt } from "../../errors.ts";
 import { readBlockTotals, readFreeExtents } from "../format/free-blocks.ts";
@@ -31,8 +31,7 @@ export class ValueFileCheck {
   readonly #findings: Findings;
   readonly #reader: ValueReader;
   #queue: QueuedValue[] = [];
-  /** As large as the largest value so far. */
-  #buffer = new Uint8Array(0);
+  readonly #scratch = new Arena();
   /** The blocks of all extents so far. */
   readonly #blocks = new IntegerSet();
   #lastBlock = -1;
@@ -111,10 +110,8 @@ export class ValueFileCheck {
   }
 
   #isIntact(reference: ValueReference): boolean {
-    if (this.#buffer.length < reference.valueBytes) this.#buffer = new Uint8Array(reference.valueBytes);
-
-    const value = this.#buffer.subarray(0, reference.valueBytes);
-    const isComplete = unlessCorrupt(() => this.#reader.read(reference.extents, value));
-    return isComplete === true && crc32(value) === reference.crc32;
+    this.#scratch.reset();
+    const value = this.#scratch.allocate(reference.valueBytes);
+    return unlessCorrupt(() => this.#reader.readVerified(reference, value)) ?? false;
   }
 }

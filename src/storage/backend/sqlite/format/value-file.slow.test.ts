@@ -102,6 +102,20 @@ it("returns the size and digest of a large value without reading it", async () =
   await store.close();
 });
 
+it("returns a verified digest only if the value is intact, and counts the bytes that it reads", async () => {
+  const store = await openLocally(newDir());
+  const history = new HistoryBuilder().put("a", largeValue("a")).put("b", largeValue("b"));
+  await store.write(history.memtable());
+  const read = (bytes: number) => store.encodedHistory(start, 10, bytes, "verified digests");
+  assert.deepEqual(read(1e6), store.encodedHistory(start, 10, 1e6, "digests"));
+  assert.equal(read(4000).length, 1);
+
+  const file = valuesIn(dirname(store.file));
+  writeFileSync(file, readFileSync(file, "latin1").replace("b is", "c is"), "latin1");
+  assert.throws(() => read(1e6), /a value fails its checksum \(row 2 of log\)/);
+  await store.close();
+});
+
 it("rejects a database that has lost the size of its value file", async () => {
   const dir = newDir();
   const store = await openLocally(dir);

@@ -102,9 +102,20 @@ export class ValueReader {
 
     noteGarbage(reference.valueBytes);
     const bytes = arena?.allocate(reference.valueBytes) ?? unclearedBytes(reference.valueBytes);
-    const isComplete = this.read(reference.extents, bytes);
-    if (isComplete && crc32(bytes) === reference.crc32) return bytes;
+    if (this.readVerified(reference, bytes)) return bytes;
     throw corruptValue(row, this.#path);
+  }
+
+  /** Like `valueOf` for a row with this reference, but discards the value. It resets `scratch`. */
+  verify(row: Row, reference: ValueReference, scratch: Arena): void {
+    scratch.reset();
+    const isIntact = this.readVerified(reference, scratch.allocate(reference.valueBytes));
+    if (!isIntact) throw corruptValue(row, this.#path);
+  }
+
+  /** Reads a value into an array of its length. Returns whether it is complete and passes its checksum. */
+  readVerified(reference: ValueReference, into: Uint8Array): boolean {
+    return this.read(reference.extents, into) && crc32(into) === reference.crc32;
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Ordered reads of the history, a lease's keys and the metadata buckets. */
 
+import { Arena } from "../../../../lib/arena.ts";
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
 import type { LeaseId } from "../../../../lib/ids.ts";
@@ -196,17 +197,22 @@ export class ListReader {
     content: HistoryContent,
   ): DigestedVersion[] {
     const versions: DigestedVersion[] = [];
+    const scratch = new Arena();
     this.#readHistory(after, { limit, bytes, firstRows: firstEncodedBatchRows }, (row) => {
       if (row.isSelfContained(true)) {
         versions.push(row);
         return row.keyEnd - row.start;
       }
 
-      const digest = content === "digests" ? referenceOf(row) : undefined;
+      const digest = content === "values" ? undefined : referenceOf(row);
       const key = this.#codec.keyOf(row);
       const value = digest === undefined ? this.#values.valueOf(row) : noBytes;
-      versions.push({ ...versionFrom(row, key, value, row.link), id: row.seq, digest });
-      return key.length + value.length;
+      const mustVerify = digest !== undefined && content === "verified digests";
+      if (mustVerify) this.#values.verify(row, digest, scratch);
+
+      const { modRevision, sub, createRevision, version, lease, link, seq } = row;
+      versions.push({ key, modRevision, sub, createRevision, version, lease, value, link, id: seq, digest });
+      return key.length + (mustVerify ? digest.valueBytes : value.length);
     });
     return versions;
   }

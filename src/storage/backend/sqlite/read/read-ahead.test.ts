@@ -78,7 +78,7 @@ describe("history prefetch", () => {
   it("covers all rows, regardless of their size", async () => {
     const { db, positions } = await logWithLargeValues();
     const reader = new LogPrefetchReader(db, "store.db");
-    for (const content of ["values", "digests"] as const) {
+    for (const content of ["values", "digests", "verified digests"] as const) {
       let windows = 0;
       let seq = 0;
       for (let prefetched = reader.prefetch(seq, content, 10); prefetched !== undefined; windows++) {
@@ -91,7 +91,7 @@ describe("history prefetch", () => {
         prefetched = reader.prefetch(seq, content, 10);
       }
       // 90 MB of values are read 8 MiB at a time.
-      if (content === "values") assert.ok(windows >= 8, `${windows} windows`);
+      if (content !== "digests") assert.ok(windows >= 8, `${windows} windows`);
     }
     db.close();
   });

@@ -60,7 +60,7 @@ export class LogPrefetchReader {
       // Defer the entire batch to the next window: a read that starts at a batch boundary relies on that
       // batch being fully prefetched.
       if (last !== undefined && windowBytes > windowBytesMax) break;
-      if (content === "values") this.#loadBlocks(rows);
+      if (content !== "digests") this.#loadBlocks(rows);
       if (isLast) return undefined;
 
       const end = rows.at(-1)!;
@@ -85,7 +85,7 @@ export class LogPrefetchReader {
     const rows: Row[] = [];
     let bytes = 0;
     for (const row of this.#log.batchAfter(seq, batchRowsMax)) {
-      const isSkipped = hasLargeValue(row) && content !== "values";
+      const isSkipped = hasLargeValue(row) && content === "digests";
       const rowBytes = isSkipped ? 0 : row.valueBytes;
       if (rows.length > 0 && bytes + rowBytes > windowBytesMax) return { rows, bytes, isLast: false };
       rows.push(row);
