@@ -41,7 +41,7 @@ export class FactSums {
   /** `integer` is safe and not negative. */
   mix(integer: number): void {
     this.#mixWord(integer | 0);
-    this.#mixWord((integer / 0x1_0000_0000) | 0);
+    if (integer > 0xffff_ffff) this.#mixWord((integer / 0x1_0000_0000) | 0);
   }
 
   mixBytes(bytes: Uint8Array, from: number, to: number): void {
@@ -84,11 +84,11 @@ export class FactSums {
   /** Every step can be undone, so hashes that differ stay different while their input is equal. */
   #mixWord(word: number): void {
     const state = this.#state;
-    let first = Math.imul(state[0]! ^ word, 0x9e3779b1);
+    let first = Math.imul(state[0]! ^ word, 0x1e3779b1);
     first ^= first >>> 15;
-    let second = Math.imul(state[1]! + first, 0x85ebca77);
+    let second = Math.imul((state[1]! + first) | 0, 0x5bd1e995);
     second ^= second >>> 13;
-    state[0] = first + second;
+    state[0] = (first + second) | 0;
     state[1] = second;
   }
 }

@@ -10,6 +10,10 @@ const readBytesMax = 256 * 1024;
 /** The offset in the database's header of the number of unused bytes at the end of each page. */
 const reservedBytesAt = 20;
 
+interface PageItem {
+  readonly page: number;
+}
+
 export const uint16At = (bytes: Uint8Array, at: number): number => (bytes[at]! << 8) | bytes[at + 1]!;
 
 export const uint32At = (bytes: Uint8Array, at: number): number =>
@@ -78,25 +82,41 @@ export class DatabasePages {
     return bytes;
   }
 
-  /** Reads the page of each item, in the given order. `bytes` is valid only during the call of `visit`. */
-  readEach<T extends { readonly page: number }>(
-    items: readonly T[],
-    visit: (item: T, bytes: Uint8Array) => void,
-  ): void {
+  /**
+   * Reads the page of each item, in one sweep over the file. `items` must be sorted by page. `bytes` is valid
+   * only during the call of `visit`.
+   */
+  readEach<T extends PageItem>(items: readonly T[], visit: (item: T, bytes: Uint8Array) => void): void {
+    if (items.length === 0) return;
+
     const { pageSize } = this;
     const buffer = new Uint8Array(Math.min(readBytesMax, items.length * pageSize));
+    const starts = this.#runStarts(items, buffer.length / pageSize);
 
-    for (let start = 0, end = 0; start < items.length; start = end) {
-      const endMax = Math.min(items.length, start + buffer.length / pageSize);
-      end++;
-      while (end < endMax && this.#areAdjacent(items[end - 1]!.page, items[end]!.page)) end++;
+    // A forward sweep makes the kernel read ahead, also the pages in between. For a table that has only a
+    // few of them, that would read the entire file once more.
+    const spannedPages = items.at(-1)!.page - items[0]!.page;
+    const isSparse = 2 * items.length < spannedPages;
 
-      this.#readRun(items[start]!.page, buffer.subarray(0, (end - start) * pageSize));
-      for (let i = start; i < end; i++) {
-        const at = (i - start) * pageSize;
-        visit(items[i]!, buffer.subarray(at, at + pageSize));
-      }
+    const runCount = starts.length - 1;
+    for (let step = 0; step < runCount; step++) {
+      const index = isSparse ? runCount - 1 - step : step;
+      const run = items.slice(starts[index], starts[index + 1]);
+      this.#readRun(run[0]!.page, buffer.subarray(0, run.length * pageSize));
+      for (const [at, item] of run.entries())
+        visit(item, buffer.subarray(at * pageSize, (at + 1) * pageSize));
     }
+  }
+
+  /** Divides `items` into runs of adjacent pages. Returns the index at which each starts, and the end. */
+  #runStarts(items: readonly PageItem[], pagesMax: number): number[] {
+    const starts = [0];
+    for (let i = 1; i < items.length; i++) {
+      const isFull = i - starts.at(-1)! === pagesMax;
+      if (isFull || !this.#areAdjacent(items[i - 1]!.page, items[i]!.page)) starts.push(i);
+    }
+    starts.push(items.length);
+    return starts;
   }
 
   #areAdjacent(page: number, next: number): boolean {
