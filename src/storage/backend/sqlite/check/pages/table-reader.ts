@@ -45,7 +45,7 @@ interface Subtree {
  * Limits the memory for leaves that are yet to be read. It suffices for 512 MiB of `log`, or 160 MiB of `cur`
  * with keys of 30 bytes. A larger table takes several sweeps over the file.
  */
-const queuedBytesMax = 8 * 1024 * 1024;
+const defaultQueuedBytesMax = 8 * 1024 * 1024;
 /** The approximate sizes of a `Subtree` and of an empty `Uint8Array`. */
 const subtreeBytes = 64;
 const arrayBytes = 80;
@@ -56,6 +56,7 @@ export class TableReader {
   readonly #table: TableShape;
   readonly #visitor: RowVisitor;
   readonly #findings: TreeFindings;
+  readonly #queuedBytesMax: number;
   readonly #page: TreePage;
   /** The rows of a leaf alternate between these, so that each can be compared with the previous one. */
   readonly #rows: readonly [Columns, Columns];
@@ -71,12 +72,14 @@ export class TableReader {
     table: TableShape,
     visitor: RowVisitor,
     findings: TreeFindings,
+    queuedBytesMax = defaultQueuedBytesMax,
   ) {
     this.#pages = pages;
     this.#usage = usage;
     this.#table = table;
     this.#visitor = visitor;
     this.#findings = findings;
+    this.#queuedBytesMax = queuedBytesMax;
     this.#page = new TreePage(pages.usableBytes, table.keyColumns === 0);
     this.#rows = [new Columns(table.columns), new Columns(table.columns)];
     this.#bound = new Columns(table.columns);
@@ -114,7 +117,7 @@ export class TableReader {
   #enqueue(leaf: Subtree): void {
     this.#queue.push(leaf);
     this.#queuedBytes += subtreeBytes + (typeof leaf.upper === "number" ? 0 : arrayBytes + leaf.upper.length);
-    if (this.#queuedBytes >= queuedBytesMax) this.#readQueue();
+    if (this.#queuedBytes >= this.#queuedBytesMax) this.#readQueue();
   }
 
   #readQueue(): void {
