@@ -8,6 +8,7 @@ import { KV, Lease, Maintenance, Watch } from "../src/codec/gen/etcdserverpb/rpc
 import { prefixEnd } from "../src/lib/bytes.ts";
 import type { Cluster } from "../test/framework/cluster/cluster.ts";
 import { GrpcClient } from "../test/framework/grpc-client.ts";
+import { Random } from "../test/framework/random.ts";
 import { bytesOf, TestClient } from "../test/framework/test-client.ts";
 import { flushMs } from "./cold.ts";
 import { compare, describeSettings } from "./comparison.ts";
@@ -35,24 +36,36 @@ const all = { key: bytesOf("/growth/"), rangeEnd: prefixEnd(bytesOf("/growth/"))
 export const keyOf = (index: number, bytes = 30) =>
   bytesOf(`/growth/${String(index).padStart(9, "0")}`.padEnd(bytes, "k"));
 
-/** Puts `count` keys in a scattered order, one revision per batch. */
+/** Returns the numbers below `count` in a random order, which is the same in every run. */
+function shuffled(count: number): Uint32Array {
+  const random = new Random(1);
+  const numbers = new Uint32Array(count);
+  for (let next = 0; next < count; next++) {
+    const at = random.below(next + 1);
+    numbers[next] = numbers[at]!;
+    numbers[at] = next;
+  }
+  return numbers;
+}
+
+/** Puts `count` keys in a random order, one revision per batch. */
 export async function fill(
   client: TestClient,
   count: number,
   { keyBytes = 30, valueBytes = 256, leaseId = 0n } = {},
 ) {
-  const stride = 1_000_003;
+  const order = shuffled(count);
   const value = new Uint8Array(valueBytes).fill(1);
   for (let first = 0; first < count; first += batchKeys) {
     const success = Array.from({ length: Math.min(batchKeys, count - first) }, (_, at) => {
-      const put = { key: keyOf(((first + at) * stride) % count, keyBytes), value, lease: leaseId };
+      const put = { key: keyOf(order[first + at]!, keyBytes), value, lease: leaseId };
       return { request: { case: "requestPut" as const, value: put } };
     });
     await client.call(KV.method.txn, { success });
   }
 }
 
-async function assertCount(client: TestClient, expected: number): Promise<void> {
+export async function assertCount(client: TestClient, expected: number): Promise<void> {
   const { count } = await client.call(KV.method.range, { ...all, countOnly: true });
   assert.equal(Number(count), expected);
 }
@@ -139,6 +152,11 @@ const operations: Readonly<Record<string, Operation>> = {
   "old-list": { keys: 20_000, load: repeated(8, fill), run: listOldRevisions },
   "list-in-128MiB": { keys: 200_000, memoryLimit: "128MiB", load: fill, run: listAll },
   hashkv: { keys: 200_000, load: fill, run: repeated(5, (client) => client.hashKv(0)) },
+  "hashkv-5kB": {
+    keys: 30_000,
+    load: (client, keys) => fill(client, keys, { valueBytes: 5000 }),
+    run: repeated(5, (client) => client.hashKv(0)),
+  },
   snapshot: { keys: 200_000, load: fill, run: repeated(3, saveSnapshot) },
   "prefix-delete": {
     keys: 200_000,

@@ -13,6 +13,7 @@ import { kubernetes, kubernetesOnJit } from "./kubernetes.ts";
 import { slowCard, slowNetwork } from "./latency.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
+import { reboot } from "./reboot.ts";
 import { sharedLog } from "./shared-log.ts";
 import { slowDisk } from "./slow-disk.ts";
 import { startup } from "./startup.ts";
@@ -38,6 +39,7 @@ export const publishedNames = [
   "slow-network",
   "abuse",
   "startup",
+  "reboot",
   "idle",
   "memory",
   "start",
@@ -60,6 +62,7 @@ export const workloads: readonly Workload[] = [
   { names: ["slow-network"], run: slowNetwork },
   { names: ["abuse"], run: abuse },
   { names: ["startup"], run: startup },
+  { names: ["reboot"], run: reboot },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },
   { names: ["aging"], run: aging },

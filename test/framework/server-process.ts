@@ -203,9 +203,14 @@ export class ServerProcess {
     return (Number(fields[11]) + Number(fields[12])) / 100;
   }
 
-  /** Bytes that the process has caused to be written to storage (Linux only). */
+  /**
+   * Bytes that the process has caused to be written to storage (Linux only). They omit dirty pages that it
+   * has discarded again, by deleting or truncating their file.
+   */
   writtenBytes(): number {
-    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.pid}/io`, "utf8"))![1]);
+    const io = readFileSync(`/proc/${this.pid}/io`, "utf8");
+    const counter = (name: string) => Number(new RegExp(`^${name}: (\\d+)`, "m").exec(io)![1]);
+    return counter("write_bytes") - counter("cancelled_write_bytes");
   }
 
   log(): string {
