@@ -59,3 +59,12 @@ export function segmentsFrom(segments: readonly SegmentName[], from: number): re
   }
   return segments;
 }
+
+/** Returns a disk on which a WAL directory lists only its `segmentsFrom`, as if it had been released. */
+export function withSegmentsFrom(disk: Disk, from: number): Disk {
+  const list = async (dir: string) => {
+    const { segments } = await listSegments(disk, dir);
+    return segmentsFrom(segments, from).map(({ name }) => name);
+  };
+  return { ...disk, list };
+}
