@@ -3,7 +3,6 @@ import { precedes } from "../../range-tombstone.ts";
 import { decodeRecord, type Row } from "../format/record.ts";
 import { isMilestone } from "../format/schema.ts";
 import type { State } from "../format/state.ts";
-import type { ValueFileCheck } from "./check-values.ts";
 import type { Facts } from "./facts.ts";
 import { describeVersion, type Findings } from "./findings.ts";
 import { IntegerSet } from "./integer-set.ts";
@@ -11,6 +10,11 @@ import type { Columns } from "./pages/columns.ts";
 import type { RowVisitor } from "./pages/table-reader.ts";
 
 type Position = Pick<Row, "seq" | "modRevision" | "sub">;
+
+/** Receives every intact row, to verify its value if that is in the value file. */
+interface ValueSink {
+  add(row: Row): void;
+}
 
 /** What the parts of one check share. */
 export interface CheckContext {
@@ -31,7 +35,7 @@ export class LogCheck implements RowVisitor {
   milestones = 0;
 
   readonly #context: CheckContext;
-  readonly #values: ValueFileCheck;
+  readonly #values: ValueSink;
   /** The first row that compaction must not have removed. */
   #firstKept: number;
   #lastSeq = 0;
@@ -42,7 +46,7 @@ export class LogCheck implements RowVisitor {
   /** By the bound between two leaves of which only one has been read: its row next to that bound. */
   readonly #edges = new Map<number, Position>();
 
-  constructor(context: CheckContext, values: ValueFileCheck) {
+  constructor(context: CheckContext, values: ValueSink) {
     this.#context = context;
     this.#values = values;
     this.#firstKept = context.state.next_seq;

@@ -1,6 +1,6 @@
 /** `checkStore` detects inconsistencies that SQLite and the checksums miss. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -37,7 +37,7 @@ const changes: readonly Change[] = [
   },
   {
     sql: "UPDATE leased SET lease = x'0000000000000009' WHERE key = (SELECT min(key) FROM leased)",
-    finds: /fails its checksum/,
+    finds: /leased .* fails its checksum/,
   },
   {
     sql: "DELETE FROM cur WHERE key = (SELECT min(key) FROM cur WHERE key NOT IN (SELECT key FROM leased))",
@@ -112,8 +112,7 @@ describe("checkStore", () => {
   for (const [i, change] of changes.entries()) {
     it(`finds: ${"sql" in change ? change.sql : change.name}`, async () => {
       const copy = join(tempDir, `changed-${i}`);
-      mkdirSync(copy);
-      copyFileSync(join(dir, fileName), join(copy, fileName));
+      cpSync(dir, copy, { recursive: true });
       const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });
       if ("sql" in change) db.exec(change.sql);
       else change.edit(db);

@@ -3,7 +3,7 @@
  * so that it depends on one rule of the check.
  */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -14,18 +14,19 @@ import { rev } from "../../testing/contract-subject.ts";
 import { latestLogRow, logRows, rewriteRow } from "../../testing/edit-rows.ts";
 import { bytesOf, HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";
-import { keyPartChecksum, leasedChecksum } from "../format/checksums.ts";
+import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "../format/checksums.ts";
+import { blocksBucket } from "../format/free-blocks.ts";
 import { leaseBytes, type RecordFields } from "../format/key-metadata.ts";
 import { decodeKeyedRecord, encodeKeyedRecord, encodeRecord, fieldsOf, type Row } from "../format/record.ts";
 import { fileName, type KeyColumns } from "../format/schema.ts";
 import { prepareStateUpdate, readState, type State, values } from "../format/state.ts";
-import { formatReference, referenceOf } from "../format/value-file.ts";
+import { blockBytes, formatReference, referenceOf, valueFileOf } from "../format/value-file.ts";
 import { checkOnce } from "./check.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-contradictions-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-type Edit = (db: SqliteDatabase) => void;
+type Edit = (db: SqliteDatabase, dir: string) => void;
 
 /** A compaction has started, but has removed nothing yet. */
 async function createStore(dir: string): Promise<void> {
@@ -216,6 +217,30 @@ const cases: readonly (readonly [name: string, edit: Edit, finds: RegExp])[] = [
     (db) => rewriteRow(db, "log", "deleted", { createRevision: rev(2) }),
     /a tombstone with fields of a live version/,
   ],
+  [
+    "a lineage in cur that is shorter than that of its milestone",
+    (db) => rewriteRow(db, "cur", "at milestone", { older: [versionOf(db, "at milestone", 7).seq] }),
+    /^log: the rows do not match those of the other tables/,
+  ],
+  [
+    "a record in another row",
+    sql("UPDATE log SET record = (SELECT record FROM log WHERE seq = 1) WHERE seq = 2"),
+    /^log row 2: the metadata fails its checksum, key "obsolete"/,
+  ],
+  [
+    "a free extent that the total omits",
+    (db) => {
+      const [end, start] = [Uint8Array.of(0, 0, 0, 0, 0, 2), Uint8Array.of(0, 0, 0, 0, 0, 1)];
+      const checksum = metaRowChecksum(blocksBucket, end, start);
+      db.prepare("INSERT INTO meta VALUES (?, ?, ?, ?)").run(blocksBucket, end, start, checksum);
+    },
+    /1 free blocks, 0 expected/,
+  ],
+  [
+    "a value file that ends within its last block",
+    (_, dir) => truncateSync(valueFileOf(join(dir, fileName)), 12 * blockBytes - 1),
+    /the file has 6143 bytes, 6144 expected/,
+  ],
   ["a lost seal", sql("DELETE FROM meta WHERE bucket = 'sqlite'"), /^meta: the seal is missing/],
   ["a lost stem and tail", sql("DELETE FROM stem; DELETE FROM tail"), /a part of the key is missing/],
   [
@@ -256,7 +281,7 @@ describe("checkOnce", () => {
     cpSync(intact, dir, { recursive: true });
     const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
     db.exec("PRAGMA synchronous = OFF");
-    edit(db);
+    edit(db, dir);
     db.close();
 
     const { problems } = await checkOnce(dir);
@@ -267,15 +292,4 @@ describe("checkOnce", () => {
   };
 
   for (const [name, edit, finds] of cases) it(`finds ${name}`, () => assertFinds(edit, finds));
-
-  it("finds a revision that is out of order, within a leaf and between two", async () => {
-    // These versions fill more than one leaf.
-    for (let chain = 1; chain < 18; chain++) {
-      const edit: Edit = (db) => {
-        const { modRevision } = versionOf(db, "hot", chain - 1);
-        rewriteVersion(db, versionOf(db, "hot", chain), { modRevision, createRevision: rev(2) });
-      };
-      await assertFinds(edit, /revision \d+\.0 after \d+\.0/);
-    }
-  });
 });

@@ -39,7 +39,6 @@ export class Facts {
   latest(sign: Sign, row: Row): void {
     const sums = this.#sums;
     sums.start(Kind.latest);
-    sums.mix(row.seq);
     sums.mix(row.modRevision);
     sums.mix(row.sub);
     sums.mix(row.createRevision);

@@ -82,6 +82,9 @@ function moveDivider(image: Image, lowestBits: number): void {
   page[at] = lowestBits;
 }
 
+/** SQLite notices this only when it writes to the page, so the reference does not report it. */
+const overlappingContent = "a content area that overlaps the cell pointers";
+
 const cases: readonly (readonly [name: string, edit: (image: Image) => unknown, finds: RegExp])[] = [
   [
     "a page that is both free and in use",
@@ -169,6 +172,55 @@ const cases: readonly (readonly [name: string, edit: (image: Image) => unknown, 
     /has a malformed row/,
   ],
   [
+    "a divider that is shorter than its cell",
+    (image) => {
+      const page = image.page(image.roots["cur"]!);
+      page[page.readUInt16BE(12) + 6]! -= 2;
+    },
+    /has a malformed row/,
+  ],
+  [
+    "a cell that ends after its page",
+    (image) => {
+      const leaf = image.leaf("cur");
+      const starts = Array.from({ length: leaf.readUInt16BE(3) }, (_, i) => leaf.readUInt16BE(8 + 2 * i));
+      const last = Math.max(...starts);
+      leaf.fill(0, 1, 8).writeUInt16BE(1, 3);
+      for (const at of [5, 8]) leaf.writeUInt16BE(last, at);
+      leaf[last] = image.pageSize - last;
+    },
+    /of cur is malformed/,
+  ],
+  [
+    overlappingContent,
+    (image) => {
+      const leaf = image.leaf("log");
+      const content = 8 + 2 * leaf.readUInt16BE(3) - 1;
+      leaf.writeUInt8(leaf[7]! + leaf.readUInt16BE(5) - content, 7);
+      leaf.writeUInt16BE(content, 5);
+    },
+    /of log is malformed/,
+  ],
+  [
+    "a free block that follows itself",
+    (image) => {
+      const page = image.find((bytes, use) => use === PageUse.child && bytes.readUInt16BE(1) !== 0);
+      page.writeUInt16BE(page.readUInt16BE(1), page.readUInt16BE(1));
+    },
+    /is malformed/,
+  ],
+  [
+    "leaves at different depths",
+    (image) => {
+      const deeper = image.leaf("cur", 0);
+      image.page(image.roots["cur"]!).copy(deeper);
+      for (let i = 0; i < deeper.readUInt16BE(3); i++)
+        deeper.writeUInt32BE(9999, deeper.readUInt16BE(12 + 2 * i));
+      deeper.writeUInt32BE(image.child("cur", 1), 8);
+    },
+    /of cur is a leaf at the wrong depth/,
+  ],
+  [
     "a column that is shorter than its cell",
     (image) => {
       const leaf = image.leaf("cur", 3);
@@ -202,6 +254,7 @@ describe("the pages of a store", () => {
       files.close();
     });
     const pages = new DatabasePages(files, db);
+    assert.throws(() => pages.read(pages.count + 1), /the file is truncated/);
     const expected = db.prepare<KeyColumns>("SELECT * FROM cur").all();
 
     for (const queuedBytesMax of [1, 500, undefined]) {
@@ -234,7 +287,7 @@ describe("the pages of a store", () => {
       const { problems, hasOnlyCorruptRows } = await checkOnce(copy);
       assert.match(problems.join("\n"), finds);
       assert.equal(hasOnlyCorruptRows, false);
-      assert.notDeepEqual((await referenceCheck(copy)).problems, []);
+      if (name !== overlappingContent) assert.notDeepEqual((await referenceCheck(copy)).problems, []);
     });
   }
 });
