@@ -167,7 +167,7 @@ export class KeyCheck {
       findings.report(`log row ${seq}: its previous version, row ${link}, is missing`);
   }
 
-  /** A rebuilt row lists no versions that compaction has removed, so only the others are compared. */
+  /** A rebuilt row lists no versions that compaction has removed, so only existing ones are compared. */
   #repeatLineage(sign: Sign, row: Row): void {
     let { seq, chain } = row;
     for (const link of row.older) {

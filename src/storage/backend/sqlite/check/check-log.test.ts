@@ -15,7 +15,7 @@ import { Columns } from "./pages/columns.ts";
 function logRow(seq: number, revision: number): Columns {
   const record = encodeRecord(encodeUtf8(`${seq}`), tombstoneFields(revision, 0, linkTo(0, seq, 0)));
   const payload = Uint8Array.of(3, 0, 12 + 2 * record.length, ...record);
-  const columns = new Columns(2);
+  const columns = new Columns(2, true);
   assert.ok(columns.decode(payload, 0, payload.length));
   columns.rowid = seq;
   return columns;

@@ -150,7 +150,7 @@ export class LogCheck implements RowVisitor {
     this.#report(row, `revision ${row.modRevision}.${row.sub} after ${before.modRevision}.${before.sub}`);
   }
 
-  /** Returns the row on the other side of `bound`. If its leaf is yet to be read, keeps `row` for that one. */
+  /** Returns the row on the other side of `bound`. If that is yet to be read, keeps `row` for it. */
   #exchangeAt(bound: number, { seq, modRevision, sub }: Row): Position | undefined {
     const other = this.#edges.get(bound);
     if (other === undefined) this.#edges.set(bound, { seq, modRevision, sub });

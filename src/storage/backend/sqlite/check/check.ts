@@ -45,7 +45,7 @@ const cacheBytes = 2 * 1024 * 1024;
 /**
  * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
  * problems, once a second check has confirmed them. It blocks its thread, and nothing may write to the store
- * meanwhile. If this process has the store open, it loses its lock, because the check opens and closes the file.
+ * meanwhile. It opens and closes the database file, so a store that this process has open loses its lock.
  * @throws BackendFormatError, or BackendIoError if another process has the database open.
  */
 export function checkStore(

@@ -1,6 +1,7 @@
 /**
- * Replaces one page at a time by an earlier version of itself, by zeros or by garbage. `checkOnce` must report
- * whatever the reference reports, and whatever changes a response. ETCLITE_TEST_DAMAGES=Infinity tries all.
+ * Replaces one page at a time by an earlier version of itself, by zeros or by garbage. `checkOnce` must
+ * report whatever the reference reports, and whatever changes a response. With
+ * ETCLITE_TEST_DAMAGES=Infinity, it tries every fault.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";

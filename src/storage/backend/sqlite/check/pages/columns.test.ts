@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { Columns } from "./columns.ts";
 
 function decoded(...payload: number[]): Columns | undefined {
-  const columns = new Columns(2);
+  const columns = new Columns(2, true);
   return columns.decode(Uint8Array.from(payload), 0, payload.length) ? columns : undefined;
 }
 
@@ -21,10 +21,19 @@ it("does not take a text for a blob", () => {
   assert.deepEqual([columns.blob(0), columns.joinedBlobs(0)], [undefined, undefined]);
 });
 
-it("rejects a NULL after the first column, a further column, and further bytes", () => {
+it("rejects a NULL that is no alias of the rowid, a missing column, and further bytes", () => {
   assert.ok(decoded(3, 0, 8));
-  assert.deepEqual(
-    [decoded(3, 8, 0), decoded(4, 8, 8, 8), decoded(3, 8, 8, 1)],
-    [undefined, undefined, undefined],
-  );
+  assert.ok(!new Columns(2, false).decode(Uint8Array.of(3, 0, 8), 0, 3));
+  for (const payload of [
+    [3, 8, 0],
+    [2, 8, 1],
+    [3, 8, 8, 1],
+  ]) {
+    assert.equal(decoded(...payload), undefined, String(payload));
+  }
+});
+
+it("ignores a further column, unless the known columns do not fit", () => {
+  assert.equal(decoded(4, 8, 1, 1, 5, 6)?.integer(1), 5);
+  assert.equal(decoded(4, 8, 2, 8, 5), undefined);
 });

@@ -38,20 +38,20 @@ export class Columns {
   /** 0 in a table without rowids. */
   rowid = 0;
   #bytes = noBytes;
+  /** SQLite stores an alias of the rowid as NULL, and that is always the first column. */
+  readonly #nullableColumns: number;
   readonly #types: Int32Array;
   /** Column i is at [offsets[i], offsets[i + 1]). */
   readonly #offsets: Int32Array;
   readonly #varints = new VarintReader();
 
-  constructor(count: number) {
+  constructor(count: number, hasRowids: boolean) {
+    this.#nullableColumns = hasRowids ? 1 : 0;
     this.#types = new Int32Array(count);
     this.#offsets = new Int32Array(count + 1);
   }
 
-  /**
-   * Returns false unless the columns fill the bytes [start, end) exactly. Only the first may be NULL, which
-   * is how SQLite stores an alias of the rowid.
-   */
+  /** Returns false unless the columns fit the bytes [start, end), and have their values. */
   decode(bytes: Uint8Array, start: number, end: number): boolean {
     const types = this.#types;
     const offsets = this.#offsets;
@@ -62,13 +62,18 @@ export class Columns {
     let offset = headerEnd;
     for (let i = 0; i < types.length; i++) {
       const type = varints.read(bytes, varints.end);
-      if (type === nullType && i > 0) return false;
+      if (type === nullType && i >= this.#nullableColumns) return false;
 
       types[i] = type;
       offsets[i] = offset;
       offset += type < emptyBlobType ? fixedSizes[type]! : Math.floor((type - emptyBlobType) / 2);
     }
     offsets[types.length] = offset;
+
+    // SQLite ignores further columns. A flipped bit that has caused them is therefore left to the row's
+    // checksum, and counts as a corrupt row instead of a corrupt page.
+    const hasFurtherColumns = varints.end < headerEnd;
+    if (hasFurtherColumns) return offset <= end;
     return varints.end === headerEnd && offset === end;
   }
 

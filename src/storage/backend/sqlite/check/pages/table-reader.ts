@@ -80,9 +80,11 @@ export class TableReader {
     this.#visitor = visitor;
     this.#findings = findings;
     this.#queuedBytesMax = queuedBytesMax;
-    this.#page = new TreePage(pages.usableBytes, table.keyColumns === 0);
-    this.#rows = [new Columns(table.columns), new Columns(table.columns)];
-    this.#bound = new Columns(table.columns);
+
+    const hasRowids = table.keyColumns === 0;
+    this.#page = new TreePage(pages.usableBytes, hasRowids);
+    this.#rows = [new Columns(table.columns, hasRowids), new Columns(table.columns, hasRowids)];
+    this.#bound = new Columns(table.columns, hasRowids);
   }
 
   /** Call once. A malformed page is reported and skipped. Errors of `DatabasePages` propagate. */
