@@ -9,7 +9,7 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Arena, unclearedBytes } from "../../../../lib/arena.ts";
-import { binaryKeyAt, fromBinaryKey } from "../../../../lib/binary-key.ts";
+import { fromBinaryKey } from "../../../../lib/binary-key.ts";
 import { isNoSpaceError } from "../../../../lib/disk.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import { claimOf } from "../../../../lib/runtime/disk/dir-claim.ts";
@@ -54,12 +54,31 @@ export function formatReference({ valueBytes, crc32, crc32c, extents }: ValueRef
 export function referenceOf(row: Row): ValueReference | undefined {
   if (!hasLargeValue(row) || row.hasCorruptValue) return undefined;
 
-  const numbers = binaryKeyAt(row.bytes, row.start, row.keyAt).split(" ");
+  const numbers = numbersIn(row.bytes, row.start, row.keyAt);
   const extents: Extent[] = [];
   for (let i = 3; i < numbers.length; i += 2) {
-    extents.push({ start: Number(numbers[i]), end: Number(numbers[i + 1]) });
+    extents.push({ start: numbers[i]!, end: numbers[i + 1]! });
   }
-  return { valueBytes: Number(numbers[0]), crc32: Number(numbers[1]), crc32c: Number(numbers[2]), extents };
+  return { valueBytes: numbers[0]!, crc32: numbers[1]!, crc32c: numbers[2]!, extents };
+}
+
+const space = 0x20;
+const digitZero = 0x30;
+
+/** Parses the decimal numbers in the bytes [from, to). Strings would slow down a hash of large values. */
+function numbersIn(bytes: Uint8Array, from: number, to: number): number[] {
+  const numbers: number[] = [];
+  let number = 0;
+  for (let at = from; at < to; at++) {
+    if (bytes[at] === space) {
+      numbers.push(number);
+      number = 0;
+    } else {
+      number = 10 * number + bytes[at]! - digitZero;
+    }
+  }
+  numbers.push(number);
+  return numbers;
 }
 
 /**
