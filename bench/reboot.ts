@@ -61,7 +61,7 @@ export async function reboot(context: Context): Promise<void> {
 
 /** Writes all keys, and a third of them again. */
 async function load({ binary }: Subject, disk: LoopDisk, keys: number): Promise<Ports> {
-  const server = await ServerProcess.ready({ binary, dir: disk.mountPoint });
+  const server = await ServerProcess.start({ binary, dir: disk.mountPoint });
   await withClient(server, async (client) => {
     await fill(client, keys);
     await fill(client, Math.ceil(keys / 3));
@@ -69,13 +69,15 @@ async function load({ binary }: Subject, disk: LoopDisk, keys: number): Promise<
   return { clientPort: server.clientPort, peerPort: server.peerPort };
 }
 
-/** Stops the server afterwards. */
+/** Waits until the server is healthy, and stops it afterwards. */
 async function withClient<T>(server: ServerProcess, use: (client: TestClient) => Promise<T>): Promise<T> {
-  const client = new TestClient(new GrpcClient(server.url));
+  let client: TestClient | undefined;
   try {
+    await server.ready(timeoutMs, 10);
+    client = new TestClient(new GrpcClient(server.url));
     return await use(client);
   } finally {
-    client.close();
+    client?.close();
     await server.stop(timeoutMs);
   }
 }
@@ -100,7 +102,6 @@ async function measure(subject: Subject, disk: LoopDisk, ports: Ports, keys: num
       ...ports,
     });
     return await withClient(server, async (client) => {
-      await server.ready(timeoutMs, 10);
       const seconds = (performance.now() - startMs) / 1000;
       const readMB = (disk.readBytes - startBytes) / 1e6;
       await assertCount(client, keys);
