@@ -20,7 +20,7 @@ const valueFileName = "store.values";
 const walFileName = `${fileName}-wal`;
 
 /** The contents of a store's files, by name. */
-export type StoreFiles = ReadonlyMap<string, Buffer>;
+type StoreFiles = ReadonlyMap<string, Buffer>;
 
 /** How the history of a store ends. */
 export const endings = ["a compaction", "half of a compaction", "a defragmentation", "a kill"] as const;
