@@ -4,7 +4,7 @@ import type { RebaseStep, RepairStep } from "../steps.ts";
 import { surveyOnce } from "../survey-once.ts";
 import { type Rebuilder, tryRebase, tryRepair, type WithSources } from "./perform.ts";
 
-export interface OperatorOptions extends Omit<Rebuilder, "isForOperator"> {
+export interface OperatorOptions extends Omit<Rebuilder, "operator"> {
   /** @throws if the member cannot get a base with these settings. */
   readonly sourcesOf: (hasPeers: boolean) => Promise<WithSources>;
   readonly hasBackup: boolean;
@@ -19,7 +19,7 @@ type Outcome = { readonly report: RepairReport } | Tried;
  * @throws Error with a remedy if nothing has changed.
  */
 export async function repairForOperator(given: OperatorOptions): Promise<RepairReport> {
-  const options = { ...given, surveyWal: surveyOnce(given.surveyWal), isForOperator: true };
+  const options = { ...given, surveyWal: surveyOnce(given.surveyWal), operator: given };
   const { hasBackup } = options;
 
   let tried: Tried = {};

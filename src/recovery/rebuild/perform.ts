@@ -92,8 +92,11 @@ export interface Rebuilder {
   readonly withSite: WithSite;
   readonly surveyWal: SurveyWal;
   readonly clock: Clock;
-  /** An operator needs no setting's permission, and does not wait for a source that has failed. */
-  readonly isForOperator?: boolean;
+  /**
+   * Set for `utl repair`, which needs no setting's permission, and does not wait for a source that has
+   * failed.
+   */
+  readonly operator?: { readonly onWarning: (text: string) => void };
   /** The new database is built and reported, but not installed. */
   readonly isDryRun?: boolean;
 }
@@ -152,7 +155,8 @@ export async function tryRebase(
   rebuilder: Rebuilder,
   withSources: WithSources,
 ): Promise<RepairReport | RebaseFailure> {
-  const { withSite, isForOperator, isDryRun } = rebuilder;
+  const { withSite, operator, isDryRun } = rebuilder;
+  const isForOperator = operator !== undefined;
   let old: OldState | undefined;
 
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
@@ -168,7 +172,9 @@ export async function tryRebase(
     const accept = (candidate: Candidate) => {
       const objection = objectionTo(step, candidate, state);
       if (objection !== undefined) throw new UnfitBaseError(objection);
-      if (!isForOperator) requirePermitted(step, candidate, state);
+
+      if (operator === undefined) requirePermitted(step, candidate, state);
+      else if (disablesAuth(candidate, state)) operator.onWarning(withoutAuth);
     };
     const options = {
       wal,
@@ -191,6 +197,9 @@ export async function tryRebase(
   if (!("kind" in result)) return result;
   return { ...result, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
 }
+
+const withoutAuth =
+  "the new database ends before authentication was enabled: enable it again before you admit clients";
 
 const failureOf = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reason, hasCopied: false });
 

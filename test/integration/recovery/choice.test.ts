@@ -202,7 +202,10 @@ describe("a copy that ends before the old database", () => {
     corruptText(site.database, "clientURLs");
 
     await assert.rejects(site.start(), /store\.db/);
-    await utl("repair", "--config-file", configFileOf(site));
+    assert.match(
+      await utl("repair", "--config-file", configFileOf(site)),
+      /before authentication was enabled/,
+    );
     assert.deepEqual(await keysAfterStart(site), keys);
   });
 
