@@ -100,7 +100,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 54,
+    firstSeed: 1023,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {

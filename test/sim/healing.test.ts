@@ -45,7 +45,13 @@ describe("an operator who follows the log's advice", () => {
     const log = (line: string) => void lines.push(line);
 
     // With this seed and this order of bases, only the removed m1 is left with a readable copy.
-    await new HealingSimulation({ seed: 253592753, patchHost: preferEmptyBase, log }).run();
+    await new HealingSimulation({
+      seed: 253592753,
+      hasEarlierFaults: true,
+      patchHost: preferEmptyBase,
+      log,
+    }).run();
+    assert.ok(lines.some((line) => line.includes("that the cluster has removed it")));
     assert.ok(lines.some((line) => line.endsWith("the operator forces m1")));
   });
 });

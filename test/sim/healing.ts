@@ -38,6 +38,8 @@ export interface HealingOptions {
   /** By default, this and `recovery` depend on the seed. Two members have a witness. */
   readonly size?: 1 | 2 | 3;
   readonly recovery?: Config["recovery"];
+  /** Leaves out corrupt rows of `meta` and read errors, so that a seed from before those faults repeats. */
+  readonly hasEarlierFaults?: boolean;
   /** Injects a bug into the steps of the recovery loop. */
   readonly patchHost?: ((host: SimRecoveryHost) => void) | undefined;
   readonly log?: (line: string) => void;
@@ -460,8 +462,11 @@ export class HealingSimulation {
   }
 
   #failPower(victims: readonly SimMember[]): Promise<void> {
+    const isPossible = (effect: string) => !this.#options.hasEarlierFaults || !effect.startsWith("meta");
+    const possible = effects.filter(isPossible);
+
     return this.#whileDown(victims, async () => {
-      for (const member of victims) await this.#corruptFiles(member, this.#random.pick(effects));
+      for (const member of victims) await this.#corruptFiles(member, this.#random.pick(possible));
     });
   }
 
@@ -475,7 +480,7 @@ export class HealingSimulation {
       member.images.stores[0]!.corruptBucket = this.#random.pick(metaBuckets);
     if (effect.endsWith("frame") || effect === "both") await this.#marks.corruptFrame(member, this.#random);
     if (effect === "row") this.#corruptRow(member);
-    if (this.#random.chance(0.4)) this.#planBurst(member);
+    if (!this.#options.hasEarlierFaults && this.#random.chance(0.4)) this.#planBurst(member);
 
     // With `--recovery off`, the member would start a new cluster beside the backup.
     if (effect === "lost disk" && member.recovery !== "off") member.loseDisk();

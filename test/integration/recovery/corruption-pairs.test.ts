@@ -209,8 +209,8 @@ async function keysDespiteBurst(member: AgedMember, firstScan: number): Promise<
 /** Returns a row for the best outcome that includes the faults of `outcome`, if it has more keys. */
 function gainsFromMoreFaults(outcome: Outcome, outcomes: readonly Outcome[]): Cell[][] {
   const withMore = outcomes.filter((other) => includes(other, outcome));
-  const best = withMore.reduce((a, b) => (keysLeft(b) > keysLeft(a) ? b : a), outcome);
-  if (best === outcome) return [];
+  const best = withMore.reduce((a, b) => (b.served.length > a.served.length ? b : a), outcome);
+  if (best.served.length <= keysLeft(outcome)) return [];
 
   const cellsOf = (one: Outcome) => [one.database, one.wal, keysLeft(one)];
   const lacking = outcome.served.filter((key) => !best.served.includes(key));
