@@ -34,7 +34,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
       const { report, database } = await inspectDir(locked, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());
-      const start = await describeStart(locked.found, config, database, report.problems.length === 0);
+      const start = await describeStart(locked.found, config, { report, database });
       output.out(format === "json" ? `${JSON.stringify({ ...report, start })}\n` : textOf(report, start));
       return report.problems.length === 0 ? ExitCode.success : ExitCode.error;
     } finally {

@@ -74,7 +74,7 @@ class Search {
 
     const wanted =
       revisionMin > 0
-        ? `that the WAL continues, or that reaches revision ${revisionMin} by itself`
+        ? `that the WAL continues, or that reaches revision ${revisionMin} and is known to be this member's`
         : `at or after entry ${indexMin} that the WAL continues`;
     throw this.#badFile ?? new UnfitBaseError(`it has no recovery point ${wanted}`);
   }

@@ -50,9 +50,9 @@ function withVariables(variables: Record<string, string>): Disposable {
   return { [Symbol.dispose]: restore };
 }
 
-function configFileOf({ dir, dataDir, backupTo }: MemberWithBackup): string {
+function configFileOf({ dir, dataDir, backupTo }: MemberWithBackup, settings: object = {}): string {
   const file = join(dir, "etclite.yml");
-  writeFileSync(file, JSON.stringify({ "data-dir": dataDir, "backup-to": backupTo }));
+  writeFileSync(file, JSON.stringify({ "data-dir": dataDir, "backup-to": backupTo, ...settings }));
   return file;
 }
 
@@ -103,6 +103,15 @@ describe("a database that is about to replace a short WAL", () => {
     await using etcd = await site.start(noBackup);
     for (const key of ["k1", "k3", "k4"])
       assert.equal((await etcd.client.kv.get(key))?.value, `value of ${key}`);
+  });
+
+  it("is named by `utl check`, with what the start does about it", slow, async () => {
+    const site = await withShortWal();
+    site.corruptValue("k2");
+
+    const checkWith = (recovery: string) => utl("check", "--config-file", configFileOf(site, { recovery }));
+    await assert.rejects(checkWith("automatic"), /^start: heal: both the database and the WAL/m);
+    await assert.rejects(checkWith("manual"), /^start: serve: .*`etclite utl repair` first/m);
   });
 
   it("serves them although the backup does not respond", slow, async () => {
