@@ -14,6 +14,8 @@ import { peerBases } from "../recovery/rebuild/peer-base.ts";
 import type { WithSources } from "../recovery/rebuild/perform.ts";
 import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
+import { readHistoryState } from "../server/datadir/history-state.ts";
+import { storesDirOf } from "../server/datadir/layout.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
 
 interface Environment {
@@ -58,7 +60,8 @@ async function backupSources(
     return new MeteredTarget(target, signal);
   };
   const position = await readPosition(config);
-  return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle })];
+  const isInSync = (await readHistoryState(storesDirOf(config.dataDir))).kind === "in sync";
+  return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle, isInSync })];
 }
 
 /** Without a limit, the requests to a silent target would be repeated for minutes. */

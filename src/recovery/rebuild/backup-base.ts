@@ -28,6 +28,8 @@ export interface BackupBaseOptions {
   readonly logger: Logger;
   /** A single member takes its own history beyond the end of its WAL, as a restore would. */
   readonly isSingle: boolean;
+  /** False if the member has run without a comparison, so that its rows may have forked from that history. */
+  readonly isInSync: boolean;
 }
 
 export const backupBase = (options: BackupBaseOptions): BaseSource => ({
@@ -51,8 +53,8 @@ class Search {
   }
 
   async run(): Promise<Backend> {
-    const { position, isSingle } = this.#options;
-    const { indexMin, revisionMin = 0, wal } = this.#wanted;
+    const { position, isSingle, isInSync } = this.#options;
+    const { indexMin, revisionMin = 0, wal, replacesRows } = this.#wanted;
     const { histories, timelines } = await readCatalog(this.#target, { skipSizes: true });
     if (histories.length === 0) throw new Error("the target is empty");
 
@@ -61,11 +63,14 @@ class Search {
     const mayReach = (history: History) => history.endIndex >= indexMin && revisionOf(history) >= revisionMin;
     const candidates = [...new Set([...own, ...histories])].filter(mayReach);
 
+    // Beyond the end of the WAL, no entry could show a fork, which would cost the writes in those rows.
+    const mayPassWal = isSingle && (isInSync || !replacesRows);
+
     for (const history of candidates) {
       const shared = await sharedPrefix(this.#wanted, this.#partsOf(history), knownIndex(history, position));
       const isAhead = own.includes(history) && !shared.hasForked && history.endIndex > wal.end.index;
 
-      const base = await this.#restoreUpTo(history, isAhead && isSingle ? history.endIndex : shared.index);
+      const base = await this.#restoreUpTo(history, isAhead && mayPassWal ? history.endIndex : shared.index);
       if (base !== undefined) return base;
     }
 

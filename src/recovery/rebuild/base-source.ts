@@ -10,6 +10,8 @@ export interface WantedBase {
   readonly wal: WalSurvey;
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
+  /** Whether the base would replace rows that a repair can use. */
+  readonly replacesRows?: boolean;
   /** Set if the WAL will not continue the base: the revision that the base must reach by itself. */
   readonly revisionMin?: number | undefined;
 }

@@ -176,7 +176,9 @@ export interface BaseOptions {
   readonly sources: readonly BaseSource[];
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
-  /** If set, the last choice is a base that reaches this revision without the WAL. */
+  /**
+   * Set if a repair has a result. The last choice is then a base that reaches this revision without the WAL.
+   */
   readonly revisionWithoutWal?: number | undefined;
   readonly old: BackendPosition | undefined;
   /** @throws UnfitBaseError, or another error if the candidate rules out the remaining copies too. */
@@ -233,12 +235,18 @@ export async function buildFromBase(
     return rebuilt;
   };
 
+  // A source that has failed may have a better base, whatever it responds to a later request.
+  const record = ({ name }: BaseSource, error: unknown): undefined => {
+    const hasFailed = errors.has(name) && !(errors.get(name) instanceof UnfitBaseError);
+    if (!hasFailed) errors.set(name, error);
+  };
+
   const areAllUnfit = () => [...errors.values()].every((error) => error instanceof UnfitBaseError);
   for (const wanted of wantedBases(site.files, options)) {
     for (const source of sources) {
       if (source.isLastResort && !areAllUnfit()) continue;
 
-      const rebuilt = await attempt(source, wanted).catch((error) => void errors.set(source.name, error));
+      const rebuilt = await attempt(source, wanted).catch((error) => record(source, error));
       if (rebuilt !== undefined) return rebuilt;
     }
     if (!areAllUnfit() && !options.ignoresFailures) break;
@@ -251,11 +259,12 @@ export async function buildFromBase(
 /** In order of preference. */
 function wantedBases(files: WalFiles, { wal, indexMin, revisionWithoutWal }: BaseOptions): WantedBase[] {
   const floors = new Set(wal.baseIndexes.map((index) => Math.max(index, indexMin)));
-  const continued = [...floors].map((floor) => ({ files, wal, indexMin: floor }));
+  const common = { files, wal, replacesRows: revisionWithoutWal !== undefined };
+  const continued = [...floors].map((floor) => ({ ...common, indexMin: floor }));
 
   // The lowest floor may have admitted every base already.
   if (revisionWithoutWal === undefined || floors.has(indexMin)) return continued;
-  return [...continued, { files, wal, indexMin, revisionMin: revisionWithoutWal }];
+  return [...continued, { ...common, indexMin, revisionMin: revisionWithoutWal }];
 }
 
 function whenUsed(staging: Staging, onUse: () => void): Staging {

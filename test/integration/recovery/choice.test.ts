@@ -5,14 +5,20 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
-import { corruptText, segmentsOf, truncateWalAt, zeroTable } from "../../framework/corrupt-files.ts";
+import {
+  corruptText,
+  fillFile,
+  segmentsOf,
+  truncateWalAt,
+  zeroTable,
+} from "../../framework/corrupt-files.ts";
 import { SkippingClock } from "./injected-host.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 
@@ -245,6 +251,23 @@ describe("`utl repair --config-file` without a WAL", () => {
     assert.deepEqual(await keysAfterStart(site), keys);
   });
 
+  it("keeps the writes of an old image, although the original has uploaded others since", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    const rollBack = site.saveImage();
+    await site.write(["other 1", "other 2"]);
+
+    rollBack();
+    await using etcd = await site.start(noBackup);
+    await etcd.client.kv.put("own", "value of own");
+    await etcd.close();
+
+    site.removeWalSegments();
+    site.corruptValue("k2");
+    await utl("repair", "--config-file", configFileOf(site));
+    assert.deepEqual(await keysAfterStart(site, noBackup), ["k1", "k3", "k4", "own"]);
+  });
+
   it("deletes a corrupt key if the backup lacks more", slow, async () => {
     const site = new MemberWithBackup(root);
     await site.write(keys);
@@ -255,5 +278,23 @@ describe("`utl repair --config-file` without a WAL", () => {
     site.removeWalSegments();
     site.corruptValue("k2");
     assert.match(await utl("repair", "--config-file", configFileOf(site)), /lost key: "k2"/);
+  });
+});
+
+describe("`utl repair --config-file` with an unreadable snapshot in the backup", () => {
+  it("deletes no key, although that backup is of no use without the WAL", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    rmSync(site.dataDir, { recursive: true });
+    await site.write(["k5"]);
+    await using etcd = await site.start(noBackup);
+    await etcd.client.kv.put("k6", "value of k6");
+    await etcd.close();
+
+    site.corruptValue("k2");
+    const names = readdirSync(site.backupTo, { recursive: true, encoding: "utf8" });
+    for (const name of names.filter((one) => one.includes("snapshot")))
+      fillFile(join(site.backupTo, name), 0);
+    await assert.rejects(utl("repair", "--config-file", configFileOf(site)), /Try again/);
   });
 });

@@ -18,7 +18,11 @@ import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
-import { type BaseSource, UnfitBaseError } from "../../../src/recovery/rebuild/base-source.ts";
+import {
+  type BaseSource,
+  UnfitBaseError,
+  type WantedBase,
+} from "../../../src/recovery/rebuild/base-source.ts";
 import { sharedPrefix } from "../../../src/recovery/rebuild/shared-prefix.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
@@ -159,6 +163,9 @@ export class SimBackup {
 
   /** As recovery/rebuild/backup-base.ts, whose comparison with the WAL it shares. */
   baseFor(member: SimMember, isSingle: boolean): BaseSource {
+    const mayPassWal = ({ replacesRows }: WantedBase) =>
+      isSingle && (member.history.kind === "in sync" || !replacesRows);
+
     const fetch: BaseSource["fetch"] = async (wanted, staging) => {
       await sleep(member.clock!, this.#random.below(600));
       if (!this.isReachable || this.isEmpty) throw new Error("the target is unreachable or empty");
@@ -171,7 +178,7 @@ export class SimBackup {
       }));
       const shared = await sharedPrefix(wanted, parts, isOwn ? member.backupPosition!.index : 0);
       const isAhead = isOwn && !shared.hasForked && end.index > wanted.wal.end.index;
-      const limit = isAhead && isSingle ? end.index : shared.index;
+      const limit = isAhead && mayPassWal(wanted) ? end.index : shared.index;
 
       // Unlike real files, a point cannot be restored up to every entry, so empty ones at its end count too.
       const isShared = ({ position, digests }: SimPoint) =>
