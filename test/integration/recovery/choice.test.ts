@@ -62,6 +62,28 @@ function configFileOf({ dir, dataDir, backupTo }: MemberWithBackup, settings: ob
   return file;
 }
 
+/** Runs `change` while the backup gets no upload. */
+async function changeOffline(site: MemberWithBackup, change: (etcd: Etcd) => Promise<unknown>) {
+  await using etcd = await site.start(noBackup);
+  await change(etcd);
+}
+
+async function enableAuth(etcd: Etcd): Promise<void> {
+  const calls = {
+    "user/add": { name: "root", password: "secret" },
+    "role/add": { name: "root" },
+    "user/grant": { user: "root", role: "root" },
+    enable: {},
+  };
+  for (const [path, body] of Object.entries(calls)) {
+    const response = await fetch(`${etcd.endpoint}/v3/auth/${path}`, {
+      method: "POST",
+      body: JSON.stringify(body),
+    });
+    assert.ok(response.ok, await response.text());
+  }
+}
+
 describe("a short WAL that starts at the first entry", () => {
   for (const table of ["meta", "log"]) {
     it(
@@ -148,8 +170,13 @@ describe("a database that is about to replace a short WAL", () => {
   });
 
   it("leaves the WAL unchanged if it cannot be loaded, whatever the settings", slow, async () => {
-    const site = await withShortWal();
-    corruptText(site.database, "clientURLs");
+    const site = new MemberWithBackup(root);
+    await changeOffline(site, enableAuth);
+
+    // Only a user's row, and in base64 the request that adds it, hold the start of a bcrypt hash.
+    const hashStart = "$2a$";
+    corruptText(site.database, hashStart);
+    truncateWalAt(site.dataDir, btoa(hashStart).slice(0, 4));
     const contentOfWal = () => segmentsOf(site.dataDir).map((segment) => readFileSync(segment));
     const before = contentOfWal();
 
@@ -159,28 +186,6 @@ describe("a database that is about to replace a short WAL", () => {
 });
 
 describe("a copy that ends before the old database", () => {
-  /** Runs `change` while the backup gets no upload. */
-  async function changeOffline(site: MemberWithBackup, change: (etcd: Etcd) => Promise<unknown>) {
-    await using etcd = await site.start(noBackup);
-    await change(etcd);
-  }
-
-  async function enableAuth(etcd: Etcd): Promise<void> {
-    const calls = {
-      "user/add": { name: "root", password: "secret" },
-      "role/add": { name: "root" },
-      "user/grant": { user: "root", role: "root" },
-      enable: {},
-    };
-    for (const [path, body] of Object.entries(calls)) {
-      const response = await fetch(`${etcd.endpoint}/v3/auth/${path}`, {
-        method: "POST",
-        body: JSON.stringify(body),
-      });
-      assert.ok(response.ok, await response.text());
-    }
-  }
-
   it("does not bring back keys whose deletion is compacted", slow, async () => {
     const site = new MemberWithBackup(root);
     await site.write(keys);

@@ -7,7 +7,7 @@ import { after, describe, it } from "node:test";
 import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
-import { surveyWalIn, tryRepair, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
+import { surveyWalIn, tryRebase, tryRepair, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));
@@ -51,6 +51,18 @@ describe("a repair that cannot open a WAL segment", {
     EMFILE: "blocked",
     EACCES: "blocked",
   } as const;
+
+  it("requires a restore to reach the intact database", slow, async () => {
+    const site = new MemberWithBackup(root);
+    const revision = await site.write(["a"]);
+    const dirs = { dataDir: site.dataDir, walDir: undefined };
+    const rebuilder = { withSite: withSiteIn(dirs), surveyWal: () => surveyWalIn(dirs), clock: systemClock };
+
+    using _ = failOpen(".wal", "EUCLEAN");
+    const step = { action: "rebase", isSingle: true, indexMin: 0, revisionMin: 0 } as const;
+    const failure = await tryRebase(step, rebuilder, (_wal, use) => use([]));
+    assert.deepEqual("kind" in failure && [failure.kind, failure.loadableRevision], ["unfit", revision]);
+  });
 
   it("calls for a restore only if the file system is corrupt", slow, async () => {
     const site = new MemberWithBackup(root);

@@ -78,15 +78,20 @@ describe("a member without a database", { timeout: 120_000 }, () => {
   });
 
   it("takes a base that ends before its old database, if no start could load that", async () => {
-    const { cluster, client, leader, lagging, current } = await withLaggingFollower();
-    for (const member of [leader, current]) {
+    const { cluster, client, leader } = await startedCluster({ isAuto: true });
+    await write(client, leader, "early", 5);
+    await write(client, leader, "late", 20);
+    await cluster.run(1_000);
+    for (const member of cluster.members) member.crash("kill");
+
+    for (const member of cluster.members) {
       member.images.stores[0]!.corruptBucket = membershipBuckets.members;
-      for (let count = 0; count < 8; count++) cutLastFrame(member);
+      for (let count = 0; count < 10; count++) cutLastFrame(member);
     }
     cluster.startAll();
 
     await untilRecovered(cluster);
-    assert.ok(await hasLastWrite(client, lagging, "early"));
+    assert.ok(await hasLastWrite(client, leader, "early"));
   });
 
   it("prefers a peer's database to an empty one, which needs the whole WAL in memory", async () => {
