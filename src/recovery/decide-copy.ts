@@ -124,7 +124,7 @@ export function shortfallOf(
 
 /**
  * Returns the lowest revision at which an intact copy certainly has more of the lost writes than it lacks of
- * the other ones; Infinity if none is lost. So one lost key never costs a readable write, and a lost table
+ * the other ones; Infinity if none is lost. So one lost key never costs a readable key, and a lost table
  * does not outweigh a copy that lacks only the last writes.
  */
 export function breakEvenOf({ lost, latestReadable, compactRevision }: LostWrites): number {

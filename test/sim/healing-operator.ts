@@ -31,6 +31,8 @@ const advice = /start (m\d), which has the latest data|and force (m\d) with --fo
 export class HealingOperator {
   /** Set from a rollback until the member and its backup agree again. */
   hasSeenRollback = false;
+  /** The member that does not rejoin, because its WAL has writes that the cluster has continued without. */
+  withLaterWrites: SimMember | undefined;
   readonly #options: OperatorOptions;
   /** The members whose next process first runs `etclite utl repair`. */
   readonly #toRepair = new Set<SimMember>();
@@ -57,6 +59,8 @@ export class HealingOperator {
     const why = String(fields?.["why"]);
     if (why.includes("that the cluster has removed it")) this.#mayForceRemoved = true;
 
+    if (why.includes("this member's WAL has later writes")) this.withLaterWrites = member;
+
     const [, latest, lastResort] = advice.exec(why) ?? [];
     const name = latest ?? lastResort;
     if (name !== undefined) this.#advised = { name, repairsFirst: latest === undefined };
@@ -66,6 +70,7 @@ export class HealingOperator {
   forget(): void {
     this.#unrepaired.clear();
     this.#removed.clear();
+    this.withLaterWrites = undefined;
     this.#advised = undefined;
   }
 
@@ -143,6 +148,13 @@ export class HealingOperator {
     const removed = [...this.#removed].find((member) => waitsWithWal(member) && !member.hasUnusableData);
     if (removed !== undefined && this.#mayForceRemoved) return this.#force(removed, revisionOf(removed));
     return this.#restore();
+  }
+
+  /** Lets the member join without its later writes. */
+  moveDataAside(member: SimMember): void {
+    this.#restart(member, "moves aside the data of");
+    member.loseDisk();
+    this.withLaterWrites = undefined;
   }
 
   /** For a sole voter. After a rollback, either choice gives up writes. */

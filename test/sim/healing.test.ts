@@ -40,6 +40,12 @@ function preferEmptyBase(host: SimRecoveryHost): void {
 }
 
 describe("an operator who follows the log's advice", () => {
+  it("lets a learner rejoin that has entries which the voters have lost", { timeout: limitMs }, async () => {
+    const lines: string[] = [];
+    await new HealingSimulation({ seed: 204064, log: (line) => void lines.push(line) }).run();
+    assert.ok(lines.some((line) => line.endsWith("the operator moves aside the data of m2")));
+  });
+
   it("keeps the last readable copy, although its member was removed", { timeout: limitMs }, async () => {
     const lines: string[] = [];
     const log = (line: string) => void lines.push(line);

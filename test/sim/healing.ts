@@ -92,6 +92,9 @@ const operatorMs = { single: 15_000, cluster: 45_000 };
 /** The log messages that start a step which a crash may interrupt. */
 const steps = /tries to repair|checking the database for a member|^repaired the database/;
 
+const isLearner = ({ server }: SimMember): boolean =>
+  server?.cluster.member(server.cluster.localId)?.isLearner === true;
+
 export class HealingSimulation {
   readonly cluster: SimCluster;
   readonly check: LossCheck;
@@ -109,6 +112,8 @@ export class HealingSimulation {
   #inImage: ReadonlySet<string> | undefined;
   /** A repair may have deleted these. */
   readonly #corruptKeys = new Set<string | undefined>();
+  /** The members that were learners when a fault hit, since the cluster was last intact. */
+  readonly #learners = new Set<SimMember>();
   #lastKey = 0;
   /** When a read last succeeded, or an operator last acted. */
   #progressMs = 0;
@@ -334,6 +339,7 @@ export class HealingSimulation {
 
     this.#progressMs = this.#servedMs;
     this.#operator.forget();
+    this.#learners.clear();
     this.#operator.hasSeenRollback = false;
     check.hasLostWrites = false;
     check.hasLostUpload = false;
@@ -408,6 +414,14 @@ export class HealingSimulation {
     );
     const canAct = events.nowMs > this.#downUntilMs && this.#backup?.isReachable !== false;
     if (!isDue || !isTroubled || !canAct) return;
+
+    // The voters do not wait for a learner, which may then be left with entries that they have lost.
+    const { withLaterWrites } = this.#operator;
+    if (withLaterWrites !== undefined && this.#learners.has(withLaterWrites)) {
+      this.check.used.add("learner");
+      this.#progressMs = events.nowMs;
+      return this.#operator.moveDataAside(withLaterWrites);
+    }
 
     const { recovery, staleReason } = members[0]!;
     const isAutomatic = recovery === "automatic" || (recovery === "default" && this.#kind === "cluster");
@@ -547,6 +561,8 @@ export class HealingSimulation {
   }
 
   async #whileDown(members: readonly SimMember[], change: () => unknown, downMsMax = 2_000): Promise<void> {
+    for (const member of this.cluster.members.filter(isLearner)) this.#learners.add(member);
+
     await this.check.around(() => {
       for (const member of members) member.crash("power");
       return change();
