@@ -85,8 +85,7 @@ export function ownSource(entries: readonly Entry[], applied: LogPosition | unde
 
 const losses: readonly Loss[] = ["nothing", "last writes", "keys"];
 
-export const isWithin = (loss: Loss, lossMax: Loss): boolean =>
-  losses.indexOf(loss) <= losses.indexOf(lossMax);
+const isWithin = (loss: Loss, lossMax: Loss): boolean => losses.indexOf(loss) <= losses.indexOf(lossMax);
 
 /**
  * Old versions and the times of revisions do not count: without them, the state is one that the member had.
