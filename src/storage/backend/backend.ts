@@ -285,8 +285,20 @@ export interface CorruptionJournal {
   dropRejectionsAfter(lastIndex: number): Promise<void>;
 }
 
+/** The outcome of a check of an entire store. `problem` describes the first one, and may name a key. */
+export type CheckResult =
+  | { readonly kind: "intact" }
+  /** Rows or pages fail their checksums. A read detects that by itself, so the other rows can be served. */
+  | { readonly kind: "unreadable"; readonly problem: string }
+  /** Intact rows contradict each other or the seal, so a read could return old data without an error. */
+  | { readonly kind: "inconsistent"; readonly problem: string }
+  /** The check could not be completed, for example on a full disk. That says nothing about the data. */
+  | { readonly kind: "not run"; readonly problem: string };
+
 export interface Backend {
   readonly name: string;
+  /** Undefined unless the entire store was checked when it was opened. An inconsistent one does not open. */
+  readonly checkAtOpen?: CheckResult | undefined;
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
   /**
