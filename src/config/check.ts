@@ -245,13 +245,13 @@ function checkGates({ featureGates }: Settings, warn: Warn): void {
 function unmetByRecovery(settings: Settings): string | undefined {
   const { recovery, initialClusterState: state } = settings;
   if (recovery === "default") return undefined;
+
+  // These only forbid what a member would otherwise do.
+  const isRestriction = recovery === "manual" || recovery === "off";
   if (settings.sharedLog !== "") return "cannot be combined with --shared-log, whose members always rejoin";
 
   // A joining member often has a copy of the first member's settings.
-  if (recovery === "off" || state === "existing") return undefined;
-
-  const actsForCluster = settings.backupTo !== "" || recovery === "automatic";
-  if (!actsForCluster || bootstrapsForCluster(settings)) return undefined;
+  if (isRestriction || state === "existing" || bootstrapsForCluster(settings)) return undefined;
   return "requires a single member or --initial-cluster-state=auto";
 }
 

@@ -6,16 +6,16 @@ export class LostDataError extends BootstrapError {}
 /** The member's own files show the loss. Its identity is still valid, so a repair may help. */
 export class UnusableFilesError extends LostDataError {}
 
-/**
- * A sole voter's database has failed its check, before it replaced a WAL that does not continue it. The
- * member can still serve its intact rows.
- */
-export class FailedCheckError extends UnusableFilesError {
+/** The database is corrupt, but the member can serve its intact rows. It stops only to try a repair. */
+export class RepairWantedError extends UnusableFilesError {
+  /** What the member can serve without the repair. */
   readonly revision: number;
+  readonly hasPeers: boolean;
 
-  constructor(message: string, revision: number) {
+  constructor(message: string, revision: number, hasPeers = false) {
     super(message);
     this.revision = revision;
+    this.hasPeers = hasPeers;
   }
 }
 

@@ -40,6 +40,7 @@ export const problemKinds = {
   "data-loss": warning(
     "repeat the last writes, restart the clients that watch or cache keys, and check the disk; a restart of the member clears the warning",
   ),
+  repaired: warning("check the disk, which may be failing; deleting the old files clears the warning"),
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),

@@ -1,6 +1,7 @@
 /** The sources of a base for a real member, for the recovery loop and for `utl repair`. */
 
 import { randomBytes } from "node:crypto";
+import { readCatalog } from "../backup/catalog.ts";
 import { openTarget } from "../backup/open-target.ts";
 import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
@@ -8,6 +9,7 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
+import { recoveryOfflineAfterMs } from "../recovery/decide-history.ts";
 import { backupBase } from "../recovery/rebuild/backup-base.ts";
 import type { BaseSource } from "../recovery/rebuild/base-source.ts";
 import { peerBases } from "../recovery/rebuild/peer-base.ts";
@@ -38,9 +40,10 @@ export function baseSourcesOf(
     const backup = await backupSources(environment, !hasPeers, responseMsMax);
     if (!hasPeers) return use(singleSources(backup));
 
-    return withoutDatabase(networkHostOf(environment), wal, (network) =>
-      use(clusterSources(peerBases({ ...network, createNonce }), backup)),
-    );
+    return withoutDatabase(networkHostOf(environment), wal, async (network) => {
+      const { sources, view } = await peerBases({ ...network, createNonce });
+      return use(clusterSources(sources, backup), view);
+    });
   };
 }
 
@@ -62,6 +65,15 @@ async function backupSources(
   const position = await readPosition(config);
   const isInSync = (await readHistoryState(storesDirOf(config.dataDir))).kind === "in sync";
   return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle, isInSync })];
+}
+
+/** @see RepairEnvironment.backupEnd */
+export async function backupEndOf({ backupTo, backupKeyFile, library }: Config): Promise<number> {
+  const target = await openTarget(backupTo, backupKeyFile, false, { isUnreferenced: library !== undefined });
+  await requireResponse(target, recoveryOfflineAfterMs);
+
+  const { histories } = await readCatalog(target, { skipSizes: true, endsOnly: true });
+  return Math.max(0, ...histories.map(({ endIndex }) => endIndex));
 }
 
 /** Without a limit, the requests to a silent target would be repeated for minutes. */

@@ -16,7 +16,7 @@ import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
-import type { Announcer } from "../recovery/rebuild/perform.ts";
+import type { Announcer, Rebuilder } from "../recovery/rebuild/perform.ts";
 import type { OpenStep, RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
 import type { SurveyWal } from "../recovery/survey-once.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
@@ -228,17 +228,20 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   async repair(step: RepairStep, surveyWal: SurveyWal) {
-    const { announce, tryRepair, withSiteIn } = await loadRebuild();
-    const rebuilder = { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock };
+    const { announce, tryRepair } = await loadRebuild();
+    const rebuilder = await this.#rebuilderOf(surveyWal);
     const repair = () => this.#whileRepairing(() => tryRepair(step, rebuilder));
 
     return announce(await whileStarting(this.#config, this.logger, repair), this.#announcer);
   }
 
   async rebase(step: RebaseStep, surveyWal: SurveyWal) {
-    const { announce, tryRebase, withSiteIn } = await loadRebuild();
+    const lacksPeerPort = !step.isSingle && !this.#options.peers;
+    if (lacksPeerPort) return { kind: "unfit", reason: "it has peers, but no peer port", hasCopied: false } as const;
+
+    const { announce, tryRebase } = await loadRebuild();
     const { baseSourcesOf } = await import("./base-sources.ts");
-    const rebuilder = { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock };
+    const rebuilder = await this.#rebuilderOf(surveyWal);
     const environment = { config: this.#config, logger: this.logger, signal: this.signal };
     const sources = baseSourcesOf(environment, !step.isSingle, step.responseMsMax);
     const rebase = () => this.#whileRepairing(() => tryRebase(step, rebuilder, sources));
@@ -246,6 +249,12 @@ class MemberHost implements RecoveryHost<RunningMember> {
     // In a cluster, the bootstrap listener serves the probes.
     const result = await (step.isSingle ? whileStarting(this.#config, this.logger, rebase) : rebase());
     return announce(result, this.#announcer);
+  }
+
+  async #rebuilderOf(surveyWal: SurveyWal): Promise<Rebuilder> {
+    const { withSiteIn } = await loadRebuild();
+    const { maxLearners } = this.#config;
+    return { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock, maxLearners };
   }
 
   #whileRepairing<T>(work: () => Promise<T>): Promise<T> {

@@ -51,7 +51,7 @@ export async function compareAtStart(
 
   const forcedRevision = data.isForced ? data.appliedRevision : undefined;
   const result = compareWithBackup(histories, { ...local, forcedRevision });
-  if (result.staleness !== undefined) return summaryOf(result);
+  if (result.staleness !== undefined) return { ...summaryOf(result), isOwnUpload: isOwnUpload(result, local) };
 
   // The part of a history that could not be listed may be the one that the member lacks.
   const [listError] = listErrorsOf(result.related.map(({ tip }) => tip));
@@ -95,6 +95,19 @@ async function localHistoryOf({ config, history }: BackupQuery, data: ComparedDa
     index: data.index,
     revision: data.revision,
   };
+}
+
+/** The position is saved before each upload, so the WAL of an old image reaches the one in that image. */
+function isOwnUpload(
+  { staleness, own }: ReturnType<typeof compareWithBackup>,
+  { position: { written, isFromPeer }, state, index }: LocalHistory,
+): boolean {
+  const [history, other] = own;
+  if (written === undefined || isFromPeer || history === undefined || other !== undefined) return false;
+
+  const isWithinRecord = history.tip.id === written.timeline && history.endIndex <= written.index;
+  const lacksItsEnd = staleness!.requiredIndex === history.endIndex;
+  return isWithinRecord && lacksItsEnd && (state.since?.index ?? index) < history.endIndex;
 }
 
 function hasLostBackup(histories: readonly History[], { position }: LocalHistory): boolean {

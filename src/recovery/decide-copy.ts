@@ -3,7 +3,8 @@
  * only in `Terms.lossMax`. No other file compares two copies. Pure. DESIGN.md has the order as a table.
  */
 
-import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
+import type { LogPosition } from "../codec/raftpb/entry.ts";
+import type { HistoryState } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";
 import type { Failed, Loss, RepairFailure } from "./facts.ts";
@@ -17,7 +18,7 @@ export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevisi
 
 export interface Terms {
   /** The most that the last resort may lose. Only an operator gives up a key. */
-  readonly lossMax: "last writes" | "keys";
+  readonly lossMax: Loss;
   readonly hasBackup: boolean;
   /** @see RepairStep.isListedAlone */
   readonly isListedAlone: boolean;
@@ -28,13 +29,18 @@ export interface Terms {
 /** Returns the next copy to try for a single member, or undefined if there is none. */
 export function nextCopy(tried: Tried, { lossMax, hasBackup, isListedAlone }: Terms): CopyStep | undefined {
   const { repair, rebase, restore, servedRevision = 0 } = tried;
+  const mayLose = lossMax !== "nothing";
 
   // 1. Its own files, if they lose nothing.
-  if (repair === undefined) return { action: "repair", lossMax: "nothing", isListedAlone };
+  const first: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone };
+  if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
 
   // 2. A base, with as much of the WAL as continues it.
-  if (rebase === undefined) return baseInsteadOf(repair, tried.servedRevision);
+  if (rebase === undefined) {
+    const step = baseInsteadOf(repair, tried.servedRevision);
+    return mayLose ? step : { ...step, mustBeLossless: true };
+  }
 
   // 3. Its own files, at a loss.
   if (repair.kind !== "no result") {
@@ -43,7 +49,7 @@ export function nextCopy(tried: Tried, { lossMax, hasBackup, isListedAlone }: Te
   }
 
   // 4. A restore. That sets the WAL aside, so it must be certain that the WAL continues no base.
-  const mayRestore = hasBackup && rebase.kind === "unfit" && restore === undefined;
+  const mayRestore = mayLose && hasBackup && rebase.kind === "unfit" && restore === undefined;
   const revisionMin = Math.max(servedRevision, rebase.loadableRevision ?? 0);
   return mayRestore ? { action: "replace", revisionMin } : undefined;
 }
@@ -70,15 +76,26 @@ export function baseInCluster(indexMin = 0): RebaseStep {
   return { action: "rebase", isSingle: false, indexMin, revisionMin: 0 };
 }
 
+/** The base for a single member that has uploaded the entries up to `index`, and has lost the last of them. */
+export function ownUploads(index: number, { since }: HistoryState): RebaseStep {
+  return {
+    action: "rebase",
+    isSingle: true,
+    indexMin: index,
+    revisionMin: 0,
+    takesBack: since === undefined ? "with the WAL" : "alone",
+  };
+}
+
 /**
  * Chooses between a member's own files: the WAL alone if it has every entry of the old database, and
  * otherwise the rows of that database with the entries after them.
- * @param entries The readable entries from the first one.
  * @param applied The position of the old database. Undefined if that is unreadable.
+ * @param termInWal The term of that entry, if the WAL is readable from the first entry up to it.
  */
-export function ownSource(entries: readonly Entry[], applied: LogPosition | undefined): "wal" | "database" {
+export function ownSource(applied: LogPosition | undefined, termInWal: number | undefined): "wal" | "database" {
   if (applied === undefined || applied.index === 0) return "wal";
-  return entries[applied.index - 1]?.term === applied.term ? "wal" : "database";
+  return termInWal === applied.term ? "wal" : "database";
 }
 
 // ---- what a copy loses ----
@@ -139,19 +156,24 @@ export function breakEvenOf({ lost, latestReadable, compactRevision }: LostWrite
 
 // ---- whether another copy is good enough ----
 
+const lacksUsers = "it lacks a change of users, roles or authentication";
+
 /** Returns why the candidate from a base must not replace the old database, or undefined if it may. */
 export function objectionTo(
-  { revisionMin, own }: RebaseStep,
+  { revisionMin, own, takesBack }: RebaseStep,
   { report: { recoveredIndex, recoveredRevision }, auth }: Candidate,
-  { position, isLoadable }: OldState,
+  { position, isLoadable, auth: oldAuth }: OldState,
 ): string | undefined {
+  // Such a change takes no revision, so the member has counted as idle.
+  if (takesBack !== undefined) return auth.revision < oldAuth.revision ? lacksUsers : undefined;
+
   if (recoveredRevision < revisionMin)
     return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${revisionMin}`;
 
   if (own !== undefined) {
     const hasSameUsers = auth.isEnabled === own.auth.isEnabled && auth.revision === own.auth.revision;
     const revertsUsers = recoveredIndex < own.index && !hasSameUsers;
-    return revertsUsers ? "it lacks a change of users, roles or authentication" : undefined;
+    return revertsUsers ? lacksUsers : undefined;
   }
 
   // No repair has valued the old rows. But they can still be used, after a forced start or without the WAL.
@@ -161,8 +183,22 @@ export function objectionTo(
   return undefined;
 }
 
+/**
+ * Whether the candidate may lack a write that this member has had.
+ * @param walEnd The last readable entry of the WAL.
+ * @param isFromPeer Whether its base is the database of a running peer, whose log has what this WAL lacks.
+ */
+export function losesWrites({ report }: Candidate, walEnd: number, isFromPeer: boolean): boolean {
+  if (lossOf(report) === "nothing") return false;
+  if (report.hasPeers) return !isFromPeer;
+
+  // The backup has uploads that the WAL has lost, and nothing readable is later.
+  const { recoveredIndex, recoveredRevision, revisionBefore = 0 } = report;
+  return recoveredIndex <= walEnd || recoveredRevision < revisionBefore;
+}
+
 /** Whether the candidate ends before authentication was enabled. Only an operator installs such a one. */
-export function disablesAuth({ report, auth }: Candidate, { position, isAuthEnabled }: OldState): boolean {
+export function disablesAuth({ report, auth }: Candidate, { position, auth: oldAuth }: OldState): boolean {
   const endsEarlier = report.recoveredIndex < (position?.appliedIndex ?? 0);
-  return !report.hasPeers && endsEarlier && isAuthEnabled && !auth.isEnabled;
+  return !report.hasPeers && endsEarlier && oldAuth.isEnabled && !auth.isEnabled;
 }

@@ -56,6 +56,7 @@ import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
 import type { Comparison, Facts, Failed, PendingUpload, Serving } from "./facts.ts";
+import { hasPeers } from "./failure.ts";
 import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";
 
 /** An offline device serves its own data after this long. */
@@ -159,13 +160,27 @@ function stalenessOf({ history, backup }: Facts, data: VoterData): Staleness | u
 
 /**
  * The data may be an old disk image. Or it is the original, and a test copy of it has written to the same
- * backup. No comparison can tell which, so only an operator chooses, or `--recovery off`.
+ * backup. No comparison can tell which, so only an operator chooses, or `--recovery off`. But neither has a
+ * record of having uploaded the later writes.
  */
-function decideStale({ policy, history }: Facts, data: VoterData, staleness: Staleness): Step {
+function decideStale(facts: Facts, data: VoterData, staleness: Staleness): Step {
+  const { policy, history } = facts;
   const { reason, backupRevision } = staleness;
   if (policy.onStale === "keep") return { action: "keep", backupRevision, warning: { kind: "kept", reason } };
 
+  if (mayTakeBack(facts, data)) return { action: "close", next: { ...lacking(staleness), wasServing: false } };
+
   return { action: "close", next: { state: "stale", reason }, history: behind(history, data, staleness) };
+}
+
+/** Whether the member has itself uploaded the writes that it lacks, and would lose none by taking them. */
+function mayTakeBack({ policy, history, backup, attempts, nowMs }: Facts, data: VoterData): boolean {
+  const isOwnUpload = backup.state === "compared" && backup.isOwnUpload === true;
+  const hasWritten = history.since !== undefined && data.revision > history.since.idleRevision;
+
+  // An operator has decided on forced or chosen data.
+  const isChosen = data.isForced || history.generation?.isChosen === true;
+  return isOwnUpload && !hasWritten && !isChosen && policy.mayRepair && nowMs >= attempts.healDueMs;
 }
 
 /** Serves data that is not known to be stale. */
@@ -220,9 +235,8 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
   if (!needsOperator) return { action: "watch", forMs: leaderPollMs };
 
   // A disk that has lost entries is no old image, and the member's own records may show that they were its.
-  const { onUnusable, asksPeers } = facts.policy;
-  const mayTakeBase = onUnusable !== "none" && asksPeers && facts.nowMs >= facts.attempts.healDueMs;
-  if (data.isRecovering && mayTakeBase) return { action: "close", next: lacking(staleness) };
+  const mayTakeBase = facts.policy.mayRepair && facts.nowMs >= facts.attempts.healDueMs;
+  if (data.isRecovering && mayTakeBase) return { action: "close", next: { ...lacking(staleness), repair: hasPeers } };
 
   // The verdict is recorded before it is reported, so that it survives a restart without the backup.
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };
@@ -235,7 +249,6 @@ const lacking = ({ reason, requiredIndex }: Staleness): Failed => ({
   kind: "lost data",
   hasUnusableFiles: true,
   wasServing: true,
-  hasFoundNoLeader: true,
   indexInBackup: requiredIndex,
 });
 

@@ -1,13 +1,16 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
-import { FailedCheckError, LostDataError, UnusableFilesError } from "../lib/lost-data-error.ts";
+import { LostDataError, RepairWantedError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
-import type { Failed } from "./facts.ts";
+import type { Failed, RepairFailure } from "./facts.ts";
 
 const lostDataErrors = [LostDataError, LostEntriesError, CorruptionError];
+
+/** The rows of a cluster member could make it diverge, so it repairs nothing from its own files. */
+export const hasPeers: RepairFailure = { kind: "has peers", reason: "it has peers" };
 
 /** Whether `error` means that this member's data is unusable, although its peers may have an intact copy. */
 export function isLostData(error: unknown): error is Error {
@@ -25,7 +28,9 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
 
   const hasUnusableFiles = error instanceof UnusableFilesError || isCorruption(error);
   const failed: Failed = { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
-  return error instanceof FailedCheckError ? { ...failed, servedRevision: error.revision } : failed;
+  if (!(error instanceof RepairWantedError)) return failed;
+
+  return { ...failed, servedRevision: error.revision, repair: error.hasPeers ? hasPeers : undefined };
 }
 
 function kindOf(error: Error): Failed["kind"] {

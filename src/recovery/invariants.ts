@@ -3,7 +3,7 @@
  * terms, so that a mistake in one rule stops the member instead of costing its data. Pure.
  */
 import { assert } from "../lib/assert.ts";
-import type { Facts, Failed, Policy } from "./facts.ts";
+import type { Facts, Failed } from "./facts.ts";
 import type { Step } from "./steps.ts";
 
 /** @throws AssertionError if `step` must not follow `facts`. */
@@ -12,10 +12,14 @@ export function assertMayPerform(step: Step, facts: Facts): void {
 
   switch (step.action) {
     case "rejoin":
-      unusableData(facts, mayRejoin(policy), "rejoin");
+      assert(
+        unusableData(facts, policy.mayRejoin, "rejoin").rebase !== undefined || !isBaseDue(facts),
+        "recovery: a member keeps its ID if a base fits",
+      );
       return;
     case "repair": {
-      const { rebase } = unusableData(facts, policy.mayHeal, "heal");
+      const isPermitted = step.lossMax === "nothing" ? policy.mayRepair : policy.mayLose;
+      const { rebase } = unusableData(facts, isPermitted, "repair");
       const hasTriedBackup = rebase !== undefined;
       assert(
         hasTriedBackup || step.lossMax === "nothing",
@@ -25,17 +29,19 @@ export function assertMayPerform(step: Step, facts: Facts): void {
       return;
     }
     case "rebase": {
-      const isPermitted = step.isSingle ? policy.mayHeal : mayRejoin(policy);
-      const { hasUnusableFiles, hasFoundNoLeader } = unusableData(facts, isPermitted, "take a base");
+      const { hasUnusableFiles, indexInBackup } = unusableData(facts, policy.mayRepair, "take a base");
       assert(
         step.isSingle || hasUnusableFiles,
         "recovery: a member that its peers have rejected keeps no ID",
       );
-      assert(step.isSingle || hasFoundNoLeader === true, "recovery: a leader's copy is better than a base");
+
+      const isLossless = step.mustBeLossless || indexInBackup !== undefined;
+      const mayLose = step.isSingle ? policy.mayLose : policy.mayRejoin;
+      assert(isLossless || mayLose, "recovery: the settings forbid the member to give up writes");
       return;
     }
     case "replace": {
-      const { repair, rebase, servedRevision = 0 } = unusableData(facts, policy.mayHeal, "heal");
+      const { repair, rebase, servedRevision = 0 } = unusableData(facts, policy.mayLose, "restore");
       assert(rebase?.kind === "unfit", "recovery: the backup replaces only a WAL that does not continue it");
       assert(repair?.kind === "no result", "recovery: only a base replaces rows that a repair can use");
       assert(
@@ -63,8 +69,12 @@ export function assertMayPerform(step: Step, facts: Facts): void {
   }
 }
 
-const mayRejoin = ({ onUnusable, asksPeers }: Policy): boolean =>
-  onUnusable === "rejoin" || (onUnusable === "heal" && asksPeers);
+/** Whether a member whose own files are unusable has yet to try a base, and need not wait for that. */
+function isBaseDue({ member, policy, attempts, nowMs }: Facts): boolean {
+  const { hasUnusableFiles, repair } = member as Failed;
+  const mayHavePeers = repair === undefined || repair.kind === "has peers";
+  return hasUnusableFiles && mayHavePeers && policy.mayRepair && nowMs >= attempts.healDueMs;
+}
 
 /** Returns the failure of a member whose data is closed and unusable. */
 function unusableData({ member }: Facts, isPermitted: boolean, remedy: string): Failed {

@@ -7,14 +7,16 @@ export function policyOf(config: Config): Policy {
   return {
     onEmpty: onEmptyOf(config),
     onStale: config.recovery === "off" ? "keep" : "wait",
-    onUnusable: onUnusableOf(config),
-    mayHeal: mayHeal(config),
+    mayRepair: mayRepair(config),
+    mayLose: config.recovery === "automatic" && bootstrapsForCluster(config),
+    mayRejoin: config.sharedLog !== "" || (config.initialClusterState === "auto" && mayFetchData(config)),
+    isListedAlone: listsOneMember(config),
     asksPeers: config.initialClusterState === "auto" && config.sharedLog === "",
     mayWait: true,
   };
 }
 
-/** Whether the member may fetch a copy of its data from the backup or its peers, without an operator. */
+/** Whether the member may give up its data for the backup's or its peers', without an operator. */
 function mayFetchData({ recovery, initialClusterState }: Config): boolean {
   return recovery === "automatic" || (recovery === "default" && initialClusterState === "auto");
 }
@@ -26,13 +28,7 @@ function onEmptyOf(config: Config): Policy["onEmpty"] {
   return mayFetchData(config) ? "restore" : "wait";
 }
 
-/** A single member that heals itself may lose its last writes, so that is never the default. */
-const mayHeal = (config: Config): boolean => config.recovery === "automatic" && bootstrapsForCluster(config);
-
-function onUnusableOf(config: Config): Policy["onUnusable"] {
-  if (config.sharedLog !== "") return "rejoin";
-
-  if (mayHeal(config) && listsOneMember(config)) return "heal";
-
-  return config.initialClusterState === "auto" && mayFetchData(config) ? "rejoin" : "none";
+function mayRepair({ recovery, sharedLog, storageBackend }: Config): boolean {
+  const hasWal = sharedLog === "" && storageBackend !== "memory";
+  return hasWal && (recovery === "default" || recovery === "automatic");
 }

@@ -12,6 +12,8 @@ export interface RepairReport extends Losses {
    * Set for a member of a cluster. Its WAL is applied when it runs, so the revisions are those of the base.
    */
   readonly hasPeers?: true;
+  /** With `hasPeers`: whether the member starts as one that may have lost the end of its WAL. */
+  readonly isRecovering?: boolean;
   /** The revision of the old database. Undefined if it is unreadable. */
   readonly revisionBefore: Revision | undefined;
   readonly revision: Revision;
@@ -71,6 +73,6 @@ export interface OldState {
   readonly position: BackendPosition | undefined;
   /** Whether a start could load its members, users, leases and alarms. */
   readonly isLoadable: boolean;
-  /** False also if that row is lost. */
-  readonly isAuthEnabled: boolean;
+  /** That of a new store if those rows are lost. */
+  readonly auth: AuthVersion;
 }

@@ -71,6 +71,8 @@ export interface RepairStep {
   readonly lossMax: Loss;
   /** Whether the member counts as single if its files do not show its membership. */
   readonly isListedAlone: boolean;
+  /** Set if no repair with a loss can follow. A WAL that lacks its end then fails the step without a copy. */
+  readonly isOnlyRepair?: true;
 }
 
 /** Replaces the database with a base that the member's own WAL continues: a recovery point, or a peer's. */
@@ -82,6 +84,15 @@ export interface RebaseStep {
   readonly indexMin: number;
   /** The base and the WAL together must reach this revision. */
   readonly revisionMin: number;
+  /** Set if the settings permit no loss. The member may still take writes that its WAL has lost. */
+  readonly mustBeLossless?: true;
+  /** Set if the member of a cluster can rejoin instead, should a base leave it outside the quorum. */
+  readonly mayRejoin?: true;
+  /**
+   * Set if the database is intact, and the backup has all of its writes and later ones. "alone": the WAL has
+   * gone on without those, with entries that changed no key.
+   */
+  readonly takesBack?: "with the WAL" | "alone";
   /** Set if a repair has a result. Then a base that the WAL does not continue is tried too, as the last. */
   readonly own?: OwnResult;
   /** Set for a member that can serve without a base: how long it waits for the backup's first response. */

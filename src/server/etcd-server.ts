@@ -145,6 +145,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       logger: logger.at("corruption"),
       isCache: settings.isStoreCache,
       replayedIndex: options.replayIndex,
+      boot: options.repair?.boot,
       // Deferred, because corruption may be detected inside a constructor or during apply.
       halt: (error) => clock.nextIteration(() => this.#failed(error)),
     });
@@ -196,6 +197,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       ...shared,
       corruption: this.corruption,
       isServing: () => this.#isServing,
+      isLeaving: () => this.corruptionChecks.isLeaving,
     });
     this.memberStates = new MemberStates({ ...shared, own: () => this.status.report() });
     this.maintenance = new MemberMaintenance(shared);

@@ -7,6 +7,7 @@ import type { StateMachineOptions, StateMachineSettings } from "../state/state-m
 import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
+import type { RepairEnvironment } from "./corruption/prospects.ts";
 import type { MemberReport } from "./members/member-report.ts";
 import type { PeerQueries } from "./peers.ts";
 import type { LargeWriteLimits } from "./propose/large-writes.ts";
@@ -59,6 +60,8 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly replayIndex: RaftIndex;
   /** Default: no auth tokens can be issued. */
   readonly authentication?: AuthenticationOptions | undefined;
+  /** Undefined if the settings permit no repair. */
+  readonly repair?: RepairEnvironment | undefined;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
   /** Returns the parts of this member's report that only the composition root knows. */

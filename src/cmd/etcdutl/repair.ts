@@ -37,6 +37,7 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
         withSite: (work) => withRepairSite(locked, work),
         surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
         clock: systemClock,
+        maxLearners: config.maxLearners,
         isDryRun: flags.bool("dry-run"),
         onWarning: (text) => output.err(`${text}\n`),
       });
@@ -63,9 +64,7 @@ async function withoutSettings(hasPeers: boolean): Promise<WithSources> {
 
 async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {
   const { baseSourcesOf } = await import("../../member/base-sources.ts");
-  // A discovery service admits each member only once.
-  const settings = { ...config, discoveryEndpoints: [] };
-  const environment = { config: settings, logger: silentLogger, signal: new AbortController().signal };
+  const environment = { config, logger: silentLogger, signal: new AbortController().signal };
   const withSources = baseSourcesOf(environment, hasPeers);
 
   return (wal, use) => {
@@ -94,11 +93,12 @@ function textOf(report: RepairReport): string {
   return `${[...lines, outcome].join("\n")}\n`;
 }
 
-function linesInCluster({ base, recoveredIndex, walLoss }: RepairReport): string[] {
+function linesInCluster({ base, recoveredIndex, walLoss, isRecovering }: RepairReport): string[] {
+  const wait = "it then needs a response from every other voter, so also repair any other member that has halted";
   return [
     `the member keeps its ID and its WAL up to entry ${recoveredIndex}, which its next start applies to ${base}`,
     walLoss === undefined ? "no loss was detected" : `lost writes, unless a peer has them: ${walLoss}`,
-    "it then needs a response from every other voter, so also repair any other member that has halted",
+    ...(isRecovering ? [wait] : []),
   ];
 }
 

@@ -27,6 +27,8 @@ export interface Staging {
 export interface BaseSource {
   /** Completes "rebuilt the database from". */
   readonly name: string;
+  /** Set for the database of a running peer. */
+  readonly isPeer?: true;
   /** Set if an earlier source may reach further, so that this one must wait until all those are unfit. */
   readonly isLastResort?: true;
   /**

@@ -3,7 +3,16 @@
 import type { Message } from "../../codec/raftpb/message.ts";
 import { sleep } from "../../lib/sleep.ts";
 import type { Listening } from "../../replication/raft/auto/auto-bootstrap.ts";
-import type { BaseRefusal, BootstrapStatus } from "../../replication/raft/auto/protocol.ts";
+import {
+  AutoUnsupportedError,
+  type BaseRefusal,
+  type BootstrapStatus,
+  isSilent,
+  type PolledPeer,
+  PollPacer,
+  pollPeers,
+} from "../../replication/raft/auto/protocol.ts";
+import { type PeerView, viewOf } from "../../replication/raft/auto/resolve-identity.ts";
 import { ShutdownRequestedError } from "../../replication/raft/auto/validate-local-state.ts";
 import { compareEntries, decodeDigest, readDigests } from "../../replication/raft/base/entry-digests.ts";
 import type { IncomingSnapshot } from "../../replication/raft/snapshot/receive-snapshot.ts";
@@ -12,22 +21,59 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
 
 const pollIntervalMs = 200;
+/** Also how long a member waits for peers that start together with it, or have yet to notice its stop. */
 const requestTimeoutMs = 5_000;
 
 export interface PeerBaseOptions
-  extends Pick<Listening, "flags" | "client" | "listener" | "clock" | "isStopped"> {
+  extends Pick<Listening, "flags" | "client" | "listener" | "clock" | "logger" | "isStopped"> {
   readonly createNonce: () => string;
 }
 
-/** Returns a source for each other member of `--initial-cluster`. */
-export function peerBases(options: PeerBaseOptions): BaseSource[] {
-  const { urlsByName, name: ownName } = options.flags;
-  return [...urlsByName]
-    .filter(([name]) => name !== ownName)
-    .map(([name, urls]) => ({
+export interface PeerBases {
+  readonly sources: readonly BaseSource[];
+  readonly view: PeerView;
+}
+
+/**
+ * Waits for the peers, and returns a source for each other member of `--initial-cluster`. That may be out of
+ * date, so the members that have dialed this one follow.
+ */
+export async function peerBases(options: PeerBaseOptions): Promise<PeerBases> {
+  const peers = await awaitPeers(options);
+  const listedUrls = new Set(peers.flatMap(({ urls }) => urls));
+  const callers = options.listener.callers().filter((url) => !listedUrls.has(url));
+
+  const sources = [...peers, ...callers.map((url) => ({ name: url, urls: [url] }))].map(
+    ({ name, urls }): BaseSource => ({
       name: `the database of ${name}`,
+      isPeer: true,
       fetch: (wanted, staging) => fetchFrom(urls, options, wanted, staging),
-    }));
+    }),
+  );
+  return { sources, view: viewOf(peers, options.flags.name) };
+}
+
+/** A peer that checks its database will respond, however long that takes. */
+async function awaitPeers(options: PeerBaseOptions): Promise<PolledPeer[]> {
+  const { flags, client, listener, clock, logger, isStopped } = options;
+  const pacer = new PollPacer(clock, logger);
+  let endMs = clock.monotonicMs() + requestTimeoutMs;
+
+  while (!isStopped()) {
+    const peers = await pollPeers(flags, client);
+    const knowsPeer = peers.length > 0 || listener.callers().length > 0;
+    if (knowsPeer && !peers.some(isSilent)) return peers;
+
+    const checking = peers.filter(({ isChecking }) => isChecking).map(({ name }) => name);
+    if (checking.length > 0) {
+      endMs = clock.monotonicMs() + requestTimeoutMs;
+      await pacer.wait("waiting for peers that check their databases", { checking });
+    } else {
+      if (clock.monotonicMs() >= endMs) return peers;
+      await sleep(clock, pollIntervalMs);
+    }
+  }
+  throw new ShutdownRequestedError();
 }
 
 /** Repeats the request until the base arrives, because the peer's check of its data can take minutes. */
@@ -38,7 +84,10 @@ async function fetchFrom(
   staging: Staging,
 ): Promise<Backend> {
   const { memberId, clusterId } = wanted.wal;
-  requireDatabase(await client.status(urls, memberId, requestTimeoutMs));
+  await client.status(urls, memberId, requestTimeoutMs).then(requireDatabase, (error: unknown) => {
+    // A running member reports a status only with `auto`.
+    if (!(error instanceof AutoUnsupportedError)) throw error;
+  });
 
   const request = { memberId, clusterId, indexMin: wanted.indexMin, nonce: createNonce() };
 
@@ -49,10 +98,13 @@ async function fetchFrom(
     await imported;
   });
 
+  const patienceEndMs = clock.monotonicMs() + requestTimeoutMs;
+  const isFinal = ({ isUnfit }: BaseRefusal) => isUnfit || clock.monotonicMs() >= patienceEndMs;
+
   try {
     while (!isSettled && !isStopped()) {
       const refusal = imported ? undefined : await client.requestBase(urls, request, requestTimeoutMs);
-      if (refusal !== undefined && imported === undefined) throw errorOf(refusal);
+      if (refusal !== undefined && imported === undefined && isFinal(refusal)) throw errorOf(refusal);
       await sleep(clock, pollIntervalMs);
     }
   } catch (error) {

@@ -10,22 +10,26 @@ import { exists, isMissing } from "../../lib/runtime/files/exists.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
+import type { PeerView } from "../../replication/raft/auto/resolve-identity.ts";
 import { CopyTooLargeError } from "../../server/datadir/copy-space.ts";
 import { hasEntry, type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { type MemberDirs, names } from "../../server/datadir/layout.ts";
 import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { isUnreadable } from "../../storage/wal/salvage.ts";
-import { disablesAuth, lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
+import { disablesAuth, losesWrites, lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
 import type { RebaseFailure, RepairFailure } from "../facts.ts";
+import { hasPeers as ofClusterMember } from "../failure.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import type { SurveyWal } from "../survey-once.ts";
 import { type BaseSource, UnfitBaseError } from "./base-source.ts";
 import {
+  type BaseOptions,
   buildFromBase,
   buildFromOwnFiles,
   ClusterMemberError,
+  IncompleteWalError,
   inspectOld,
   install,
   type RepairSite,
@@ -92,6 +96,8 @@ export interface Rebuilder {
   readonly withSite: WithSite;
   readonly surveyWal: SurveyWal;
   readonly clock: Clock;
+  /** @see ReplayOptions.maxLearners */
+  readonly maxLearners?: number;
   /**
    * Set for `utl repair`, which needs no setting's permission, and does not wait for a source that has
    * failed.
@@ -109,7 +115,7 @@ export async function tryRepair(
   step: RepairStep,
   rebuilder: Rebuilder,
 ): Promise<RepairReport | RepairFailure> {
-  const { withSite, clock, isDryRun } = rebuilder;
+  const { withSite, clock, operator, isDryRun } = rebuilder;
 
   // The stored membership decides. The settings do only if that is lost.
   let hasPeers = !step.isListedAlone;
@@ -120,10 +126,10 @@ export async function tryRepair(
     hasPeers = wal?.hasPeers ?? hasPeers;
     if (hasPeers) throw new ClusterMemberError();
 
-    const rebuilt = await buildFromOwnFiles(site, wal);
+    const rebuilt = await buildFromOwnFiles(site, wal, step.isOnlyRepair);
     const shortfall = shortfallOf(step, rebuilt);
     if (shortfall !== undefined) return shortfall;
-    return isDryRun ? rebuilt.report : install(site, rebuilt);
+    return isDryRun ? rebuilt.report : install(site, rebuilt, operator === undefined);
   };
 
   // A loss leads to another copy, which may lack the last writes. One failed call must not cause that.
@@ -131,11 +137,18 @@ export async function tryRepair(
   try {
     return await confirmRead(() => withSite(repair), { clock, findingOf, isFinal: needsNoConfirmation });
   } catch (error) {
-    if (hasPeers || error instanceof ClusterMemberError) return { kind: "has peers", reason: "it has peers" };
+    if (hasPeers || error instanceof ClusterMemberError) return ofClusterMember;
+    if (error instanceof IncompleteWalError) return withoutLastWrites(error);
 
     const kind = isObstacle(error) ? "blocked" : "no result";
     return { kind, reason: messageOf(error), error: toError(error) };
   }
+}
+
+/** A base must reach beyond the member's own files, so their users and revision do not matter. */
+function withoutLastWrites({ message, index }: IncompleteWalError): RepairFailure {
+  const result = { index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
+  return { kind: "loses last writes", reason: `a repair may lose the last writes: ${message}`, result };
 }
 
 function needsNoConfirmation(error: unknown): boolean {
@@ -143,10 +156,10 @@ function needsNoConfirmation(error: unknown): boolean {
   return error instanceof ClusterMemberError || (isObstacle(error) && !isUnconfirmed);
 }
 
-/** Calls `use` with the sources of a base, in order of preference. */
+/** Calls `use` with the sources of a base, in order of preference, and with the peers of a cluster member. */
 export type WithSources = <T>(
   wal: WalSurvey,
-  use: (sources: readonly BaseSource[]) => Promise<T>,
+  use: (sources: readonly BaseSource[], peers?: PeerView) => Promise<T>,
 ) => Promise<T>;
 
 /** Like `tryRepair`, but from a base. */
@@ -155,47 +168,69 @@ export async function tryRebase(
   rebuilder: Rebuilder,
   withSources: WithSources,
 ): Promise<RepairReport | RebaseFailure> {
-  const { withSite, operator, isDryRun } = rebuilder;
-  const isForOperator = operator !== undefined;
   let old: OldState | undefined;
+  let peers: PeerView | undefined;
 
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
-    const state = await inspectOld(site);
-    old = state;
+    old = await inspectOld(site);
+    const options = await baseOptionsOf(step, rebuilder, site, old);
 
-    const wal = (await rebuilder.surveyWal()) ?? (step.own && noWal);
-    if (wal === undefined) return failureOf("unfit", "the WAL is missing or unreadable");
+    return withSources(options.wal, async (sources, view) => {
+      peers = view;
+      const wouldWait = view?.hasSilentVoter && !(options.closedAt && options.wal.isIntact);
+      if (step.mayRejoin && wouldWait)
+        return failureOf("blocked", "with a base, it would count in no quorum until every voter responds");
 
-    const isForbidden = !isForOperator && !step.isSingle && wal.hasPeers === false;
-    if (isForbidden) return failureOf("blocked", "a single member needs `recovery: automatic`");
-
-    const accept = (candidate: Candidate) => {
-      const objection = objectionTo(step, candidate, state);
-      if (objection !== undefined) throw new UnfitBaseError(objection);
-
-      if (operator === undefined) requirePermitted(step, candidate, state);
-      else if (disablesAuth(candidate, state)) operator.onWarning(withoutAuth);
-    };
-    const options = {
-      wal,
-      indexMin: step.indexMin,
-      revisionWithoutWal: step.own && step.revisionMin,
-      old: state.position,
-      accept,
-      ignoresFailures: isForOperator,
-    };
-    return withSources(wal, async (sources) => {
       const rebuilt = await buildFromBase(site, { ...options, sources });
       if ("kind" in rebuilt) return rebuilt;
-      return isDryRun ? rebuilt.report : install(site, rebuilt);
+      return rebuilder.isDryRun ? rebuilt.report : install(site, rebuilt, rebuilder.operator === undefined);
     });
   };
 
-  const result = await withSite(rebase).catch((error) =>
-    failureOf(isLostFile(error) ? "unfit" : "blocked", messageOf(error)),
-  );
+  const result = await rebuilder.withSite(rebase).catch((error) => {
+    const isUnfit = error instanceof UnfitBaseError || isLostFile(error);
+    return failureOf(isUnfit ? "unfit" : "blocked", messageOf(error));
+  });
   if (!("kind" in result)) return result;
-  return { ...result, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
+  return { ...result, peers, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
+}
+
+/** @throws UnfitBaseError if no base can fit. */
+async function baseOptionsOf(
+  step: RebaseStep,
+  { surveyWal, operator, maxLearners }: Rebuilder,
+  site: RepairSite,
+  old: OldState,
+): Promise<Omit<BaseOptions, "sources">> {
+  const survey = (await surveyWal()) ?? (step.own && noWal);
+  if (survey === undefined) throw new UnfitBaseError("the WAL is missing or unreadable");
+  if (step.takesBack && survey.hasPeers) throw new UnfitBaseError("it has other members");
+
+  const accept: BaseOptions["accept"] = (candidate, source) => {
+    const objection = objectionTo(step, candidate, old);
+    if (objection !== undefined) throw new UnfitBaseError(objection);
+
+    if (operator === undefined) requirePermitted(step, candidate, old);
+    else if (disablesAuth(candidate, old)) operator.onWarning(withoutAuth);
+
+    if (step.mustBeLossless && losesWrites(candidate, survey.end.index, source.isPeer === true))
+      throw new UnfitBaseError("it may lack the last writes, so only `etclite utl repair` installs it");
+  };
+
+  // The backup has shown that the WAL of a member which takes its uploads back has lost its end.
+  const mayConfirmEnd = old.position !== undefined && step.takesBack === undefined;
+  const wasClosed = mayConfirmEnd && (await site.wasClosedCleanly());
+
+  return {
+    wal: step.takesBack === "alone" ? { ...noWal, baseIndexes: [0] } : survey,
+    indexMin: step.indexMin,
+    revisionWithoutWal: step.own && step.revisionMin,
+    old: old.position,
+    closedAt: wasClosed ? old.position : undefined,
+    maxLearners,
+    accept,
+    ignoresFailures: operator !== undefined,
+  };
 }
 
 const withoutAuth =
@@ -205,7 +240,7 @@ const failureOf = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reas
 
 /** @throws if only an operator may install the candidate. */
 function requirePermitted({ isSingle }: RebaseStep, candidate: Candidate, old: OldState): void {
-  // The settings permit the step for one kind of member only.
+  // The terms of the step hold for one kind of member only.
   const { hasPeers = false } = candidate.report;
   if (hasPeers === isSingle)
     throw new UnfitBaseError(hasPeers ? "it has other members" : "it has no other member");

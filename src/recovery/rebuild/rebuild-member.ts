@@ -5,7 +5,7 @@
  */
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import { type Entry, emptyConfState, isNewer } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -21,6 +21,7 @@ import {
   termOf,
 } from "../../replication/raft/start/reconcile.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
+import type { RepairRecord } from "../../server/datadir/repair-records.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -30,12 +31,13 @@ import {
   type ReplacementLog,
   replaceWal,
   type SalvagedLog,
+  salvageTerm,
   salvageWal,
   scanCommitted,
   type WalFiles,
 } from "../../storage/wal/salvage.ts";
 import { saveToWal, WalCorruptError } from "../../storage/wal/wal.ts";
-import { ownSource } from "../decide-copy.ts";
+import { lossOf, ownSource } from "../decide-copy.ts";
 import type { RebaseFailure } from "../facts.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
 import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
@@ -57,13 +59,15 @@ export interface RepairSite {
   openWal(from: RaftIndex): Promise<OpenedWal>;
   /** @throws BackendCorruptError if not even its position is readable. */
   openOld(): Promise<OldDatabase>;
+  /** Whether the old database was closed by a server, and has no page that is known to be stale. */
+  wasClosedCleanly(): Promise<boolean>;
   /** Runs `build`, which closes its backend, and makes the new database durable. */
   stage<T>(build: (staging: Staging) => Promise<T>): Promise<T>;
   /**
    * Puts the new database in the place of the old one, and returns where that is. After a crash, the member
    * has one or the other.
    */
-  install(change: Pick<Rebuilt, "bump" | "replacement">): Promise<string>;
+  install(change: Pick<Rebuilt, "bump" | "replacement"> & RepairRecord): Promise<string>;
 }
 
 export interface Rebuilt extends Candidate {
@@ -86,58 +90,94 @@ export class ClusterMemberError extends Error {
 
 const logStart = { index: 0 as RaftIndex, term: 0 as Term };
 
+/** A repair that may lose nothing has found that the WAL lacks its end. */
+export class IncompleteWalError extends Error {
+  /** The last entry that the member's own files reach. */
+  readonly index: number;
+
+  constructor(log: SalvagedLog, dir: string) {
+    super(describeLoss(log, dir));
+    this.index = log.last.index;
+  }
+}
+
 /**
  * Builds a database for a single member from its intact rows and its WAL.
- * @throws ClusterMemberError, or BackendCorruptError if too much is lost.
+ * @param needsCompleteWal Saves the copy if its result could not be used.
+ * @throws ClusterMemberError, IncompleteWalError, or BackendCorruptError if too much is lost.
  */
-export function buildFromOwnFiles(site: RepairSite, wal: WalSurvey | undefined): Promise<Rebuilt> {
-  return site.stage(async (staging) => {
-    const { files } = site;
-    const whole = wal?.baseIndexes.includes(0) ? await salvageWal(files, logStart) : undefined;
-    const entries = whole?.entries ?? [];
-    const old = await site.openOld().catch((error: Error) => {
-      if (entries.length === 0 || !(error instanceof BackendCorruptError)) throw error;
-      return undefined;
-    });
-
-    try {
-      const applied = old && appliedPosition(old.position);
-      const source = ownSource(entries, applied);
-      const log = (source === "wal" && whole) || (await salvageWal(files, applied!));
-      const salvage = source === "database" ? old : undefined;
-      const origin = { source, revisionBefore: old?.position.revision };
-
-      const target = await staging.createBackend();
-      return await replayInto(target, site, { log, salvage, origin }).finally(() => target.close());
-    } finally {
-      old?.close();
-    }
+export async function buildFromOwnFiles(
+  site: RepairSite,
+  wal: WalSurvey | undefined,
+  needsCompleteWal = false,
+): Promise<Rebuilt> {
+  const { files } = site;
+  const hasFirstEntry = wal !== undefined && wal.baseIndexes.includes(0) && wal.end.index > 0;
+  const old = await site.openOld().catch((error: Error) => {
+    if (!hasFirstEntry || !(error instanceof BackendCorruptError)) throw error;
+    return undefined;
   });
+
+  try {
+    const applied = old && appliedPosition(old.position);
+    const termInWal = hasFirstEntry && applied ? await salvageTerm(files, logStart, applied.index) : undefined;
+    const source = ownSource(applied, termInWal);
+    const origin = { source, revisionBefore: old?.position.revision };
+
+    if (needsCompleteWal && applied !== undefined && !wal?.isIntact) {
+      const log = await salvageWal(files, applied);
+      if (!log.isComplete) throw new IncompleteWalError(log, files.dir);
+    }
+
+    const fill = async (target: Backend) => {
+      if (source === "database")
+        return replayInto(target, site, { log: await salvageWal(files, applied!), salvage: old, origin });
+
+      // This ends the bulk load.
+      await target.sync();
+      await applyCommitted(target, site);
+      return replayInto(target, site, { log: await salvageWal(files, appliedPosition(target.position)), origin });
+    };
+    return await site.stage(async (staging) => {
+      const target = await staging.createBackend();
+      return fill(target).finally(() => target.close());
+    });
+  } finally {
+    old?.close();
+  }
 }
 
 /** Puts the database that was built last in the place of the old one. */
-export async function install(site: RepairSite, rebuilt: Rebuilt): Promise<RepairReport> {
+export async function install(site: RepairSite, rebuilt: Rebuilt, isAutomatic: boolean): Promise<RepairReport> {
+  const { report, bump, replacement } = rebuilt;
+  const lostNothing = lossOf(report) === "nothing" && report.historyBefore === undefined;
+
   await rebuilt.prepareWal?.();
-  return { ...rebuilt.report, quarantine: await site.install(rebuilt) };
+  return { ...report, quarantine: await site.install({ bump, replacement, isAutomatic, lostNothing }) };
 }
 
 interface Replayed {
   readonly log: SalvagedLog;
   readonly salvage?: OldDatabase | undefined;
   readonly origin: Pick<RepairReport, "source" | "base" | "revisionBefore">;
+  /** With a base: the position of the old database, if that shows that the WAL has not lost its end. */
+  readonly closedAt?: BackendPosition | undefined;
+}
+
+/** A database lags behind the WAL and records no vote, so only one that was closed confirms its end. */
+function isEndConfirmed({ log, closedAt }: Replayed): boolean {
+  if (closedAt === undefined || !log.isComplete) return false;
+  return !isNewer(appliedPosition(closedAt), log.last);
 }
 
 /** Applies a single member's log, all of which counts as committed. */
 async function replayInto(
   target: Backend,
   { files, rejected }: RepairSite,
-  { log, salvage, origin }: Replayed,
+  replayed: Replayed,
 ): Promise<Rebuilt> {
-  const index = (log.last.index + 1) as RaftIndex;
-  const term = termOf(log);
-  const { entries } = log;
-  const source = { salvage, entries, walFiles: files, rejected, index, term };
-  const { losses, lostWrites } = await rebuildStore(target, source);
+  const { log, salvage, origin } = replayed;
+  const { losses, lostWrites } = await rebuildStore(target, { salvage, entries: log.entries, walFiles: files, rejected });
 
   const confState = storedConfState(target);
   if (confState === undefined)
@@ -149,15 +189,6 @@ async function replayInto(
   if (metadata === undefined || hasOtherMembers(decodeLogMetadata(metadata).nodeId, confState, [], 0))
     throw new ClusterMemberError();
 
-  // Only the member's own database could have shown that the WAL has lost its end.
-  const mayLackWrites = !log.isComplete || origin.source === "base";
-  let bump: RevisionBump | undefined;
-  const onBump = async (made: RevisionBump) => {
-    bump = made;
-  };
-  const issuedRevision = origin.revisionBefore;
-  if (mayLackWrites) await bumpRevision(target, term, { onBump, issuedRevision }, log.last.index);
-
   const report = {
     ...losses,
     ...origin,
@@ -166,8 +197,28 @@ async function replayInto(
     walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
     quarantine: undefined,
   };
+  const candidate = { report, auth: authVersionOf(target), lostWrites };
+
+  // The next repair needs this WAL, unless its entries would give another result than this one.
+  const mayLackWrites = !log.isComplete || (origin.source === "base" && !isEndConfirmed(replayed));
+  const isResultOfWal = lossOf(report) === "nothing" && losses.historyBefore === undefined && rejected.length === 0;
+  if (isResultOfWal && !mayLackWrites) return candidate;
+
+  // One entry beyond the WAL, a follower or the backup needs a snapshot.
+  const term = termOf(log);
+  const appliedIndex = (log.last.index + 1) as RaftIndex;
+  await target.write({ ...target.position, appliedIndex, appliedTerm: term, versions: [], meta: [] });
+  await target.sync();
+
+  let bump: RevisionBump | undefined;
+  const onBump = async (made: RevisionBump) => {
+    bump = made;
+  };
+  const issuedRevision = origin.revisionBefore;
+  if (mayLackWrites) await bumpRevision(target, term, { onBump, issuedRevision }, log.last.index);
+
   const replacement = replacementOf(target, log, metadata);
-  return { report, auth: authVersionOf(target), lostWrites, bump, replacement };
+  return { ...candidate, report: { ...report, revision: target.position.revision }, bump, replacement };
 }
 
 export interface BaseOptions {
@@ -181,8 +232,12 @@ export interface BaseOptions {
    */
   readonly revisionWithoutWal?: number | undefined;
   readonly old: BackendPosition | undefined;
+  /** @see Replayed.closedAt */
+  readonly closedAt?: BackendPosition | undefined;
+  /** @see ReplayOptions.maxLearners */
+  readonly maxLearners?: number | undefined;
   /** @throws UnfitBaseError, or another error if the candidate rules out the remaining copies too. */
-  readonly accept: (candidate: Candidate) => void;
+  readonly accept: (candidate: Candidate, source: BaseSource) => void;
   /** For an operator: gives up the entries after a gap even if a source that has failed may bridge it. */
   readonly ignoresFailures?: boolean | undefined;
 }
@@ -200,10 +255,7 @@ const emptyBase: BaseSource = {
   },
 };
 
-/**
- * Returns the sources for a member of a cluster, in order of preference. Its start loads all entries after
- * the base, and the whole WAL may not fit into memory.
- */
+/** Returns the sources for a member of a cluster, in order of preference. A peer's leaves least to apply. */
 export function clusterSources(peers: readonly BaseSource[], backup: readonly BaseSource[]): BaseSource[] {
   return [...peers, emptyBase, ...backup];
 }
@@ -221,17 +273,17 @@ export async function buildFromBase(
   site: RepairSite,
   options: BaseOptions,
 ): Promise<Rebuilt | RebaseFailure> {
-  const { sources, old, accept } = options;
+  const { sources, accept } = options;
   const errors = new Map<string, unknown>();
   let hasCopied = false;
 
   const attempt = async (source: BaseSource, wanted: WantedBase) => {
     const rebuilt = await site.stage((staging) => {
       const observed = whenUsed(staging, () => (hasCopied = true));
-      return continueBase(site, source, wanted, observed, old);
+      return continueBase(site, source, wanted, observed, options);
     });
 
-    accept(rebuilt);
+    accept(rebuilt, source);
     return rebuilt;
   };
 
@@ -280,7 +332,7 @@ export async function inspectOld({ openOld }: RepairSite): Promise<OldState> {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
   });
-  if (old === undefined) return { position: undefined, isLoadable: false, isAuthEnabled: false };
+  if (old === undefined) return { position: undefined, isLoadable: false, auth: { isEnabled: false, revision: 0 } };
 
   return stateOf(old).finally(() => old.close());
 }
@@ -291,11 +343,13 @@ async function continueBase(
   source: BaseSource,
   wanted: WantedBase,
   staging: Staging,
-  old: BackendPosition | undefined,
+  { old, closedAt, maxLearners }: BaseOptions,
 ): Promise<Rebuilt> {
   const base = await source.fetch(wanted, staging);
   try {
-    if (wanted.wal.hasPeers === false) await applyCommitted(base, site);
+    // A cluster member's WAL is replaced before the commit, and must then have all entries after the base.
+    const keepsWal = wanted.wal.isIntact && site.rejected.length === 0;
+    if (wanted.wal.hasPeers === false || keepsWal) await applyCommitted(base, site, maxLearners);
 
     const log = await salvageWal(site.files, appliedPosition(base.position));
     const { memberId } = wanted.wal;
@@ -306,18 +360,17 @@ async function continueBase(
       throw new UnfitBaseError("its cluster does not have the member ID of the WAL, or that is unreadable");
 
     const origin = { source: "base", base: source.name, revisionBefore: old?.revision } as const;
-    return hasPeers
-      ? keepLog(base, site, { log, origin }, old)
-      : await replayInto(base, site, { log, origin });
+    const replayed = { log, origin, closedAt };
+    return hasPeers ? keepLog(base, site, replayed, old) : await replayInto(base, site, replayed);
   } finally {
     await base.close();
   }
 }
 
-/** After an outage of the backup, the entries that a recovery point lacks may not fit into memory. */
-function applyCommitted(base: Backend, { files, rejected }: RepairSite): Promise<void> {
+/** Applies the entries while it reads them, because those that a base lacks may not fit into memory. */
+function applyCommitted(base: Backend, { files, rejected }: RepairSite, maxLearners?: number): Promise<void> {
   const withoutRejected = emptying(rejected);
-  const replay = new Replay({ backend: base, clock: files.clock, logger: silentLogger });
+  const replay = new Replay({ backend: base, clock: files.clock, logger: silentLogger, maxLearners });
   const apply = (entry: Entry) => replay.apply(withoutRejected(entry));
   return replay.run(() => scanCommitted(files, appliedPosition(base.position), apply));
 }
@@ -329,17 +382,18 @@ function emptying(indexes: readonly number[]): (entry: Entry) => Entry {
 }
 
 /**
- * A member of a cluster keeps its term, its vote and its log, and Raft decides what it applies. Only its
- * database could have shown that the WAL has lost its end, so it starts as a member that has.
+ * A member of a cluster keeps its term, its vote and its log, and Raft decides what else it applies. Unless
+ * its old database confirms the end of the WAL, it starts as a member that has lost that.
  */
 function keepLog(
   base: Backend,
   site: RepairSite,
-  { log, origin }: Replayed,
+  replayed: Replayed,
   old: BackendPosition | undefined,
 ): Rebuilt {
+  const { log, origin } = replayed;
   const { revision, appliedIndex } = base.position;
-  const recovering = recoveringAfter(log, old && appliedPosition(old));
+  const recovering = isEndConfirmed(replayed) ? {} : recoveringAfter(log, old && appliedPosition(old));
 
   // The record of the rejections stays with the old database.
   const entries = log.entries.map(emptying(site.rejected));
@@ -355,6 +409,7 @@ function keepLog(
     ...noLosses,
     ...origin,
     hasPeers: true,
+    isRecovering: replacement.hardState!.isRecovering === true,
     revision,
     recoveredRevision: revision,
     recoveredIndex: log.last.index,

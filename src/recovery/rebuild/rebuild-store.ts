@@ -6,7 +6,7 @@ import type { PutRequest } from "../../codec/kv.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { finish } from "../../lib/steps.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
@@ -48,9 +48,6 @@ export interface RebuildSource {
   readonly walFiles: WalFiles;
   /** The indexes of the entries that the server rejected, in ascending order. */
   readonly rejected: readonly number[];
-  /** The position that the new database gets: one entry beyond the end of the WAL. */
-  readonly index: RaftIndex;
-  readonly term: Term;
 }
 
 export const noLosses: Omit<Losses, "recoveredRevision"> = {
@@ -80,8 +77,8 @@ export async function stateOf(old: OldDatabase): Promise<OldState> {
   const { meta, incompleteBuckets } = await old.readMeta(plainBuckets);
   const isLoadable = incompleteBuckets.every((name) => derivedBuckets.includes(name));
 
-  const { isEnabled } = authVersionIn(meta.filter(({ bucket }) => bucket === authBuckets.auth));
-  return { position: old.position, isLoadable, isAuthEnabled: isEnabled };
+  const auth = authVersionIn(meta.filter(({ bucket }) => bucket === authBuckets.auth));
+  return { position: old.position, isLoadable, auth };
 }
 
 export const authVersionOf = (backend: Backend): AuthVersion =>
@@ -98,7 +95,7 @@ export async function rebuildStore(
   target: Backend,
   source: RebuildSource,
 ): Promise<{ losses: Losses; lostWrites: LostWrites }> {
-  const { salvage, entries, index, term } = source;
+  const { salvage, entries } = source;
   const salvaged =
     (await salvage?.copyTo(target, {
       buckets: [...plainBuckets, timesBucket],
@@ -118,12 +115,10 @@ export async function rebuildStore(
   );
   const lostWrites = await lostWritesOf(target, keys, salvaged, source.walFiles.clock);
 
-  const position = { ...target.position, appliedIndex: index, appliedTerm: term };
+  const { position } = target;
   // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.
   const historyBefore = salvaged.hasLostVersions ? ((revisionMax + 2) as Revision) : undefined;
-  if (historyBefore === undefined) {
-    await target.write({ ...position, versions: [], meta: [] });
-  } else {
+  if (historyBefore !== undefined) {
     const revision = historyBefore;
     const versions = keys.map(({ key }, sub): Version => ({ ...tombstone, key, modRevision: revision, sub }));
     await target.write({

@@ -13,6 +13,7 @@ import { recordBump } from "../../server/datadir/history-state.ts";
 import type { Inventory } from "../../server/datadir/inventory.ts";
 import { names } from "../../server/datadir/layout.ts";
 import type { LockedDataDir } from "../../server/datadir/offline/open-stopped.ts";
+import { recordRepair } from "../../server/datadir/repair-records.ts";
 import { BackendCorruptError, fromNewDatabase } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import type { CopyLimits } from "../../storage/backend/space.ts";
@@ -45,9 +46,18 @@ export async function withRepairSite<T>(
         throw new BackendCorruptError(store, "header", "the database is missing");
       return confirmRead(() => Salvage.open(store));
     },
+    async wasClosedCleanly() {
+      const old = await site.openOld();
+      const { wasClosed } = old;
+      old.close();
+      if (!wasClosed) return false;
+
+      const { kind } = await checkClosedStore(store);
+      return kind === "intact" || kind === "unreadable";
+    },
     stage: (build) => stage(found, dir, build),
 
-    async install({ bump, replacement }) {
+    async install({ bump, replacement, isAutomatic, lostNothing }) {
       if (bump !== undefined) await recordBump(found.stores, bump);
       // After a crash from here on, the next start completes the repair, and continues from the database if
       // the WAL is still the old one.
@@ -67,6 +77,10 @@ export async function withRepairSite<T>(
       // Segments that were replaced earlier may have the only copy of the entries after a gap.
       const earlier = (await nodeDisk.list(found.log)).filter((name) => name.endsWith(brokenSuffix));
       for (const name of earlier) await setAside(join(found.log, name), name);
+
+      // Without the record, the old files are merely kept. The repair has succeeded in any case.
+      const record = { quarantine, isAutomatic, lostNothing: lostNothing && earlier.length === 0 };
+      await recordRepair(found.stores, record).catch(() => {});
       return quarantine;
     },
   };

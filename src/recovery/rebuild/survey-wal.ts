@@ -34,6 +34,8 @@ export interface WalSurvey {
   readonly baseIndexes: readonly number[];
   /** Undefined if the WAL does not show the complete membership, and no other member. */
   readonly hasPeers: boolean | undefined;
+  /** Whether it shows no sign of corruption or loss. */
+  readonly isIntact: boolean;
   /** Whether reads have failed, so that a later survey may find more. */
   readonly hasReadErrors: boolean;
 }
@@ -47,6 +49,7 @@ export const noWal: WalSurvey = {
   lastWriteIndex: 0,
   baseIndexes: [],
   hasPeers: undefined,
+  isIntact: false,
   hasReadErrors: false,
 };
 
@@ -90,6 +93,8 @@ class Surveyor implements SalvageSink {
   #runAfter = 0;
   #earlierRuns: number[] = [];
   #followsUnreadable = false;
+  /** Each segment starts as if it followed unreadable data, which its metadata then explains. */
+  #unexplainedGaps = 0;
 
   result(): Omit<WalSurvey, "hasReadErrors"> | undefined {
     if (this.#metadata === undefined && this.#end.index === 0) return undefined;
@@ -107,15 +112,18 @@ class Surveyor implements SalvageSink {
       lastWriteIndex: this.#lastWriteIndex,
       baseIndexes: [this.#runAfter, ...this.#earlierRuns.toReversed()],
       hasPeers: hasPeers || isMembershipKnown ? hasPeers : undefined,
+      isIntact: this.#unexplainedGaps === 0 && this.#earlierRuns.length === 0 && this.#commit <= this.#end.index,
     };
   }
 
   unreadable(): void {
     this.#followsUnreadable = true;
+    this.#unexplainedGaps++;
   }
 
   metadata(metadata: Uint8Array): void {
     this.#metadata = metadata.slice();
+    this.#unexplainedGaps--;
   }
 
   hardState({ commit }: HardState): void {

@@ -1,10 +1,12 @@
 /** Schedules the corruption checks and acts on their results. */
 
 import { AlarmType } from "../../codec/gen/services.ts";
+import { messageOf } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { RepairWantedError } from "../../lib/lost-data-error.ts";
 import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import type { AutoSettings } from "../../replication/raft/auto/protocol.ts";
 import { formatId } from "../../state/membership/member.ts";
@@ -19,9 +21,10 @@ import type { CorruptionPolicy } from "./corruption-policy.ts";
 import { isUnanimous, outvotedError } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
 import { LearnerCheck } from "./learner-check.ts";
-import { type LeaveDependencies, reasonToStay, stepDown } from "./leave.ts";
+import { decideLeaving, type LeaveDependencies, type Remedies, stepDown, type Verdict } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
+import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
 import { SkippedPeers } from "./skipped-peers.ts";
 
 export interface CorruptionSettings {
@@ -55,10 +58,11 @@ export interface CorruptionChecksOptions {
   readonly replayIndex: RaftIndex;
   readonly settings: Timing & {
     readonly corruption?: CorruptionSettings | undefined;
-    readonly auto?: Pick<AutoSettings, "replacesCorruptData" | "prepareReplacement"> | undefined;
+    readonly auto?: Pick<AutoSettings, "replacesCorruptData"> | undefined;
     readonly isStoreCache?: boolean | undefined;
   };
   readonly machine: StateMachine;
+  readonly repair?: RepairEnvironment | undefined;
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex" | "witness">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
@@ -76,6 +80,8 @@ export interface CorruptionChecksOptions {
 
 export class CorruptionChecks {
   readonly learners: LearnerCheck;
+  /** Whether this member has told its peers that it is about to stop. */
+  isLeaving = false;
   readonly #options: CorruptionChecksOptions;
   readonly #check: CheckDependencies;
   readonly #skipped: SkippedPeers;
@@ -84,6 +90,8 @@ export class CorruptionChecks {
   #divergence: Error | undefined;
   /** Why this member stays although it is corrupt, and when it next polls its peers. */
   #stay: { readonly reason: string; readonly sinceMs: number; nextMs: number } | undefined;
+  /** When the member may stop for a repair, on the monotonic clock. */
+  #repairDueMs = Number.POSITIVE_INFINITY;
   #stopped = false;
 
   constructor(options: CorruptionChecksOptions) {
@@ -167,11 +175,18 @@ export class CorruptionChecks {
 
     if (auto) this.#scheduleScrub();
     this.#scheduleLearnerCheck();
-    if (!this.#options.settings.isStoreCache)
-      this.#every(healIntervalMs, () => this.#heal(), { isDue: () => this.#isHealingDue() });
+    if (!this.#options.settings.isStoreCache) {
+      // The check at the start may have had a finding.
+      this.#every(healIntervalMs, () => this.#heal(), { isDue: () => this.#isHealingDue(), firstMs: 0 });
+    }
 
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
+  }
+
+  /** Until this is called, and for `delayMs` afterwards, a member that can serve does not stop for a repair. */
+  allowRepairAfter(delayMs: number): void {
+    this.#repairDueMs = this.#options.clock.monotonicMs() + delayMs;
   }
 
   stop(): void {
@@ -209,11 +224,18 @@ export class CorruptionChecks {
     });
   }
 
-  /** The corruption that this member has found in its own data, if it is a reason to stop. */
-  get #ownCause(): Error | undefined {
-    const { lasting, blocking } = this.#options.server.corruption;
-    if (this.#replacesData) return lasting ?? this.#divergence;
-    return blocking?.state === "lasting" ? blocking.error : undefined;
+  /** The corruption for which this member, which can serve without a repair, may stop to try one. */
+  get #repairCause(): Error | undefined {
+    const { repair, server, clock } = this.#options;
+    const isDue = repair !== undefined && clock.monotonicMs() >= this.#repairDueMs;
+    return isDue ? server.corruption.repairable : undefined;
+  }
+
+  /** The fault in its own data for which this member leaves its cluster, even if it cannot come back. */
+  get #finalCause(): Error | undefined {
+    const { blocking } = this.#options.server.corruption;
+    if (blocking?.state === "lasting") return blocking.error;
+    return this.#replacesData ? this.#divergence : undefined;
   }
 
   /** Whether a replicated alarm is active that this member may resolve by comparing hashes. */
@@ -225,8 +247,8 @@ export class CorruptionChecks {
     const { server, clock } = this.#options;
     const { corruption } = server;
 
-    const isCorrupt = this.#ownCause !== undefined || corruption.blocking !== undefined;
-    const mayLeave = isCorrupt && !corruption.isSingleMember;
+    const mustLeave = this.#finalCause !== undefined || corruption.blocking !== undefined;
+    const mayLeave = this.#repairCause !== undefined || (mustLeave && !corruption.isSingleMember);
     if (!this.#handlesAlarm && !mayLeave) {
       this.#stay = undefined;
       return false;
@@ -240,42 +262,88 @@ export class CorruptionChecks {
    * can spare it.
    */
   async #heal(): Promise<void> {
-    const { log, server, onFatal } = this.#options;
-    const { corruption } = server;
-    const leaving = this.#leaveDependencies;
+    const { corruption } = this.#options.server;
+    const isIntact = this.#finalCause === undefined && corruption.lasting === undefined && !corruption.blocking;
+    const outvoted = this.#handlesAlarm && isIntact ? await this.#compareUnderAlarm() : undefined;
 
-    const ownCause = this.#ownCause;
-    let cause = ownCause;
-    if (cause === undefined && this.#handlesAlarm && !corruption.blocking) {
-      const comparison = await compareWithPeers(this.#check, "thorough");
-      this.#skipped.record(comparison);
-      if (isUnanimous(comparison) && log.isLeader) this.#disarm();
-      cause = outvotedError(this.#check.localId, comparison);
-    }
-
-    if (cause !== undefined || corruption.blocking) await stepDown(leaving);
-    if (cause === undefined) return;
-
-    const reason = await reasonToStay(leaving).catch((error: Error) => error.message);
-    const hasRecovered = ownCause !== undefined && this.#ownCause === undefined;
-    if (this.#stopped || hasRecovered) return;
-
-    if (reason === undefined) onFatal(cause);
-    else this.#stayFor(reason);
+    const hasStopped = await this.#stopIfPossible(outvoted).catch((error: unknown) => {
+      this.#stayFor(messageOf(error));
+      return false;
+    });
+    this.isLeaving &&= hasStopped;
+    if (hasStopped) this.stop();
   }
 
-  get #leaveDependencies(): LeaveDependencies {
-    const { machine, log, peers, settings, server } = this.#options;
-    const prepareReplacement = async () =>
-      settings.auto?.prepareReplacement?.(machine.storage.backend.sizes().inUseBytes);
+  /** Returns an error if the majority has other data than this member. */
+  async #compareUnderAlarm(): Promise<Error | undefined> {
+    const comparison = await compareWithPeers(this.#check, "thorough");
+    this.#skipped.record(comparison);
+    if (isUnanimous(comparison) && this.#options.log.isLeader) this.#disarm();
+    return outvotedError(this.#check.localId, comparison);
+  }
 
-    return {
-      cluster: machine.cluster,
-      peers,
-      log,
-      prepareReplacement: this.#replacesData ? prepareReplacement : undefined,
-      moveLeader: (to) => server.maintenance.moveLeader(to),
-    };
+  /** @throws why the member must stay. */
+  async #stopIfPossible(outvoted: Error | undefined): Promise<boolean> {
+    const { server, machine, onFatal } = this.#options;
+    const { corruption } = server;
+
+    const verdict = corruption.isSingleMember ? await this.#judgeAlone() : await this.#judgeInCluster(outvoted);
+    if (verdict === undefined || this.#stopped) return false;
+    if (verdict.action === "stay") throw new Error(verdict.reason);
+
+    // The disk may have recovered meanwhile.
+    const finalCause = verdict.action === "base" ? undefined : (outvoted ?? this.#finalCause);
+    const cause = finalCause ?? this.#repairCause;
+    if (cause === undefined) return false;
+
+    if (finalCause === undefined) await corruption.recordAttempt();
+    const { revision } = machine.storage.store;
+    onFatal(finalCause ?? new RepairWantedError(cause.message, revision, !corruption.isSingleMember));
+    return true;
+  }
+
+  async #judgeAlone(): Promise<Verdict | undefined> {
+    const { repair, machine } = this.#options;
+    const cause = this.#repairCause;
+    if (cause === undefined) return undefined;
+
+    const reason = await obstacleToRepair(repair!, machine.storage.backend, cause);
+    return reason === undefined ? { action: "base" } : { action: "stay", reason };
+  }
+
+  async #judgeInCluster(outvoted: Error | undefined): Promise<Verdict | undefined> {
+    const { machine, log, peers, repair, server } = this.#options;
+    const moveLeader = (to: MemberId) => server.maintenance.moveLeader(to);
+    const deps: LeaveDependencies = { cluster: machine.cluster, peers, log, moveLeader };
+
+    // A database that differs from the peers' may stem from a WAL that does too.
+    const hasDiverged = outvoted !== undefined || this.#divergence !== undefined;
+    const mayTakeBase = this.#repairCause !== undefined && !hasDiverged;
+    const mustLeave = (outvoted ?? this.#finalCause) !== undefined;
+    const lastResort = this.#lastResortOf(mustLeave);
+
+    if (lastResort !== undefined || server.corruption.blocking) await stepDown(deps);
+    if (!mayTakeBase && lastResort === undefined) return undefined;
+
+    return decideLeaving(deps, {
+      base: mayTakeBase ? { hasOwn: () => hasOwnBase(repair!) } : undefined,
+      lastResort,
+      awaitsVoters: !mustLeave && this.#stayedMs < stayIntervalMaxMs,
+      requireSpace: async () => repair?.requireSpace(machine.storage.backend.sizes().inUseBytes),
+      announce: () => {
+        this.isLeaving = true;
+      },
+    });
+  }
+
+  /** For how long the current reason to stay has held. */
+  get #stayedMs(): number {
+    return this.#stay === undefined ? 0 : this.#options.clock.monotonicMs() - this.#stay.sinceMs;
+  }
+
+  #lastResortOf(mustLeave: boolean): Remedies["lastResort"] {
+    if (!this.#replacesData) return mustLeave ? "halt" : undefined;
+    return mustLeave || this.#repairCause !== undefined ? "rejoin" : undefined;
   }
 
   /**
@@ -284,11 +352,12 @@ export class CorruptionChecks {
   #stayFor(reason: string): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (reason !== this.#stay?.reason) {
-      this.#check.logger.warn("this member is corrupt, but stays in the cluster for now", { reason });
+      const stays = this.#options.server.corruption.isSingleMember ? "keeps serving" : "stays in the cluster";
+      this.#check.logger.warn(`this member is corrupt, but ${stays} for now`, { reason });
       this.#stay = { reason, sinceMs: nowMs, nextMs: 0 };
     }
 
-    const delayMs = Math.min((nowMs - this.#stay.sinceMs) / 4, stayIntervalMaxMs);
+    const delayMs = Math.min(this.#stayedMs / 4, stayIntervalMaxMs);
     this.#stay.nextMs = nowMs + delayMs;
   }
 

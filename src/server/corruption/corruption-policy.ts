@@ -27,6 +27,7 @@ import {
   storedAlarm,
 } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { Boot } from "./prospects.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
@@ -45,6 +46,8 @@ export interface CorruptionPolicyOptions {
   readonly isCache?: boolean | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
   readonly replayedIndex: RaftIndex;
+  /** Undefined if the settings permit no repair. */
+  readonly boot?: Boot | undefined;
   /** Stops the server. The process then replaces its data, or stays up only to report the error. */
   readonly halt: (error: Error) => void;
 }
@@ -68,6 +71,9 @@ export class CorruptionPolicy implements EntryRejections {
   readonly #findings = new Map<string, Finding>();
   /** Whether the journal holds an alarm. */
   #isStored = false;
+  /** What the check at the start has found. It raises no alarm, because no request may ever need those rows. */
+  #checkFinding: CorruptionError | undefined;
+  #hasTriedRepair = false;
   /** The finding for which an entry waits, and the function that applies the entry again. */
   #waiting: { readonly finding: Finding; readonly mayFail: boolean; readonly retry: () => void } | undefined;
   readonly #rejected = new Set<number>();
@@ -95,6 +101,21 @@ export class CorruptionPolicy implements EntryRejections {
     return [...this.#findings.values()].find(({ state }) => state === "lasting")?.error;
   }
 
+  /** The reason to stop for a repair. Undefined after one has failed, until the alarm is cleared. */
+  get repairable(): CorruptionError | undefined {
+    return this.#hasTriedRepair ? undefined : (this.lasting ?? this.#checkFinding);
+  }
+
+  /**
+   * Durably uses up the one repair for which a serving member stops. That precedes the attempt, which may
+   * get the process killed.
+   * @throws if the journal cannot be written.
+   */
+  async recordAttempt(): Promise<void> {
+    await this.#journal?.append({ event: "attempt", boot: this.#options.boot?.current() ?? "" });
+    this.#hasTriedRepair = true;
+  }
+
   /** The finding that stops this member from applying or storing entries, if there is one. */
   get blocking(): Readonly<Finding> | undefined {
     return this.#waiting?.finding ?? this.#findings.get("write");
@@ -119,6 +140,11 @@ export class CorruptionPolicy implements EntryRejections {
     for (const record of journal?.records ?? []) this.#load(record);
     const stored = storedAlarm(journal?.records ?? []);
     this.#isStored = stored !== undefined;
+    this.#loadAttempt(journal?.records ?? []);
+
+    const check = backend.checkAtOpen;
+    this.#checkFinding = check?.kind === "unreadable" ? new CorruptionError(check.problem) : undefined;
+    if (check?.kind === "intact" && stored === undefined) this.#recordDisarmed();
     if (stored !== undefined) {
       const finding: Finding = { error: new CorruptionError(stored), state: "new" };
       this.#findings.set("stored", finding);
@@ -127,6 +153,21 @@ export class CorruptionPolicy implements EntryRejections {
     }
     backend.onCorruption?.((error, retry) => {
       if (this.#backend === backend) this.detected(error, retry);
+    });
+  }
+
+  /** A repair that succeeds removes the journal. One that a power failure has interrupted does not count. */
+  #loadAttempt(records: readonly CorruptionRecord[]): void {
+    const last = records.findLast(({ event }) => event === "attempt" || event === "disarmed");
+    this.#hasTriedRepair = last?.event === "attempt";
+    if (last?.event !== "attempt" || last.boot === undefined) return;
+
+    this.#hasTriedRepair = this.#options.boot?.is(last.boot) === true;
+    if (!this.#hasTriedRepair) return;
+
+    this.#record({ event: "attempt" });
+    this.#options.logger.warn("the repair has failed, so this member serves its old data", {
+      remedy: `${this.#remedy}. After \`etclite ctl alarm disarm\`, it tries once more`,
     });
   }
 
@@ -187,6 +228,7 @@ export class CorruptionPolicy implements EntryRejections {
     finding.state = state;
     finding.error.isUnconfirmed = false;
     if (!this.#isStored) this.#record({ event: "detected", error: finding.error.message });
+    this.#isStored = true;
     this.#log("corrupt", finding.error);
     if (this.#options.isCache) this.#options.halt(finding.error);
     else if (this.#waiting?.finding === finding && this.#waiting.mayFail) this.#retryEntry();
@@ -196,7 +238,7 @@ export class CorruptionPolicy implements EntryRejections {
     const finding = this.#findings.get(key)!;
     this.#findings.delete(key);
     this.#log("recovered", finding.error);
-    if (this.#findings.size === 0 && this.#isStored) this.#record({ event: "disarmed" });
+    if (this.#findings.size === 0) this.#recordDisarmed();
     if (this.#waiting?.finding === finding) this.#retryEntry();
   }
 
@@ -213,7 +255,13 @@ export class CorruptionPolicy implements EntryRejections {
     if (this.blocking !== undefined) return;
     for (const { timer } of this.#findings.values()) timer?.cancel();
     this.#findings.clear();
-    if (this.#isStored) this.#record({ event: "disarmed" });
+    this.#recordDisarmed();
+  }
+
+  #recordDisarmed(): void {
+    if (this.#isStored || this.#hasTriedRepair) this.#record({ event: "disarmed" });
+    this.#isStored = false;
+    this.#hasTriedRepair = false;
   }
 
   get hasRejected(): boolean {
@@ -294,7 +342,6 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   #record(record: CorruptionRecord): void {
-    this.#isStored = record.event === "detected";
     this.#journal?.append(record).catch((error: Error) => {
       this.#options.logger.warn("failed to record the corruption alarm", { error: error.message });
     });

@@ -1,29 +1,42 @@
 /**
- * Decides when a corrupt member leaves its cluster, to replace its data or to halt. It stays, and keeps
+ * Decides when a corrupt member leaves its cluster: to take a base, to rejoin, or to halt. It stays, and keeps
  * voting, for as long as the quorum depends on it.
  *
- * A member reports its problem to its peers for seconds before it polls them, so two members that want to
- * leave see each other. The one with the lower ID goes first. The other then waits for a complete cluster.
+ * A member announces that it leaves, and then polls its peers once more. Of two that do so together, at
+ * least one sees the other, and stays.
  */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
-import { corruptDataProblem } from "../members/member-report.ts";
+import { corruptDataProblem, leavingProblem } from "../members/member-report.ts";
 import type { PeerQueries } from "../peers.ts";
 
 export interface LeaveDependencies {
   readonly cluster: Cluster;
   readonly peers: Pick<PeerQueries, "report" | "hashKv">;
-  /**
-   * Undefined if the member halts instead of replacing its data. Rejects if there is no disk space for a
-   * copy.
-   */
-  readonly prepareReplacement: (() => Promise<void>) | undefined;
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "witness">;
   readonly moveLeader: (to: MemberId) => Promise<void>;
 }
+
+/** What the member can do once it has stopped. */
+export interface Remedies {
+  /** Set if it may take a base, and serves its old data again if none fits. */
+  readonly base: { hasOwn(): Promise<boolean> } | undefined;
+  /** What it does otherwise. Without that, it leaves only for a base. */
+  readonly lastResort: "rejoin" | "halt" | undefined;
+  /** Whether it still waits for a missing voter, instead of taking that one for gone. */
+  readonly awaitsVoters: boolean;
+  /** Rejects if there is no disk space for a copy. */
+  requireSpace(): Promise<void>;
+  /** Makes the member report `leavingProblem`. The caller withdraws that if it stays. */
+  announce(): void;
+}
+
+export type Verdict =
+  | { readonly action: "base" | "rejoin" | "halt" }
+  | { readonly action: "stay"; readonly reason: string };
 
 interface Peer {
   readonly member: Member;
@@ -35,6 +48,8 @@ interface Peer {
   readonly commitIndex: number;
   /** Whether corruption is its only problem. With any other, it does not count in a quorum. */
   readonly isCorrupt: boolean;
+  readonly isLeaving: boolean;
+  readonly repairsInTurn: boolean;
   /** Whether the witness would elect it. */
   readonly hasWitness: boolean;
 }
@@ -51,44 +66,98 @@ export async function stepDown(deps: LeaveDependencies): Promise<void> {
   if (successor !== undefined) await deps.moveLeader(successor.id).catch(() => {});
 }
 
-/** Resolves with the reason why this member must stay, or with undefined if it may leave now. */
-export async function reasonToStay(deps: LeaveDependencies): Promise<string | undefined> {
+const stay = (reason: string): Verdict => ({ action: "stay", reason });
+
+/** @throws if there is no disk space for a copy. */
+export async function decideLeaving(deps: LeaveDependencies, remedies: Remedies): Promise<Verdict> {
   const peers = await pollPeers(deps);
-  const reason = reasonAmong(peers, deps);
-  if (reason !== undefined || deps.prepareReplacement === undefined) return reason;
+  const verdict = await verdictAmong(peers, deps, remedies);
+  if (verdict.action === "stay") return verdict;
 
-  await deps.prepareReplacement();
+  if (verdict.action !== "halt") {
+    await remedies.requireSpace();
 
-  // The leader supplies the copy. A hash reads all of its data, so the next poll shows corruption that it has
-  // not noticed yet.
-  const { member } = peers.find(({ isLeader }) => isLeader)!;
-  await deps.peers.hashKv(member, member.peerUrls[0]!, 0).catch(() => {});
-  return reasonAmong(await pollPeers(deps), deps);
+    // A hash reads all of a peer's data, so the next poll shows corruption that it has not noticed yet.
+    const suppliers = peers.filter((peer) => (verdict.action === "base" ? peer.isHealthy : peer.isLeader));
+    const hash = ({ member }: Peer) => deps.peers.hashKv(member, member.peerUrls[0]!, 0).catch(() => {});
+    await Promise.all(suppliers.map(hash));
+  }
+
+  remedies.announce();
+  return verdictAmong(await pollPeers(deps), deps, remedies);
 }
 
-function reasonAmong(
+async function verdictAmong(
   peers: readonly Peer[],
-  { cluster, prepareReplacement }: LeaveDependencies,
-): string | undefined {
-  const rejoins = prepareReplacement !== undefined;
+  { cluster }: LeaveDependencies,
+  { base, lastResort, awaitsVoters }: Remedies,
+): Promise<Verdict> {
+  const leaving = peers.find(({ isLeaving }) => isLeaving);
+  if (leaving !== undefined) return stay(`member ${formatId(leaving.id)} is repaired first`);
 
-  // A corrupt peer keeps voting until this member is back. One that never comes back must not rely on that.
-  const keepsVoting = (peer: Peer) => peer.isHealthy || (peer.isCorrupt && rejoins);
-  const staying = peers.filter((peer) => !peer.isLearner && keepsVoting(peer));
+  const absence = lackOfQuorum(peers, cluster, true) ?? missingVoter(peers, cluster);
+  if (absence !== undefined && awaitsVoters) return stay(absence);
+
+  const againstBase = base && (absence ?? (await lackOfBase(peers, base)));
+  if (base !== undefined && againstBase === undefined) return { action: "base" };
+  if (lastResort === undefined) return stay(againstBase!);
+
+  const reason = reasonAgainstLastResort(peers, cluster, lastResort === "rejoin");
+  return reason === undefined ? { action: lastResort } : stay(reason);
+}
+
+/** A corrupt peer keeps voting until this member is back. One that never comes back must not rely on that. */
+const keepsVoting = (peer: Peer, comesBack: boolean): boolean =>
+  peer.isHealthy || (peer.isCorrupt && comesBack);
+
+function lackOfQuorum(peers: readonly Peer[], cluster: Cluster, comesBack: boolean): string | undefined {
+  const staying = peers.filter((peer) => !peer.isLearner && keepsVoting(peer, comesBack));
   const hasMajority = staying.length >= quorumOf(cluster.voters().length);
   const hasWitness = staying.some((peer) => peer.hasWitness);
-  if (!hasMajority && !hasWitness) {
-    const id = formatId(cluster.localId);
-    return `the other members have no quorum without it; repair or start them, or run \`etclite ctl member remove ${id}\``;
-  }
+  if (hasMajority || hasWitness) return undefined;
+
+  const id = formatId(cluster.localId);
+  return `the other members have no quorum without it; repair or start them, or run \`etclite ctl member remove ${id}\``;
+}
+
+/** A voter that is missing may be taking a base itself, or recovering after that. */
+function missingVoter(peers: readonly Peer[], cluster: Cluster): string | undefined {
+  const isPresent = ({ id }: Member) =>
+    id === cluster.localId || peers.some((peer) => peer.id === id && keepsVoting(peer, true));
+  const missing = cluster.voters().find((voter) => !isPresent(voter));
+  return missing && `member ${formatId(missing.id)} does not respond, or counts in no quorum`;
+}
+
+async function lackOfBase(
+  peers: readonly Peer[],
+  base: NonNullable<Remedies["base"]>,
+): Promise<string | undefined> {
+  const earlier = peers.find(({ repairsInTurn }) => !repairsInTurn);
+  if (earlier !== undefined) return `member ${formatId(earlier.id)} runs etcd, or etclite 0.3.0 or earlier`;
+  if (peers.some(({ isHealthy }) => isHealthy)) return undefined;
+
+  // A backup that does not respond is no reason to give up the last resort.
+  const hasOwn = await base.hasOwn().catch(() => false);
+  return hasOwn ? undefined : "no peer has an intact database, and its WAL continues no other that is available";
+}
+
+function reasonAgainstLastResort(
+  peers: readonly Peer[],
+  cluster: Cluster,
+  rejoins: boolean,
+): string | undefined {
+  const lack = lackOfQuorum(peers, cluster, rejoins);
+  if (lack !== undefined) return lack;
 
   const hasIntactLeader = peers.some(({ isLeader, isHealthy }) => isLeader && isHealthy);
   if (!hasIntactLeader) return "no intact member is the leader";
   if (!rejoins || cluster.isLearner) return undefined;
 
-  // One member is replaced at a time, and a learner is a replacement in progress.
+  // One member is replaced at a time, and a learner is a replacement in progress. An earlier version does
+  // not announce that it leaves, and lets the lower ID go first.
   const first = peers.find(
-    ({ id, isLearner, isCorrupt }) => isLearner || (isCorrupt && id < cluster.localId),
+    ({ id, isLearner, isCorrupt, repairsInTurn }) =>
+      isLearner || (isCorrupt && !repairsInTurn && id < cluster.localId),
   );
   return first && `member ${formatId(first.id)} is replaced first`;
 }
@@ -98,7 +167,7 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
   const views = cluster.witnessId === undefined ? [] : await log.witness!.inspect();
   const poll = async (member: Member): Promise<Peer[]> => {
     // A member that cannot apply entries does not know the new ID of a peer that has been replaced.
-    const { status, problem } = await peers.report({ ...member, id: noMember });
+    const { status, problem, repairsInTurn = false } = await peers.report({ ...member, id: noMember });
     const id = (status?.header?.memberId ?? member.id) as MemberId;
     const clusterId = status?.header?.clusterId ?? cluster.id;
     if (status?.leader === noMember || clusterId !== cluster.id) return [];
@@ -115,6 +184,8 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
         isHealthy: problem === "",
         commitIndex: Number(status?.raftIndex ?? 0),
         isCorrupt: problem === corruptDataProblem,
+        isLeaving: problem === leavingProblem,
+        repairsInTurn,
         hasWitness: views.some((view) => view.memberId === formatId(id) && (view.isSolo || view.canTakeOver)),
       },
     ];

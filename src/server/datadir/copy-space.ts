@@ -11,9 +11,9 @@ import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
-import { type CopyLimits, isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
-import { entriesOfKind, type Inventory } from "./inventory.ts";
-import { names, quarantinePrefix } from "./layout.ts";
+import { type CopyLimits, isOutOfSpace, spaceForCopy, spaceToRun } from "../../storage/backend/space.ts";
+import { entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
+import { type MemberDirs, names, quarantinePrefix } from "./layout.ts";
 
 /** Returns the free bytes on the file system that holds `dir`. */
 export type FreeBytes = (dir: string) => Promise<number>;
@@ -41,6 +41,24 @@ export async function howToFreeSpace(found: Inventory | undefined): Promise<stri
   ];
   if (kept.length === 0) return remedy;
   return `remove earlier quarantined data if it is not needed: rm -r ${kept.join(" ")}`;
+}
+
+/**
+ * For a member that still serves, and would stop for the copy.
+ * @throws Error with the figures and a remedy unless a database of `bytes` fits, and leaves room for writes.
+ */
+export async function requireSpaceForRepair(
+  dirs: MemberDirs,
+  bytes: number,
+  freeBytes: FreeBytes = freeOnDisk,
+): Promise<void> {
+  const found = await takeInventory(dirs);
+  const needed = spaceToRun(bytes);
+  const free = await freeBytes(found.stores);
+  if (free >= needed) return;
+
+  const shortage = describeShortage(found.stores, needed, free);
+  throw new Error(`it lacks disk space for a new database: about ${shortage}; ${await howToFreeSpace(found)}`);
 }
 
 /** A new database does not fit on its disk. */

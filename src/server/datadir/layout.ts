@@ -71,6 +71,7 @@ export const names = {
   fixtures: "fixtures",
   gitIgnore: ".gitignore",
   processes: "processes",
+  repairRecord: "repair.json",
   rootPassword: "root-password",
 };
 

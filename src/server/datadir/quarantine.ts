@@ -149,8 +149,7 @@ export async function freeQuarantineName(dirs: readonly string[], now: Date): Pr
 /**
  * Checks that a new member fits beside the current data. The reserve does not count as free, because the
  * member creates it again before the copy arrives.
- * @param inUseBytes The estimated size of the copy. A Raft member passes it only while it still serves,
- * because it cannot return once it has left its cluster. Without it, the copy is attempted.
+ * @param inUseBytes The estimated size of the copy. Without it, the copy is attempted.
  * @throws Error if there is not enough disk space. The message suggests what to remove.
  */
 export async function checkDiskSpaceForSnapshot(

@@ -12,6 +12,9 @@ export type StatusFields = MessageInit<"StatusResponse">;
  */
 export const corruptDataProblem = "its data is corrupt or unreadable";
 
+/** A member reports this before its last poll, so that no two stop for a repair together. */
+export const leavingProblem = "it is about to stop, to replace its corrupt database";
+
 export interface MemberReport {
   readonly status?: StatusFields;
   /** A problem that the status does not show; empty if there is none. */
@@ -19,6 +22,8 @@ export interface MemberReport {
   readonly problems?: Problem[];
   /** Whether the member is open to clients and commits their writes. */
   readonly isServing?: boolean;
+  /** Whether it reports `leavingProblem`, and checks a base before it sends one. Not so up to 0.3.0. */
+  readonly repairsInTurn?: boolean;
   /** Selected metrics, in the Prometheus text format. */
   readonly metrics?: string;
   /** Missing or empty for an etcd member. */

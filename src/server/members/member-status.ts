@@ -9,7 +9,7 @@ import { etcdVersion, type MemberVersions, storageVersionIn } from "../../lib/ve
 import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { type EtcdServerOptions, quotaBytes } from "../server-options.ts";
-import { corruptDataProblem, type MemberReport, type StatusFields } from "./member-report.ts";
+import { corruptDataProblem, leavingProblem, type MemberReport, type StatusFields } from "./member-report.ts";
 
 export interface MemberStatusOptions
   extends Pick<EtcdServerOptions, "settings" | "diskSpace" | "reportDetails"> {
@@ -17,6 +17,7 @@ export interface MemberStatusOptions
   readonly log: ReplicatedLog;
   readonly corruption: { readonly alarm: string | undefined };
   readonly isServing: () => boolean;
+  readonly isLeaving: () => boolean;
 }
 
 export class MemberStatus {
@@ -89,13 +90,14 @@ export class MemberStatus {
   }
 
   report(): MemberReport {
-    const { machine, log, reportDetails, isServing } = this.#options;
+    const { machine, log, reportDetails, isServing, isLeaving } = this.#options;
     const isCorrupt = this.alarms().some(
       ({ memberID, alarm }) => memberID === machine.cluster.localId && alarm === AlarmType.CORRUPT,
     );
     const dataProblem = isCorrupt ? corruptDataProblem : "";
-    const problem = this.isWalStalled ? "its writes are stalled" : (log.problem ?? dataProblem);
-    return { status: this.fields(), problem, isServing: isServing(), ...reportDetails?.() };
+    const fault = this.isWalStalled ? "its writes are stalled" : (log.problem ?? dataProblem);
+    const problem = isLeaving() ? leavingProblem : fault;
+    return { status: this.fields(), problem, isServing: isServing(), repairsInTurn: true, ...reportDetails?.() };
   }
 }
 

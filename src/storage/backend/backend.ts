@@ -260,12 +260,14 @@ export interface CorruptVersion extends Version {
 export type CorruptionRecord =
   | { readonly event: "detected"; readonly error: string }
   | { readonly event: "disarmed" }
+  /** The member has stopped for a repair, during the host's boot `boot`. Without that, the repair has failed. */
+  | { readonly event: "attempt"; readonly boot?: string }
   /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
   | { readonly event: "rejected"; readonly index: number; readonly location: string };
 
 /** The error of the alarm that `records` leave raised, if any. */
 export function storedAlarm(records: readonly CorruptionRecord[]): string | undefined {
-  const last = records.findLast(({ event }) => event !== "rejected");
+  const last = records.findLast(({ event }) => event === "detected" || event === "disarmed");
   return last?.event === "detected" ? last.error : undefined;
 }
 

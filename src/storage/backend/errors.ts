@@ -13,6 +13,8 @@ export class BackendCorruptError extends CorruptionError {
    * clients that may not read that key.
    */
   key: string | undefined;
+  /** Set if only the value of this version is corrupt. A long key is in its stored form. */
+  version: { readonly key: string; readonly modRevision: number } | undefined;
 
   constructor(file: string, location: string, what: string, cause?: unknown) {
     super(`backend: ${what} (${location}) in ${file}`, cause === undefined ? undefined : { cause });

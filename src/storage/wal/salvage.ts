@@ -165,6 +165,31 @@ export async function scanCommitted(
   for (const path of await currentPaths(files)) await readSegment(files, path, sink, true);
 }
 
+/**
+ * Returns the term of entry `index` in the log that `salvageWal` returns, or undefined if that lacks it. Keeps
+ * no committed entry in memory.
+ * @throws as `scanWal`.
+ */
+export async function salvageTerm(
+  files: WalFiles,
+  after: LogPosition,
+  index: RaftIndex,
+): Promise<Term | undefined> {
+  const termIn = (entries: readonly Entry[]) => entries.find((entry) => entry.index === index)?.term;
+  const createSink = () => {
+    const salvager = new Salvager(after);
+    const found: { term?: Term | undefined } = {};
+    const endFrame = async () => {
+      const term = termIn(salvager.takeCommitted());
+      found.term ??= term;
+    };
+    return Object.assign(salvager, { endFrame, found });
+  };
+
+  const { sink } = await scanWal(files, createSink);
+  return sink.found.term ?? termIn(sink.result().entries);
+}
+
 export interface SalvageSink extends RecordSink {
   unreadable(error: WalCorruptError): void;
   /** Called after the records of each valid frame. The next read waits for it. */

@@ -18,6 +18,7 @@ import {
   formatCluster,
   hasOtherToken,
   type InitialMember,
+  isSilent,
   type JoinedPeer,
   joinedPeers,
   missingFields,
@@ -60,8 +61,13 @@ export interface OwnLog extends RemainingLog {
   readonly memberId: MemberId;
   /** The last entry that may have changed a key or a lease; 0 if there is none. */
   readonly lastWriteIndex: number;
-  /** False if the WAL shows that there is no other member, whatever the settings list. */
-  readonly hasPeers?: boolean | undefined;
+}
+
+/** What decides between a base and a rejoin. */
+export interface PeerView {
+  /** Whether a leader could admit this member. */
+  readonly hasLeader: boolean;
+  readonly hasSilentVoter: boolean;
 }
 
 export interface ResolveOptions {
@@ -71,8 +77,8 @@ export interface ResolveOptions {
   readonly hasData: boolean;
   /** With unusable data: reads its WAL, once. Resolves with undefined if that is unreadable. */
   readonly ownLog?: (() => Promise<OwnLog | undefined>) | undefined;
-  /** Called after each poll, with whether it shows that the cluster is complete and still has no leader. */
-  readonly onPoll?: ((isLeaderless: boolean) => void) | undefined;
+  /** Called after each poll, and before the member acts on it. */
+  readonly onPoll?: ((view: PeerView) => void) | undefined;
   readonly client: AutoClient;
   readonly listener: Pick<BootstrapListener, "publish" | "callers">;
   readonly clock: Clock;
@@ -117,7 +123,13 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     const peers = await pollPeers(flags, client);
     const callers = await unlistedCallers(options);
 
-    await reportLog(options, status, peers);
+    const view = viewOf(peers, flags.name);
+    options.onPoll?.(view);
+    if (options.isStopped()) break;
+
+    // A member that can rejoin at once need not read its WAL first.
+    const log = view.hasLeader ? undefined : await options.ownLog?.();
+    if (log !== undefined) listener.publish({ ...status, log });
 
     const own = mayDecide(options, record, openedMs, callers) ? decide(flags, nonce, peers) : undefined;
     if (own !== undefined) {
@@ -136,23 +148,9 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   return undefined;
 }
 
-/**
- * Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first.
- */
-async function reportLog(
-  { listener, ownLog, onPoll }: ResolveOptions,
-  own: Unjoined,
-  peers: readonly PolledPeer[],
-): Promise<void> {
-  const hasLeader = ledPeers(joinedPeers(peers), own.name).length > 0;
-  if (hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return onPoll?.(false);
-
-  const log = await ownLog?.();
-  if (log !== undefined) listener.publish({ ...own, log });
-
-  // With a base, this member would count in no quorum until every voter has responded. Without one, it can
-  // still rejoin if the others elect a leader.
-  onPoll?.(log?.hasPeers === false || !hasSilentVoter(peers));
+export function viewOf(peers: readonly PolledPeer[], ownName: string): PeerView {
+  const hasLeader = ledPeers(joinedPeers(peers), ownName).length > 0;
+  return { hasLeader, hasSilentVoter: hasSilentVoter(peers) };
 }
 
 /**
@@ -181,7 +179,7 @@ function hasSilentVoter(peers: readonly PolledPeer[]): boolean {
         return isSame && !member.isLearner;
       }),
     );
-  return peers.some((peer) => peer.status === undefined && isVoter(peer));
+  return peers.some((peer) => isSilent(peer) && isVoter(peer));
 }
 
 /**

@@ -7,7 +7,7 @@ import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadat
 import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { FailedCheckError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
+import { RepairWantedError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { whileWorking } from "../../../lib/service-status.ts";
 import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
@@ -59,7 +59,7 @@ const lastResort = "--force-new-cluster starts a single-member cluster with what
 /**
  * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
  * WAL that does not is replaced by what can be salvaged.
- * @throws UnusableFilesError if an operator or the peers must supply the data; FailedCheckError. The WAL is
+ * @throws UnusableFilesError if an operator or the peers must supply the data; RepairWantedError. The WAL is
  * then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
@@ -222,14 +222,14 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
   }
 }
 
-/** @throws FailedCheckError */
+/** @throws RepairWantedError */
 async function requireIntact({ stores, logger }: ReconcileOptions, revision: number): Promise<void> {
   logger.info("checking the database, because it is about to replace the WAL", { path: stores.displayName });
   const isIntact = await whileWorking(logger, "checking the database", () => stores.checkCurrent());
   if (isIntact) return;
 
   const problem = `${stores.displayName} is corrupt, and so is the WAL or its end; \`etclite utl check\` has the details`;
-  throw new FailedCheckError(problem, revision);
+  throw new RepairWantedError(problem, revision);
 }
 
 export const appliedPosition = ({ appliedIndex, appliedTerm }: StoredState["position"]): LogPosition => ({

@@ -31,6 +31,8 @@ export interface ReplayOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly rejections?: EntryRejections;
+  /** `--max-learners`, for a log with additions that the members have rejected. Default: no limit. */
+  readonly maxLearners?: number | undefined;
   /** Returns the voters after a validated change, for a log that does not follow Raft's rules. */
   readonly votersAfter?: (cluster: Cluster, change: ConfChange) => MemberId[];
   /** Whether to continue when corruption stops a compaction, as a server does. */
@@ -61,7 +63,6 @@ const settings: StateMachineSettings = {
 const member = {
   clusterId: 0n as ClusterId,
   localId: noMember,
-  maxLearners: Number.POSITIVE_INFINITY,
   // Derived from the default election timing.
   minLeaseTtlSeconds: minLeaseTtlSeconds({ heartbeatMs: 100, electionTicks: 10 }),
 };
@@ -79,9 +80,11 @@ export class Replay implements EntrySource {
   /** The size of the entries since the backend last caught up. */
   #batchBytes = 0;
 
-  constructor({ backend, clock, logger, rejections, votersAfter, skipsCorruptCompaction }: ReplayOptions) {
+  constructor(given: ReplayOptions) {
+    const { backend, clock, logger, rejections, votersAfter, skipsCorruptCompaction } = given;
+    const { maxLearners = Number.POSITIVE_INFINITY } = given;
     this.#votersAfter = votersAfter;
-    const state = finish(openState(backend, { ...member, settings, logger }));
+    const state = finish(openState(backend, { ...member, maxLearners, settings, logger }));
     this.#confState = state.confState;
     const options = {
       state,

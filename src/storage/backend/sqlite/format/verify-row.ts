@@ -34,7 +34,9 @@ function withKeyOf(version: Row | undefined, error: BackendCorruptError): Backen
 
 /** `file` is the one that has the value. */
 export function corruptValue(row: Row, file: string): BackendCorruptError {
-  return withKeyOf(row, new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum"));
+  const error = new BackendCorruptError(file, `row ${row.seq} of log`, "a value fails its checksum");
+  error.version = { key: row.key, modRevision: row.modRevision };
+  return withKeyOf(row, error);
 }
 
 /** A row whose key and fields may have a second copy. `key` is formatted by `keyName`. */

@@ -1,0 +1,52 @@
+/** What a running member needs to judge a repair, and to report those that it has made. */
+
+import { basename } from "node:path";
+import type { Config } from "../config/config.ts";
+import type { Fault } from "../lib/problems.ts";
+import { currentBoot, isSameBoot } from "../lib/runtime/boot.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { existsBlocking } from "../lib/runtime/files/exists.ts";
+import { policyOf } from "../recovery/policy.ts";
+import type { RepairEnvironment } from "../server/corruption/prospects.ts";
+import { dirsOf } from "../server/datadir/layout.ts";
+import type { DataDir } from "../server/datadir/open-data.ts";
+import { listRepairs } from "../server/datadir/repair-records.ts";
+
+/** Undefined if the settings permit no repair. */
+export function repairEnvironmentOf(config: Config, { walDir }: DataDir): RepairEnvironment | undefined {
+  const { mayRepair, mayLose } = policyOf(config);
+  if (!mayRepair || walDir === undefined) return undefined;
+
+  const requireSpace = async (inUseBytes: number) => {
+    const { requireSpaceForRepair } = await import("../server/datadir/copy-space.ts");
+    return requireSpaceForRepair(dirsOf(config), inUseBytes);
+  };
+  const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
+
+  return {
+    walFiles: { disk: nodeDisk, dir: walDir },
+    mayLose,
+    boot: { current: currentBoot, is: (id) => isSameBoot(id, currentBoot()) },
+    requireSpace,
+    backupEnd: config.backupTo === "" ? undefined : backupEnd,
+  };
+}
+
+/** Returns a source of problems, which lists each automatic repair until its old files are deleted. */
+export async function repairFaults(storesDir: string): Promise<() => Fault[]> {
+  const repairs = (await listRepairs(storesDir)).filter(({ isAutomatic }) => isAutomatic);
+
+  const faultOf = (quarantine: string): Fault => ({
+    kind: "repaired",
+    subject: quarantine,
+    text: `has repaired its database; the old files are in member/snap/etclite/${basename(quarantine)}`,
+  });
+  const isKept = (quarantine: string) => {
+    try {
+      return existsBlocking(quarantine);
+    } catch {
+      return true;
+    }
+  };
+  return () => repairs.map(({ quarantine }) => quarantine).filter(isKept).map(faultOf);
+}

@@ -1,0 +1,100 @@
+/**
+ * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads no entry and
+ * no row, so it rules out only what is certain to fail.
+ */
+
+import { messageOf } from "../../lib/caught.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import type { WalFiles } from "../../storage/wal/salvage.ts";
+import { listSegments } from "../../storage/wal/segment-list.ts";
+
+/** The disks and the backup of a member whose settings permit a repair. */
+export interface RepairEnvironment {
+  readonly walFiles: Omit<WalFiles, "clock">;
+  /** Whether a single member may take a recovery point that its WAL does not continue. */
+  readonly mayLose: boolean;
+  readonly boot: Boot;
+  /** Rejects, with the figures and a remedy, unless a copy of a database of `inUseBytes` fits. */
+  requireSpace(inUseBytes: number): Promise<void>;
+  /**
+   * Resolves with the last entry in the backup, or with 0 if it is empty. Undefined without a backup.
+   * @throws if the target does not respond.
+   */
+  readonly backupEnd: (() => Promise<number>) | undefined;
+}
+
+/** The time since the host was last switched on. */
+export interface Boot {
+  /** Returns its ID. */
+  current(): string;
+  /** Whether `id`, which may be from an earlier process, names this boot. */
+  is(id: string): boolean;
+}
+
+interface WalExtent {
+  /** The entry before the first one. */
+  readonly afterIndex: number;
+  /** Whether segments of a replaced WAL are left, in which a repair looks for values too. */
+  readonly hasReplacedSegments: boolean;
+}
+
+async function extentOf({ walFiles: { disk, dir } }: RepairEnvironment): Promise<WalExtent> {
+  const { segments, broken } = await listSegments(disk, dir);
+  return { afterIndex: Math.max(0, segments[0]!.firstIndex - 1), hasReplacedSegments: broken.length > 0 };
+}
+
+/**
+ * Whether the WAL continues a base that needs no peer: an empty database, or a recovery point.
+ * @throws if the WAL cannot be listed, or the backup does not respond.
+ */
+export async function hasOwnBase(environment: RepairEnvironment): Promise<boolean> {
+  const { afterIndex } = await extentOf(environment);
+  if (afterIndex === 0) return true;
+
+  const backupEnd = (await environment.backupEnd?.()) ?? 0;
+  return backupEnd >= afterIndex;
+}
+
+/** Resolves with the reason why a single member cannot repair `error` now, or with undefined if it may. */
+export async function obstacleToRepair(
+  environment: RepairEnvironment,
+  backend: Pick<Backend, "position" | "latestMetadata" | "sizes">,
+  error: Error,
+): Promise<string | undefined> {
+  await environment.requireSpace(backend.sizes().inUseBytes);
+
+  const extent = await extentOf(environment);
+  const outlook = outlookOf(error, backend, extent);
+  if (extent.afterIndex === 0 || outlook === "good") return undefined;
+
+  // There is only one attempt, and the rows may not suffice for it.
+  const backupEnd = await environment.backupEnd?.().catch((cause: unknown) => {
+    throw new Error(`the repair may need the backup, which does not respond: ${messageOf(cause)}`);
+  });
+
+  const indexMin = environment.mayLose ? 1 : extent.afterIndex;
+  const hasBase = (backupEnd ?? 0) >= indexMin;
+  if (hasBase || outlook === "unknown") return undefined;
+  return "neither its WAL nor a backup has the corrupt value: write that key again, or run `etclite utl repair`";
+}
+
+/** Whether the member's own files can replace the row that `error` names. */
+function outlookOf(
+  error: Error,
+  backend: Pick<Backend, "position" | "latestMetadata">,
+  { afterIndex, hasReplacedSegments }: WalExtent,
+): "good" | "unknown" | "none" {
+  const version = error instanceof BackendCorruptError ? error.version : undefined;
+  if (version === undefined) return "unknown";
+
+  // A repair can do without an earlier version.
+  const isLatest = backend.latestMetadata(version.key)?.modRevision === version.modRevision;
+  if (!isLatest) return "good";
+
+  // Each entry adds at most one revision.
+  const { appliedIndex, revision } = backend.position;
+  const mayBeInWal = revision - version.modRevision < appliedIndex - afterIndex;
+  if (mayBeInWal) return "good";
+  return hasReplacedSegments ? "unknown" : "none";
+}
