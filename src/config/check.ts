@@ -244,14 +244,11 @@ function checkGates({ featureGates }: Settings, warn: Warn): void {
 /** Returns why the member could not do what `--recovery` promises. */
 function unmetByRecovery(settings: Settings): string | undefined {
   const { recovery, initialClusterState: state } = settings;
-  if (recovery === "default") return undefined;
-
-  // These only forbid what a member would otherwise do.
-  const isRestriction = recovery === "manual" || recovery === "off";
+  if (recovery !== "automatic") return undefined;
   if (settings.sharedLog !== "") return "cannot be combined with --shared-log, whose members always rejoin";
 
   // A joining member often has a copy of the first member's settings.
-  if (isRestriction || state === "existing" || bootstrapsForCluster(settings)) return undefined;
+  if (state === "existing" || bootstrapsForCluster(settings)) return undefined;
   return "requires a single member or --initial-cluster-state=auto";
 }
 

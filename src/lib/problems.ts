@@ -41,6 +41,7 @@ export const problemKinds = {
     "repeat the last writes, restart the clients that watch or cache keys, and check the disk; a restart of the member clears the warning",
   ),
   repaired: warning("check the disk, which may be failing; deleting the old files clears the warning"),
+  unchecked: warning("free disk space or check the disk, and then restart the member"),
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),

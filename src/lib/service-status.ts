@@ -1,3 +1,6 @@
+/** Describes a step. A function is called for each report, so that it can include the progress. */
+export type WorkText = string | (() => string);
+
 /**
  * What a process reports to its service manager, for `systemctl status`. The logger carries it to the
  * components. Every local user can read the texts, so they must have no secret, key or value.
@@ -8,7 +11,7 @@ export interface ServiceStatus {
   /**
    * Runs a step that depends only on this host, and so always ends. Its duration does not count as waiting.
    */
-  working<T>(text: string, step: () => Promise<T>): Promise<T>;
+  working<T>(text: WorkText, step: () => Promise<T>): Promise<T>;
   /** The member does not serve until an operator acts, so nothing should wait for it. */
   halted(text: string): void;
   /** Sets the most serious problem of a member that serves, or clears it. */
@@ -18,7 +21,7 @@ export interface ServiceStatus {
 /** Runs `step` through `ServiceStatus.working`, if there is a service manager. */
 export function whileWorking<T>(
   { status }: { readonly status?: ServiceStatus | undefined },
-  text: string,
+  text: WorkText,
   step: () => Promise<T>,
 ): Promise<T> {
   return status === undefined ? step() : status.working(text, step);

@@ -122,7 +122,8 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
     await discardData(options);
   }
 
-  const data = await openData(config, options.logger, { cacheOf: found.clusterId });
+  // The probes are open already, so a check needs no `whileChecking`.
+  const data = await openData(config, options.logger, { cacheOf: found.clusterId, signal });
   try {
     const files = await SnapshotDir.open({
       disk: nodeDisk,

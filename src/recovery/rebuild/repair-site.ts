@@ -17,6 +17,7 @@ import { recordRepair } from "../../server/datadir/repair-records.ts";
 import { BackendCorruptError, fromNewDatabase } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import type { CopyLimits } from "../../storage/backend/space.ts";
+import { checkClosedStore } from "../../storage/backend/sqlite/check-closed-store.ts";
 import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
 import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
 import { openWal } from "../../storage/wal/open.ts";

@@ -113,7 +113,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       storeBytes: () => machine.storage.backend.sizes().inUseBytes,
       report: (to, ok) => loop.withNode(() => node.reportSnapshot(to, ok)),
     });
-    this.bases = new BaseSender({ ...shared, log: this });
+    this.bases = new BaseSender({ ...shared, log: this, onFatal: (error) => listener.failed(error) });
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
     this.snapshotSpace = new SnapshotSpace(options);
     const revision = () => machine.storage.store.revision;

@@ -148,7 +148,7 @@ export class CorruptionPolicy implements EntryRejections {
     if (stored !== undefined) {
       const finding: Finding = { error: new CorruptionError(stored), state: "new" };
       this.#findings.set("stored", finding);
-      if (backend.wasFoundIntact) this.#clear("stored");
+      if (backend.checkAtOpen?.kind === "intact") this.#clear("stored");
       else this.#advance(finding, "lasting");
     }
     backend.onCorruption?.((error, retry) => {

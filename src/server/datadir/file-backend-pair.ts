@@ -11,7 +11,7 @@ import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { BackendClosedError } from "../../storage/backend/errors.ts";
+import { BackendClosedError, BackendCorruptError } from "../../storage/backend/errors.ts";
 import { databaseNames, incompleteMarker, names } from "./layout.ts";
 
 /**
@@ -88,12 +88,20 @@ export class FileBackendPair implements BackendPair {
   }
 
   async checkCurrent(): Promise<boolean> {
-    const { name } = this.#current;
-    await this.#current.backend.close();
+    const { name, backend } = this.#current;
+    const kind = backend.checkAtOpen?.kind ?? "not run";
+    if (kind !== "not run") return kind === "intact";
 
-    const backend = await this.#open(join(this.#dir, name), false, true);
-    this.#current = { name, backend };
-    return backend.wasFoundIntact === true;
+    await backend.close();
+    try {
+      this.#current = { name, backend: await this.#open(join(this.#dir, name), false, true) };
+    } catch (error) {
+      // An inconsistent store does not open, so `current` stays closed.
+      const isFinding = error instanceof BackendCorruptError && !error.mayBeIoError;
+      if (isFinding) return false;
+      throw error;
+    }
+    return this.current.checkAtOpen?.kind === "intact";
   }
 
   async createNext(): Promise<Backend> {

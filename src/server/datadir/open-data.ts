@@ -35,6 +35,7 @@ import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { abandonAutomaticRestore, finishPublishedOperation, rejectIncomplete } from "./staging.ts";
 import { bindWal, claimDirs, lockWalDir } from "./wal-binding.ts";
+import type { WhileChecking } from "./watch-check.ts";
 
 export interface DataDir {
   readonly stores: BackendPair;
@@ -77,6 +78,12 @@ export interface DataDir {
 export interface OpenDataOptions {
   readonly volume?: MemoryVolume | undefined;
   readonly cacheOf?: ClusterId;
+  /** Ends a check of the database. Opening then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** Wraps each check of the database, also that of `stores.checkCurrent`. It is not called without one. */
+  readonly whileChecking?: WhileChecking | undefined;
+  /** @see SqliteBackendOptions.boot */
+  readonly boot?: string | undefined;
 }
 
 /**
@@ -89,14 +96,18 @@ export interface OpenDataOptions {
 export async function openData(
   config: Config,
   logger: Logger,
-  { volume, cacheOf }: OpenDataOptions = {},
+  options: OpenDataOptions = {},
 ): Promise<DataDir> {
-  if (config.storageBackend === "memory") return openInMemory(logger, volume);
-  return openLocked(config, logger, await lockDataDir(config, logger), cacheOf);
+  if (config.storageBackend === "memory") return openInMemory(logger, options.volume);
+  return openLocked(config, logger, await lockDataDir(config, logger), options);
 }
 
 /** Like `openData`, but resolves with undefined, and creates no database, if the directory has no data. */
-export async function openExistingData(config: Config, logger: Logger): Promise<DataDir | undefined> {
+export async function openExistingData(
+  config: Config,
+  logger: Logger,
+  options: OpenDataOptions = {},
+): Promise<DataDir | undefined> {
   if (config.storageBackend === "memory") return undefined;
 
   const locked = await lockDataDir(config, logger);
@@ -105,7 +116,7 @@ export async function openExistingData(config: Config, logger: Logger): Promise<
     return undefined;
   }
 
-  const data = await openLocked(config, logger, locked);
+  const data = await openLocked(config, logger, locked, options);
   // A first start may have ended before it created the WAL.
   if (data.hasWal || data.stores.current.position.appliedIndex > 0) return data;
   await data.close();
@@ -117,8 +128,9 @@ async function openLocked(
   config: Config,
   logger: Logger,
   { found: paths, step, claim, lockWal, release }: LockedDir,
-  cacheOf?: ClusterId,
+  openOptions: OpenDataOptions,
 ): Promise<DataDir> {
+  const { cacheOf } = openOptions;
   const { dataDir: dir, member: memberDir, stores: storesDir, isCache } = paths;
   const isForced = step.action === "open" && step.isForced;
   let started: DiskSpaceMonitor | undefined;
@@ -142,7 +154,7 @@ async function openLocked(
     await diskMonitor.start();
 
     const stores = await whileWorking(logger, "opening the database", () =>
-      openStores(config, storesDir, disks[0]!.reserveBytes, logger),
+      openStores(config, storesDir, disks[0]!.reserveBytes, logger, openOptions),
     );
     if (isCache && config.sharedLog === "") {
       await convertToRaft(paths, config, stores.current).catch(async (error) => {
@@ -202,7 +214,13 @@ async function openLocked(
   }
 }
 
-function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
+function openStores(
+  config: Config,
+  dir: string,
+  reserveBytes: number,
+  logger: Logger,
+  options: OpenDataOptions,
+): Promise<BackendPair> {
   const systemBytes = () => systemMemory().bytes;
   const memory = followMemoryBudget(config, systemBytes);
   return openBackendPair(dir, (storeDir, isBulkLoad, isSuspect = false) =>
@@ -221,6 +239,12 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
       sync: !config.unsafeNoFsync,
       isBulkLoad,
       isSuspect,
+      checksAfterReboot: true,
+      boot: options.boot,
+      watchCheck: async (check) => {
+        const { watchCheck } = await import("./watch-check.ts");
+        return watchCheck(check, { ...options, logger: logger.at("datadir"), clock: systemClock });
+      },
       isUnreferenced: config.library !== undefined,
       logger: logger.at("datadir"),
     }),

@@ -303,11 +303,13 @@ export interface Backend {
   readonly checkAtOpen?: CheckResult | undefined;
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
+  /** The path of the database, if it has one. */
+  readonly file?: string;
   /**
-   * Whether the entire store was checked when it was opened, without a finding. That happens on request, and
-   * if the journal holds an alarm.
+   * Checks the entire store, off the event loop. Reads continue meanwhile, and writes wait. Never rejects:
+   * after an error or `close`, the result is "not run". Absent if the backend cannot become corrupt.
    */
-  readonly wasFoundIntact?: boolean;
+  check?(): Promise<CheckResult>;
   /**
    * Sets the listener that receives every corruption error before it is thrown, except those of `write` and
    * `compact`, which only their callers may repeat. If corruption was already detected, the listener is

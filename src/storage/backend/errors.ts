@@ -36,6 +36,17 @@ export class BackendCorruptError extends CorruptionError {
 export class BackendCopyError extends BackendCorruptError {}
 
 /**
+ * The error for a store that a check has found inconsistent. It omits the quoted keys of `problem`, because
+ * its message reaches clients that may not read them.
+ */
+export function inconsistencyError(file: string, problem: string): BackendCorruptError {
+  const location = problem.replace(/"(?:[^"\\]|\\.)*"/g, '"..."');
+  const what =
+    "the database is corrupt: its rows contradict each other, as after a write that the disk has lost";
+  return new BackendCorruptError(file, location, what);
+}
+
+/**
  * Returns the result of `read`, or undefined if it encounters corruption. Use it for optional data; the
  * backend has already reported the error.
  */

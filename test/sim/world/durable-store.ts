@@ -9,6 +9,7 @@ import type {
   Backend,
   BackendPosition,
   BinaryKey,
+  CheckResult,
   CompactionPace,
   CompactionProgress,
   CorruptionJournal,
@@ -103,7 +104,7 @@ export class DurableStore implements Backend {
   readonly #inner: MemoryBackend;
   readonly #delay: Delay;
   readonly corruptionJournal: CorruptionJournal;
-  readonly wasFoundIntact: boolean;
+  readonly checkAtOpen: CheckResult;
   /** Whether the disk currently fails every read. */
   failsReads = () => false;
   /** Whether the disk has this many free bytes. */
@@ -117,7 +118,9 @@ export class DurableStore implements Backend {
     this.#image = image;
     this.#inner = inner;
     this.#delay = delay;
-    this.wasFoundIntact = !isCorrupt(image);
+    this.checkAtOpen = isCorrupt(image)
+      ? { kind: "unreadable", problem: "a row is corrupt" }
+      : { kind: "intact" };
 
     const records = [...image.journal];
     this.corruptionJournal = {

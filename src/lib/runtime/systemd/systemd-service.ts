@@ -10,7 +10,7 @@ import { messageOf } from "../../caught.ts";
 import type { Clock, Timer } from "../../clock.ts";
 import { parseGoDuration } from "../../go-duration.ts";
 import type { Logger } from "../../logger.ts";
-import type { ServiceStatus } from "../../service-status.ts";
+import type { ServiceStatus, WorkText } from "../../service-status.ts";
 import { systemClock } from "../system-clock.ts";
 import { notifySocketOf, notifySystemd } from "./notify-systemd.ts";
 
@@ -55,7 +55,7 @@ export class SystemdService implements ServiceStatus {
   #activity: string | undefined = "starting";
   #problem: string | undefined;
   /** The text of the step in `working`. */
-  #work: string | undefined;
+  #work: WorkText | undefined;
   /** Counted in ticks, so that the time for which a slow disk blocks the event loop is left out. */
   #waitedMs = 0;
   #timer: Timer | undefined;
@@ -76,7 +76,7 @@ export class SystemdService implements ServiceStatus {
     this.#notify();
   }
 
-  async working<T>(text: string, step: () => Promise<T>): Promise<T> {
+  async working<T>(text: WorkText, step: () => Promise<T>): Promise<T> {
     // Most steps take milliseconds, so the next tick reports the text.
     const outer = this.#work;
     this.#work = text;
@@ -144,7 +144,8 @@ export class SystemdService implements ServiceStatus {
 
   #message(): string {
     const serving = this.#problem === undefined ? "serving" : `running; problem: ${this.#problem}`;
-    const text = this.#work ?? this.#activity ?? serving;
+    const work = typeof this.#work === "function" ? this.#work() : this.#work;
+    const text = work ?? this.#activity ?? serving;
     const lines = [`STATUS=${text.replaceAll("\n", " ")}`];
     if (this.#phase === "ready") lines.push("READY=1");
     if (this.#phase === "stopping") lines.push("STOPPING=1");

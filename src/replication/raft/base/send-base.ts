@@ -9,6 +9,7 @@ import type { MemberId, RaftIndex } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { StateMachine } from "../../../state/state-machine.ts";
+import { inconsistencyError } from "../../../storage/backend/errors.ts";
 import type { ReplicatedLog } from "../../log.ts";
 import type { BaseRefusal, BaseRequest } from "../auto/protocol.ts";
 import type { RaftPeers } from "../options.ts";
@@ -23,6 +24,8 @@ export interface BaseSenderOptions {
   readonly log: Pick<ReplicatedLog, "readCommitted">;
   readonly peers: Pick<RaftPeers, "sendSnapshot" | "activeSinceMs">;
   readonly logger: Logger;
+  /** Stops the server. */
+  readonly onFatal: (error: Error) => void;
 }
 
 interface Transfer {
@@ -92,7 +95,7 @@ export class BaseSender {
   async #send({ memberId: to, nonce }: BaseRequest): Promise<string> {
     const { machine, peers, logger } = this.#options;
     logger.info("checking the database for a member that has lost its own", { to: formatId(to) });
-    await machine.scheduler.toPromise(machine.storage.store.hashByRevision(0));
+    await this.#verifyDatabase();
 
     const snapshot = await machine.snapshot(peerReader);
     try {
@@ -106,6 +109,30 @@ export class BaseSender {
     } finally {
       snapshot.close();
     }
+  }
+
+  /** @throws BackendCorruptError. If the database is inconsistent, this member also stops serving. */
+  async #verifyDatabase(): Promise<void> {
+    const { machine, logger, onFatal } = this.#options;
+    const { backend } = machine.storage;
+    const result = await backend.check?.();
+    if (result?.kind === "intact") return;
+
+    if (result?.kind !== "inconsistent") {
+      // A transfer reads less than the check, so it may avoid the unreadable rows.
+      await machine.scheduler.toPromise(machine.storage.store.hashByRevision(0));
+      return;
+    }
+
+    // The alarm makes the next start check the database, also within this boot.
+    const error = inconsistencyError(backend.file ?? backend.name, result.problem);
+    await backend.corruptionJournal?.append({ event: "detected", error: error.message }).catch((cause) => {
+      logger.warn("failed to record the corruption alarm", { error: messageOf(cause) });
+    });
+
+    // A leader's snapshot may have replaced that database meanwhile.
+    if (machine.storage.backend === backend) onFatal(error);
+    throw error;
   }
 
   /** Empty if the log does not reach back to `end`. */

@@ -1,6 +1,7 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
 import type { SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
-import type { BackendSizes, HistoryContent } from "../backend.ts";
+import type { BackendSizes, CheckResult, HistoryContent } from "../backend.ts";
+import type { CheckReason } from "./check/check-control.ts";
 import type { Failure } from "./format/failures.ts";
 import type { State } from "./format/state.ts";
 import type { RowId } from "./format/verify-row.ts";
@@ -8,17 +9,44 @@ import type { PrefetchResult } from "./read/read-ahead.ts";
 import type { CompactRequest } from "./write/compactor.ts";
 import type { WriterOptions, WriterSizes } from "./write/options.ts";
 
-/** Given to the worker as its workerData. */
+/** The first message. It is sent again, with `checkMemory`, if the reply is `CheckDue`. */
 export interface WorkerStart {
   readonly file: string;
   readonly driver: SqliteDriverName | undefined;
   readonly options: WriterOptions;
   /** Whether to check the entire store first. */
   readonly isSuspect?: boolean;
+  /** The result of `currentBoot`. */
+  readonly boot: string;
+  /** @see SqliteBackendOptions.checksAfterReboot */
+  readonly checksAfterReboot?: boolean | undefined;
+  /** @see CheckControl.memory */
+  readonly checkMemory?: SharedArrayBuffer;
   /** @see suspendWriteBack */
   readonly suspensions?: SharedArrayBuffer;
   /** @see WalActivity.memory */
   readonly walActivity?: SharedArrayBuffer;
+}
+
+/** The reply to a `WorkerStart` whose store must be checked first. Nothing has been changed or left open. */
+export interface CheckDue {
+  readonly checkReason: CheckReason;
+}
+
+/** Checks the store that the worker has open, between two requests. The reply has the result in `check`. */
+export interface CheckRequest {
+  readonly kind: "check";
+  /** @see CheckControl.memory */
+  readonly memory: SharedArrayBuffer;
+}
+
+/** The only message to a worker that opens no store. The reply is a `CheckResult`. */
+export interface ClosedCheckRequest {
+  readonly kind: "check closed";
+  readonly file: string;
+  readonly driver: SqliteDriverName;
+  /** @see CheckControl.memory */
+  readonly memory: SharedArrayBuffer;
 }
 
 export type Request =
@@ -87,7 +115,7 @@ export type Reply =
       /** The rows prefetched; undefined at the end of `log`. */
       readonly prefetched?: PrefetchResult | undefined;
       readonly done: boolean;
-      /** In the first reply: whether the entire store was checked and has no problem. */
-      readonly isIntact?: boolean;
+      /** In the reply to `WorkerStart` or `CheckRequest`: the result, if the entire store was checked. */
+      readonly check?: CheckResult | undefined;
     }
   | { readonly ok: false; readonly failure: Failure };

@@ -5,8 +5,10 @@ import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
+import { messageOf } from "../../../lib/caught.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { currentBoot } from "../../../lib/runtime/boot.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import {
@@ -23,6 +25,7 @@ import type {
   BackendPosition,
   BackendSizes,
   BinaryKey,
+  CheckResult,
   CompactionPace,
   CompactionProgress,
   CorruptionJournal,
@@ -41,6 +44,7 @@ import type {
 } from "../backend.ts";
 import { storedAlarm } from "../backend.ts";
 import { BackendClosedError, BackendCorruptError, BackendIoError, unlessCorrupt } from "../errors.ts";
+import { CheckControl, type WatchCheck } from "./check/check-control.ts";
 import { filesOf } from "./check/confirm.ts";
 import { openCorruptionJournal } from "./check/corruption-journal.ts";
 import { assertPageSize, openReader, setCacheSize } from "./format/connection.ts";
@@ -102,8 +106,14 @@ export interface SqliteBackendOptions {
    * first `sync` ends it; reads are not allowed before that.
    */
   readonly isBulkLoad?: boolean;
-  /** The entire store is checked first. `wasFoundIntact` has the result. */
+  /** The entire store is checked first. `checkAtOpen` has the result. */
   readonly isSuspect?: boolean;
+  /** The entire store is also checked first unless it was created or checked in this boot. Default false. */
+  readonly checksAfterReboot?: boolean;
+  /** Replaces `currentBoot()` in tests. */
+  readonly boot?: string | undefined;
+  /** Called if the store is checked before it is opened, for any reason. Default: the check just runs. */
+  readonly watchCheck?: WatchCheck | undefined;
   /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
   readonly missesBeforeFilter?: number;
   /** How long a checkpoint waits for readers. Default 10 s. */
@@ -131,7 +141,8 @@ const sliceMs = 10;
 
 /**
  * Opens or creates the database in `options.dir` and starts the writer thread.
- * @throws BackendCorruptError or BackendIoError if the database cannot be opened.
+ * @throws BackendCorruptError or BackendIoError if the database cannot be opened, or an error of `watchCheck`.
+ *   A store that a check finds inconsistent is rejected with a BackendCorruptError, and left unchanged.
  */
 export async function openSqliteBackend(options: SqliteBackendOptions): Promise<SqliteBackend> {
   const pageSize = options.pageSize ?? 4096;
@@ -160,6 +171,8 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
     {
       file,
       isSuspect,
+      boot: options.boot ?? currentBoot(),
+      checksAfterReboot: options.checksAfterReboot,
       suspensions,
       walActivity: walActivity.memory,
       driver: driver.name,
@@ -176,7 +189,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
         readEpoch,
       },
     },
-    onNotice,
+    { onNotice, watchCheck: options.watchCheck },
   );
   if (options.isUnreferenced) client.unref();
 
@@ -235,7 +248,9 @@ export class SqliteBackend implements Backend {
   readonly #timer: ReadTimer;
   readonly #warmer: CacheWarmer;
   readonly corruptionJournal: CorruptionJournal | undefined;
-  readonly wasFoundIntact: boolean;
+  readonly checkAtOpen: CheckResult | undefined;
+  /** Lets `close` abort the checks of `check`. */
+  #checks: CheckControl | undefined;
   #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   #lastCorruption: [BackendCorruptError, Retry] | undefined;
   /** Opened on first use. It stays open, because closing it would release SQLite's locks. */
@@ -268,7 +283,7 @@ export class SqliteBackend implements Backend {
     this.#suspensions = options.suspensions ?? new SharedArrayBuffer(4);
     this.#logger = options.logger;
     this.corruptionJournal = journal;
-    this.wasFoundIntact = client.wasIntact === true;
+    this.checkAtOpen = client.checkAtOpen;
     this.#keys = new KnownKeys(options.missesBeforeFilter);
     const { state, durable } = client.status;
     this.file = file;
@@ -334,6 +349,21 @@ export class SqliteBackend implements Backend {
         this.#dropping = undefined;
       });
     return this.#dropping;
+  }
+
+  async check(): Promise<CheckResult> {
+    const checkOnce = async () => {
+      if (this.#closed || this.#client.check === undefined) throw new BackendClosedError();
+      this.#checks ??= new CheckControl();
+      return this.#client.check(this.#checks);
+    };
+    // Writes continue between two attempts, and may change which problem is the first.
+    const findingOf = ({ kind }: CheckResult) => (kind === "intact" ? undefined : kind);
+    try {
+      return await confirmRead(checkOnce, { dropCaches: () => this.dropCaches(), findingOf });
+    } catch (error) {
+      return { kind: "not run", problem: messageOf(error) };
+    }
   }
 
   #openHandle(): Promise<FileHandle> {
@@ -557,6 +587,7 @@ export class SqliteBackend implements Backend {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    this.#checks?.abort();
     this.suspendPacing();
     this.#values.close();
     this.#transaction.end();

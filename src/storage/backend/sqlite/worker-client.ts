@@ -4,12 +4,15 @@
  * passing one back and forth caused a garbage collection for almost every memtable.
  */
 import { startWorker, type WorkerThread } from "../../../lib/runtime/start-worker.ts";
-import type { SealedMemtable } from "../backend.ts";
+import type { CheckResult, SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
+import { CheckControl, type WatchCheck } from "./check/check-control.ts";
 import { fromFailure } from "./format/failures.ts";
 import { encodeMemtable } from "./format/memtable-buffer.ts";
 import type {
+  CheckDue,
   CheckpointNotice,
+  CheckRequest,
   FailureNotice,
   ReleaseMemory,
   Reply,
@@ -20,7 +23,7 @@ import type {
 } from "./protocol.ts";
 import type { WriterSizes } from "./write/options.ts";
 
-const workerPath = "storage/backend/sqlite/worker.ts";
+export const workerPath = "storage/backend/sqlite/worker.ts";
 /** Size limits of a shared buffer. A larger memtable gets its own buffer, which is transferred. */
 const sharedBytesMin = 64 * 1024;
 const sharedBytesMax = 16 * 1024 * 1024;
@@ -39,8 +42,10 @@ export interface WriterClient {
   readonly status: WriterStatus;
   /** @see Backend.failed */
   readonly failed?: Promise<Error>;
-  /** @see Backend.wasFoundIntact */
-  readonly wasIntact?: boolean;
+  /** @see Backend.checkAtOpen */
+  readonly checkAtOpen?: CheckResult | undefined;
+  /** Checks the store once, without confirming the result. Rejects if `control` aborts the check. */
+  check?(control: CheckControl): Promise<CheckResult>;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
   releaseMemory?(sizes: WriterSizes): void;
@@ -52,6 +57,29 @@ interface Waiter {
   reject(error: Error): void;
 }
 
+export interface StartHooks {
+  readonly onNotice?: ((notice: CheckpointNotice) => void) | undefined;
+  /** @see SqliteBackendOptions.watchCheck */
+  readonly watchCheck?: WatchCheck | undefined;
+}
+
+/** Sends a message to a worker that has no store open, and resolves with its reply. */
+export async function exchange<T>(worker: WorkerThread, message: unknown): Promise<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const onExit = (code: number) =>
+    reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));
+  worker.once("message", resolve);
+  worker.once("error", reject);
+  worker.once("exit", onExit);
+  worker.postMessage(message);
+  try {
+    return await promise;
+  } finally {
+    worker.off("error", reject);
+    worker.off("exit", onExit);
+  }
+}
+
 export class WorkerClient implements WriterClient {
   readonly #worker: WorkerThread;
   readonly #waiters: Waiter[] = [];
@@ -59,38 +87,47 @@ export class WorkerClient implements WriterClient {
   readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
   /** The status from the last reply. */
   status: WriterStatus;
-  /** Whether the entire store was checked when it was opened, and had no problem. */
-  readonly wasIntact: boolean;
+  readonly checkAtOpen: CheckResult | undefined;
   #exitError: Error | undefined;
   readonly #failed = Promise.withResolvers<Error>();
   #isClosing = false;
 
-  private constructor(worker: WorkerThread, { status, isIntact = false }: SuccessReply) {
-    this.wasIntact = isIntact;
+  private constructor(worker: WorkerThread, { status, check }: SuccessReply) {
+    this.checkAtOpen = check;
     this.#worker = worker;
     this.status = status;
   }
 
-  /** Starts the worker and waits until it has opened the database. */
-  static async start(
-    start: WorkerStart,
-    onNotice?: (notice: CheckpointNotice) => void,
-  ): Promise<WorkerClient> {
+  /** Starts the worker and waits until it has opened the database, after a check if one is due. */
+  static async start(start: WorkerStart, { onNotice, watchCheck }: StartHooks = {}): Promise<WorkerClient> {
     const worker = startWorker(workerPath);
-    worker.postMessage(start);
-    const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-    const onExit = (code: number) =>
-      reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));
-    worker.once("message", resolve);
-    worker.once("error", reject);
-    worker.once("exit", onExit);
-    const first = await promise;
-    worker.off("error", reject);
-    worker.off("exit", onExit);
-    if (!first.ok) {
-      await worker.terminate();
-      throw fromFailure(first.failure);
+    let client: WorkerClient | undefined;
+    try {
+      const first = await exchange<Reply | CheckDue>(worker, start);
+      if ("ok" in first) return WorkerClient.#connect(worker, first, onNotice);
+
+      const control = new CheckControl();
+      const run = async (signal?: AbortSignal) => {
+        const open = () => exchange<Reply>(worker, { ...start, checkMemory: control.memory });
+        const reply = await control.abortOn(signal, open);
+        if (!reply.ok) signal?.throwIfAborted();
+
+        client = WorkerClient.#connect(worker, reply, onNotice);
+        return client.checkAtOpen;
+      };
+      const check = { file: start.file, reason: first.checkReason, control, run };
+      await (watchCheck === undefined ? run() : watchCheck(check));
+      return client!;
+    } catch (error) {
+      await (client === undefined ? worker.terminate() : client.close());
+      throw error;
     }
+  }
+
+  /** @throws the error of `first`, the reply to `WorkerStart`. */
+  static #connect(worker: WorkerThread, first: Reply, onNotice: StartHooks["onNotice"]): WorkerClient {
+    if (!first.ok) throw fromFailure(first.failure);
+
     const client = new WorkerClient(worker, first);
     worker.on("message", (message: Reply | CheckpointNotice | FailureNotice) => {
       if ("ok" in message) client.#onReply(message);
@@ -135,6 +172,10 @@ export class WorkerClient implements WriterClient {
     return this.#post(request);
   }
 
+  async check({ memory }: CheckControl): Promise<CheckResult> {
+    return (await this.#post({ kind: "check", memory })).check!;
+  }
+
   releaseMemory(sizes: WriterSizes): void {
     if (this.#exitError) return;
     // The worker handles earlier writes first, and each later one brings a new buffer.
@@ -142,7 +183,7 @@ export class WorkerClient implements WriterClient {
     this.#worker.postMessage({ kind: "release memory", sizes } satisfies ReleaseMemory);
   }
 
-  #post(message: Request | SharedWrite, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {
+  #post(message: Request | SharedWrite | CheckRequest, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {
     if (this.#exitError) return Promise.reject(this.#exitError);
     const { promise, resolve, reject } = Promise.withResolvers<SuccessReply>();
     this.#waiters.push({ resolve, reject });

@@ -4,14 +4,22 @@ import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import { WalActivity } from "../../../lib/runtime/disk/wal-activity.ts";
 import { loadWriteBack } from "../../../lib/runtime/disk/write-back.ts";
 import { collectNow } from "../../../lib/runtime/memory/release-memory.ts";
+import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { connectToParent } from "../../../lib/runtime/start-worker.ts";
-import { verifyBeforeOpen } from "./check/check.ts";
+import type { CheckResult } from "../backend.ts";
+import { checkFiles } from "./check/check.ts";
+import { checkBeforeOpen, checkUnopened, planOpen } from "./check/check-at-open.ts";
+import { CheckControl } from "./check/check-control.ts";
 import { confirmStoreRead, recoverWal } from "./check/confirm.ts";
+import { DatabaseFiles } from "./check/pages/database-pages.ts";
 import { isCorrupt, toBackendError, toFailure } from "./format/failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
 import type {
+  CheckDue,
   CheckpointNotice,
+  CheckRequest,
+  ClosedCheckRequest,
   FailureNotice,
   ReleaseMemory,
   Reply,
@@ -43,17 +51,22 @@ const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
 /** Set together with `writer`. */
 let claim: DirClaim;
+let driver: SqliteDriver;
+/** The files that checks read. They stay open until `writer` is closed, or the process would lose its lock. */
+let checkedFiles: DatabaseFiles | undefined;
 /** As last sent to the main thread. */
 let isCheckpointBlocked = false;
 let isFailureReported = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
 const send = connectToParent<
-  WorkerStart | Request | SharedWrite | ReleaseMemory,
-  Reply | CheckpointNotice | FailureNotice
+  WorkerStart | Request | SharedWrite | ReleaseMemory | CheckRequest | ClosedCheckRequest,
+  Reply | CheckDue | CheckResult | CheckpointNotice | FailureNotice
 >((message) => {
   if (!("kind" in message)) return void open(message);
   if (message.kind === "release memory") return releaseMemory(message);
+  if (message.kind === "check") return checkOpen(message);
+  if (message.kind === "check closed") return void checkClosed(message);
   if (message.kind !== "shared write") return handle(message);
   if (message.buffer) sharedBuffers[message.slot] = message.buffer;
   handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
@@ -61,16 +74,23 @@ const send = connectToParent<
 
 async function open(message: WorkerStart): Promise<void> {
   start = message;
-  let isIntact: boolean;
+  let check: CheckResult | undefined;
   try {
-    const driver = await sqliteDriver(start.driver);
+    driver = await sqliteDriver(start.driver);
+    const plan = await planOpen(start);
+    if (plan.checkReason !== undefined) {
+      if (start.checkMemory === undefined) return send({ checkReason: plan.checkReason });
+      check = await checkBeforeOpen(start, plan, new CheckControl(start.checkMemory));
+    }
+
+    const isChecked = check !== undefined && check.kind !== "not run";
+    const boot = plan.isNew || isChecked ? start.boot : undefined;
     const pacer = new DiskPacer(new WalActivity(start.walActivity));
     const writeBack = start.options.sync ? await loadWriteBack(start.suspensions, pacer) : undefined;
-    isIntact = await verifyBeforeOpen(start);
     const openWriter = async () => {
       const recovered = await recoverWal(driver, start.file);
       try {
-        return new SqliteWriter(driver, start.file, { ...start.options, writeBack });
+        return new SqliteWriter(driver, start.file, { ...start.options, writeBack, boot });
       } finally {
         recovered?.close();
       }
@@ -83,9 +103,33 @@ async function open(message: WorkerStart): Promise<void> {
   }
   claim = new DirClaim([dirname(start.file)]);
   claim.pin(start.file);
-  send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
-  runMaintenance(() => writer?.resealIfCopied());
+  send(checkReply(writer, check));
+  if (!start.options.isBulkLoad) runMaintenance(() => writer?.resealIfOutdated());
   for (const request of pending.splice(0)) handle(request);
+}
+
+function checkReply(open: SqliteWriter, check: CheckResult | undefined): Reply {
+  return { ok: true, status: statusOf(open), removed: 0, scanned: 0, done: true, check };
+}
+
+/** Later requests wait, so nothing writes meanwhile. */
+function checkOpen({ memory }: CheckRequest): void {
+  try {
+    checkedFiles ??= new DatabaseFiles(start.file);
+    const { result } = checkFiles(driver, checkedFiles, new CheckControl(memory));
+    send(checkReply(writer!, result));
+  } catch (error) {
+    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
+  }
+  collectNow();
+}
+
+async function checkClosed({ file, driver, memory }: ClosedCheckRequest): Promise<void> {
+  try {
+    send((await checkUnopened(file, driver, new CheckControl(memory))).result);
+  } catch (error) {
+    send({ kind: "not run", problem: toBackendError(error, file).message });
+  }
 }
 
 function handle(request: Request): void {
@@ -123,6 +167,7 @@ function close(open: SqliteWriter): Reply {
   try {
     return handleRequest(open, { kind: "close" });
   } finally {
+    checkedFiles?.close();
     claim.release();
   }
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Backend, BinaryKey, Version } from "../backend.ts";
+import { unlessCorrupt } from "../errors.ts";
 import { countAll, everything, rev } from "./contract-subject.ts";
 import type { NaiveModel } from "./naive-model.ts";
 
@@ -68,18 +69,31 @@ function same(actual: readonly string[], expected: readonly string[], what: stri
  * Corruption errors propagate.
  */
 export function compareWith(backend: Backend, expected: Expected): void {
-  for (const rows of expected.rows) compareAtRevision(backend, rows, expected.keys);
+  for (const compare of comparisons(backend, expected)) compare();
+}
+
+/** Like `compareWith`, but skips each read that reports corruption. */
+export function compareUnlessCorrupt(backend: Backend, expected: Expected): void {
+  for (const compare of comparisons(backend, expected)) unlessCorrupt(compare);
+}
+
+/** Yields a function for each read, which makes that read and checks its result. */
+function* comparisons(backend: Backend, expected: Expected): Generator<() => void> {
+  for (const rows of expected.rows) yield* comparisonsAtRevision(backend, rows, expected.keys);
 
   for (const { key, modRevision } of expected.metadata) {
-    const actual = backend.latestMetadata(key)?.modRevision;
-    if (actual !== modRevision) assert.fail(`metadata of ${key}: ${actual} instead of ${modRevision}`);
+    yield () => {
+      const actual = backend.latestMetadata(key)?.modRevision;
+      if (actual !== modRevision) assert.fail(`metadata of ${key}: ${actual} instead of ${modRevision}`);
+    };
   }
   const after = afterCompacted(expected.compactRevision);
-  same(backend.history(after, rowsMax, bytesMax).map(line), expected.history, "history");
+  yield () => same(backend.history(after, rowsMax, bytesMax).map(line), expected.history, "history");
   for (const [i, lease] of leases.entries()) {
-    same(backend.keysOfLease(lease, undefined, rowsMax), expected.leased[i]!, `keys of lease ${lease}`);
+    yield () =>
+      same(backend.keysOfLease(lease, undefined, rowsMax), expected.leased[i]!, `keys of lease ${lease}`);
   }
-  same(backend.meta("lease", undefined, rowsMax).map(metaLine), expected.meta, "meta");
+  yield () => same(backend.meta("lease", undefined, rowsMax).map(metaLine), expected.meta, "meta");
 }
 
 /** Checks counts. Only for intact stores, because counts do not verify rows. */
@@ -99,21 +113,26 @@ export function compareKey(
   if (actual !== live.get(key)) assert.fail(`${key} at ${at}: ${actual} instead of ${live.get(key)}`);
 }
 
-function compareAtRevision(
+function* comparisonsAtRevision(
   backend: Backend,
   { at, lines, live }: Expected["rows"][number],
   allKeys: readonly BinaryKey[],
-): void {
-  same(backend.scan(everything, { atRevision: at, limit: rowsMax }).map(line), lines, `scan at ${at}`);
+): Generator<() => void> {
+  yield () =>
+    same(backend.scan(everything, { atRevision: at, limit: rowsMax }).map(line), lines, `scan at ${at}`);
 
-  const options = { atRevision: at, limit: rowsMax, keysOnly: true, descending: true };
-  const keys = backend.scan(everything, options).map(({ key }) => key);
-  same(keys.reverse(), [...live.keys()], `keys at ${at}`);
+  yield () => {
+    const options = { atRevision: at, limit: rowsMax, keysOnly: true, descending: true };
+    const keys = backend.scan(everything, options).map(({ key }) => key);
+    same(keys.reverse(), [...live.keys()], `keys at ${at}`);
+  };
 
   for (const key of allKeys) {
-    compareKey(backend, { at, live }, key);
+    yield () => compareKey(backend, { at, live }, key);
 
-    const none = backend.versionAt(`${key} not there`, at);
-    if (none && none.version > 0) assert.fail(`found a key that was never written: ${none.key}`);
+    yield () => {
+      const none = backend.versionAt(`${key} not there`, at);
+      if (none && none.version > 0) assert.fail(`found a key that was never written: ${none.key}`);
+    };
   }
 }

@@ -14,6 +14,7 @@ import type { BinaryKey } from "../backend.ts";
 import { BackendCorruptError, BackendFormatError, unlessCorrupt } from "../errors.ts";
 import { precedes } from "../range-tombstone.ts";
 import type { StoreReport } from "../sqlite/check/check.ts";
+import { DatabaseFiles } from "../sqlite/check/pages/database-pages.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "../sqlite/format/checksums.ts";
 import { openReader, verify } from "../sqlite/format/connection.ts";
 import { throwIfLocked, toBackendError } from "../sqlite/format/failures.ts";
@@ -46,7 +47,7 @@ const cacheBytes = 16 * 1024 * 1024;
 class ProblemLimitReached extends Error {}
 
 /** Like `checkOnce`. */
-export async function referenceCheck(dir: string): Promise<StoreReport> {
+export async function referenceCheck(dir: string): Promise<Omit<StoreReport, "result">> {
   const file = join(dir, fileName);
   if (!existsBlocking(file))
     return { problems: [`${file} is missing`], versions: 0, keys: 0, state: undefined, meta: new Map() };
@@ -55,7 +56,9 @@ export async function referenceCheck(dir: string): Promise<StoreReport> {
   let check: StoreCheck | undefined;
   let hasOnlyCorruptRows = false;
   try {
-    problems.push(...headerProblems(file));
+    const files = new DatabaseFiles(file);
+    problems.push(...headerProblems(file, files.database));
+    files.close();
     const isHeaderValid = problems.length === 0;
     const db = openReader(await sqliteDriver(), file, cacheBytes);
     const values = new ValueFileCheck(file);

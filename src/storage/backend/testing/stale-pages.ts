@@ -6,9 +6,10 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import { Prng } from "../../../lib/prng.ts";
 import type { SealedMemtable } from "../backend.ts";
+import { BackendCorruptError } from "../errors.ts";
 import { fileName } from "../sqlite/format/schema.ts";
 import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
-import { compareCounts, compareWith, type Expected, expectedOf } from "./compare.ts";
+import { compareCounts, compareUnlessCorrupt, compareWith, type Expected, expectedOf } from "./compare.ts";
 import { rev } from "./contract-subject.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
@@ -39,7 +40,7 @@ export interface AgedStore {
 export interface PageFault {
   /** For example "page 7 of store.db from step 3". */
   readonly name: string;
-  readonly kind: "stale" | "zeros" | "garbage";
+  readonly kind: "stale" | "zeros" | "garbage" | "flip";
   readonly file: string;
   readonly offset: number;
   readonly bytes: Buffer;
@@ -154,13 +155,24 @@ export function* pageFaults({ files, earlier }: AgedStore, random: Prng): Genera
   }
 }
 
-/** Replaces the directory `dir` with a copy of the store, to which it applies `fault`. */
-export function putStore(dir: string, { files }: AgedStore, fault?: PageFault): void {
+/** Flips one random bit of the database. */
+export function flippedBit({ files }: AgedStore, random: Prng): PageFault {
+  const contents = files.get(fileName)!;
+  const offset = random.below(contents.length);
+  const bit = random.below(8);
+  const bytes = Buffer.of(contents[offset]! ^ (1 << bit));
+  return { name: `bit ${bit} at offset ${offset}`, kind: "flip", file: fileName, offset, bytes };
+}
+
+/** Replaces the directory `dir` with a copy of the store, to which it applies `faults`. */
+export function putStore(dir: string, { files }: AgedStore, ...faults: readonly PageFault[]): void {
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir);
   for (const [name, intact] of files) {
     const contents = Buffer.from(intact);
-    if (fault?.file === name) fault.bytes.copy(contents, fault.offset);
+    for (const fault of faults) {
+      if (fault.file === name) fault.bytes.copy(contents, fault.offset);
+    }
     writeFileSync(join(dir, name), contents);
   }
 }
@@ -182,6 +194,24 @@ export async function changedResponse(dir: string, aged: AgedStore): Promise<str
     return undefined;
   } catch (error) {
     return String(error);
+  } finally {
+    await store?.close().catch(() => undefined);
+  }
+}
+
+/** Like `changedResponse`, but describes only a response that is wrong without reporting corruption. */
+export async function wrongResponse(dir: string, aged: AgedStore): Promise<string | undefined> {
+  let store: SqliteBackend | undefined;
+  try {
+    store = await openLocally(dir, { pageSize });
+    compareUnlessCorrupt(store, aged.expected);
+
+    await store.write(aged.nextWrite);
+    await store.compact(aged.nextWrite.compactRevision);
+    compareUnlessCorrupt(store, aged.expectedAfterWrite);
+    return undefined;
+  } catch (error) {
+    return error instanceof BackendCorruptError ? undefined : String(error);
   } finally {
     await store?.close().catch(() => undefined);
   }

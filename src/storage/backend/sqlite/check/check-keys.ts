@@ -2,11 +2,12 @@
 import { noBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { leasedChecksum } from "../format/checksums.ts";
+import { unlessUnreadable } from "../format/failures.ts";
 import type { KeyFilter } from "../format/key-filter.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import { decodeJoinedRecord, type Row } from "../format/record.ts";
-import { isMilestone, type KeyTableName, tableOf } from "../format/schema.ts";
-import { intactMilestone, keyName } from "../format/verify-row.ts";
+import { isMilestone, type KeyColumns, type KeyTableName, tableOf } from "../format/schema.ts";
+import { intactKeyRow, intactMilestone, keyName } from "../format/verify-row.ts";
 import type { CheckContext, LogCheck } from "./check-log.ts";
 import type { Sign } from "./fact-sums.ts";
 import type { Columns } from "./pages/columns.ts";
@@ -35,6 +36,9 @@ export const storedKeyOf = (row: Row): Uint8Array => row.bytes.subarray(row.keyA
 
 const nameOfColumn = (columns: Columns, column: number): string => keyName(columns.blob(column) ?? noBytes);
 
+const describe = (table: KeyTableName, row: Row, problem: string): string =>
+  `${table} ${keyName(row.storedKey())}: ${problem}`;
+
 export class KeyCheck {
   /** The rows of `cur` and `tombstone`. */
   keys = 0;
@@ -42,7 +46,7 @@ export class KeyCheck {
   readonly #context: CheckContext;
   readonly #log: LogCheck;
   readonly #deletedKeys: KeyFilter | undefined;
-  readonly #findTombstone: SqliteStatement;
+  readonly #findTombstone: SqliteStatement<KeyColumns>;
   /** The rows of `log` that a lineage lists. */
   #listedVersions = 0;
   #milestoneRows = 0;
@@ -55,7 +59,7 @@ export class KeyCheck {
     this.#context = context;
     this.#log = log;
     this.#deletedKeys = deletedKeys;
-    this.#findTombstone = db.prepare("SELECT 1 FROM tombstone WHERE key = +?");
+    this.#findTombstone = db.prepare("SELECT * FROM tombstone WHERE key = +?");
   }
 
   /** Returns the row if it is intact. */
@@ -64,16 +68,21 @@ export class KeyCheck {
     this.keys++;
     const row = keyRowOf(columns);
     if (row === undefined) {
-      findings.corruptRow(`${table} ${nameOfColumn(columns, 0)}`);
+      findings.corruptRow(table, nameOfColumn(columns, 0));
       return undefined;
     }
 
-    if (tableOf(row.version) !== table) this.#report(table, row, "in the wrong table");
-    if (table === "cur" && this.#isDeleted(row)) this.#report("tombstone", row, "the key is also live");
+    if (tableOf(row.version) !== table) findings.contradict(describe(table, row, "in the wrong table"));
+    if (table === "cur" && this.#isDeleted(row))
+      findings.contradict(describe("tombstone", row, "the key is also live"));
 
     facts.selectKeyOf(row);
     if (this.#log.seqs.has(row.seq)) facts.latest(-1, row);
-    else this.#report(table, row, `points to log row ${row.seq}, which is missing`);
+    else
+      this.#log.reportMissing(
+        row.seq,
+        describe(table, row, `points to log row ${row.seq}, which is missing`),
+      );
 
     if (row.leaseEnd > row.leaseAt) {
       this.#leasedKeys++;
@@ -94,7 +103,7 @@ export class KeyCheck {
     this.#milestoneRows++;
     const row = milestoneOf(columns);
     if (row === undefined) {
-      findings.corruptRow(`milestone ${nameOfColumn(columns, 0)}`);
+      findings.corruptRow("milestone", nameOfColumn(columns, 0));
       return;
     }
 
@@ -109,7 +118,7 @@ export class KeyCheck {
     this.#leasedRows++;
     const row = leasedRowOf(columns);
     if (row === undefined) {
-      findings.corruptRow(`leased ${nameOfColumn(columns, 1)}`);
+      findings.corruptRow("leased", nameOfColumn(columns, 1));
       return;
     }
 
@@ -122,18 +131,25 @@ export class KeyCheck {
     const { findings } = this.#context;
     const { milestones, rows } = this.#log;
     if (this.#milestoneRows !== milestones)
-      findings.report(`milestone: ${this.#milestoneRows} rows, ${milestones} expected`);
+      findings.mismatch(`milestone: ${this.#milestoneRows} rows, ${milestones} expected`, [
+        "log",
+        "milestone",
+      ]);
     if (this.#leasedRows !== this.#leasedKeys)
-      findings.report(`leased: ${this.#leasedRows} rows, ${this.#leasedKeys} expected`);
+      findings.mismatch(`leased: ${this.#leasedRows} rows, ${this.#leasedKeys} expected`, ["cur", "leased"]);
 
     const extra = rows - this.#listedVersions;
-    if (extra !== 0)
-      findings.report(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
+    if (extra === 0) return;
+
+    const problem = `log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`;
+    findings.mismatch(problem, ["log", "cur", "tombstone", "milestone"]);
   }
 
   #isDeleted(row: Row): boolean {
     if (!this.#deletedKeys?.mayHave(storedKeyOf(row))) return false;
-    return Boolean(this.#findTombstone.get(row.storedKey()));
+
+    const found = unlessUnreadable(() => this.#findTombstone.get(row.storedKey()));
+    return found ? intactKeyRow(found, "tombstone") !== undefined : false;
   }
 
   /** Subtracts the versions in the row's lineage, as far as compaction has left them. */
@@ -162,9 +178,9 @@ export class KeyCheck {
 
     const hasPredecessor = seqs.has(link);
     if (hasPredecessor && seq <= state.compact_seq)
-      findings.report(`log row ${link}: a superseded version that compaction should have removed`);
+      findings.mismatch(`log row ${link}: a superseded version that compaction should have removed`, ["log"]);
     if (!hasPredecessor && keptPredecessors.has(link))
-      findings.report(`log row ${seq}: its previous version, row ${link}, is missing`);
+      this.#log.reportMissing(link, `log row ${seq}: its previous version, row ${link}, is missing`);
   }
 
   /** A rebuilt row lists no versions that compaction has removed, so only existing ones are compared. */
@@ -175,9 +191,5 @@ export class KeyCheck {
       seq = link;
       chain--;
     }
-  }
-
-  #report(table: KeyTableName, row: Row, problem: string): void {
-    this.#context.findings.report(`${table} ${keyName(row.storedKey())}: ${problem}`);
   }
 }

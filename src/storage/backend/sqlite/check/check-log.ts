@@ -45,6 +45,9 @@ export class LogCheck implements RowVisitor {
   #last: Row | undefined;
   /** By the bound between two leaves of which only one has been read: its row next to that bound. */
   readonly #edges = new Map<number, Position>();
+  #isLeafCorrupt = false;
+  /** The seqs (lower, upper] of the pages that have unreadable rows. `finish` sorts them. */
+  readonly #skipped: { readonly lower: number; readonly upper: number }[] = [];
 
   constructor(context: CheckContext, values: ValueSink) {
     this.#context = context;
@@ -61,6 +64,8 @@ export class LogCheck implements RowVisitor {
 
     const row = decodeRecord(columns.blob(1) ?? null);
     if (row?.seq !== seq) {
+      // The seq itself may be corrupt.
+      this.#isLeafCorrupt = true;
       findings.corruptLogRow(seq);
       return;
     }
@@ -78,7 +83,14 @@ export class LogCheck implements RowVisitor {
     if (latestSeqs.has(seq)) facts.latest(1, row);
   }
 
+  skip(lower: number, upper: number): void {
+    this.#skipped.push({ lower, upper });
+  }
+
   endLeaf(lower: number, upper: number): void {
+    if (this.#isLeafCorrupt) this.skip(lower, upper);
+    this.#isLeafCorrupt = false;
+
     const first = this.#first;
     const last = this.#last;
     this.#first = undefined;
@@ -93,18 +105,39 @@ export class LogCheck implements RowVisitor {
   /** Checks that no row is missing after the compact revision. Call once, after all rows. */
   finish(): void {
     const { findings, state } = this.#context;
+    this.#skipped.sort((a, b) => a.lower - b.lower);
+
     const end = Math.min(this.#lastSeq, state.next_seq);
     for (let seq = this.#firstKept; seq < end; seq++) {
       if (this.seqs.has(seq)) continue;
 
       const first = seq;
       while (seq + 1 < end && !this.seqs.has(seq + 1)) seq++;
-      findings.report(`log: rows ${first} to ${seq} are missing`);
+      this.reportMissing(first, `log: rows ${first} to ${seq} are missing`);
     }
 
     const mustBeComplete = this.#lastRevision > state.compact_revision;
     if (mustBeComplete && this.#lastSeq + 1 !== state.next_seq)
-      findings.report(`log: ends at row ${this.#lastSeq}, but row ${state.next_seq} is next`);
+      findings.mismatch(`log: ends at row ${this.#lastSeq}, but row ${state.next_seq} is next`, ["log"]);
+  }
+
+  /** Reports a row that must exist. That is a contradiction unless it may be in an unreadable page. */
+  reportMissing(seq: number, problem: string): void {
+    const { findings } = this.#context;
+    if (this.#mayBeSkipped(seq)) findings.report(problem);
+    else findings.contradict(problem);
+  }
+
+  #mayBeSkipped(seq: number): boolean {
+    const ranges = this.#skipped;
+    let low = 0;
+    let high = ranges.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (ranges[middle]!.lower < seq) low = middle + 1;
+      else high = middle;
+    }
+    return low > 0 && seq <= ranges[low - 1]!.upper;
   }
 
   #checkFields(row: Row): void {
@@ -159,6 +192,6 @@ export class LogCheck implements RowVisitor {
   }
 
   #report({ seq }: Position, problem: string): void {
-    this.#context.findings.report(`log row ${seq}: ${problem}`);
+    this.#context.findings.contradict(`log row ${seq}: ${problem}`);
   }
 }

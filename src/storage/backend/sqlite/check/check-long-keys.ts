@@ -1,8 +1,8 @@
 /** The part of `checkStore` that checks `stem` and `tail`, and that the long keys have their rows there. */
 import { noBytes, sameBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { unlessCorrupt } from "../../errors.ts";
 import { keyPartChecksum } from "../format/checksums.ts";
+import { unlessUnreadable } from "../format/failures.ts";
 import { hasLongKey, KeyCodec, stemsOf } from "../format/long-keys.ts";
 import type { Row } from "../format/record.ts";
 import type { KeyTableName } from "../format/schema.ts";
@@ -10,6 +10,8 @@ import { keyName } from "../format/verify-row.ts";
 import { FactSums } from "./fact-sums.ts";
 import type { Findings } from "./findings.ts";
 import type { Columns } from "./pages/columns.ts";
+
+const partTables = ["stem", "tail"] as const;
 
 /**
  * A stem that no key continues is not a problem: compaction leaves one behind when it removes a corrupt row.
@@ -45,7 +47,7 @@ export class LongKeyCheck {
     if (this.#hasProblem || this.#sums.isBalanced) return;
 
     this.#hasProblem = true;
-    this.#findings.report("stem: the rows do not match those of tail");
+    this.#findings.mismatch("stem: the rows do not match those of tail", partTables);
   }
 
   checkKey(table: KeyTableName, row: Row): void {
@@ -54,14 +56,15 @@ export class LongKeyCheck {
     // Only after a problem are the tails read again, to find the keys that it affects.
     const key = row.storedKey();
     const isComplete = this.#hasProblem ? this.#canDecode(key) : this.#hasStems(key);
-    if (!isComplete)
-      this.#findings.report(`${table} ${keyName(key)}: a part of the key is missing or corrupt`);
+    if (isComplete) return;
+
+    this.#findings.mismatch(`${table} ${keyName(key)}: a part of the key is missing or corrupt`, partTables);
   }
 
   #visit(table: "stem" | "tail", part: Uint8Array | undefined, seq: number, checksum: number): void {
     if (part === undefined || keyPartChecksum(part, seq) !== checksum) {
       this.#hasProblem = true;
-      this.#findings.corruptRow(`${table} row ${seq}`);
+      this.#findings.corruptRow(table, `row ${seq}`);
       return;
     }
 
@@ -71,13 +74,13 @@ export class LongKeyCheck {
   }
 
   #canDecode(key: Uint8Array): boolean {
-    return unlessCorrupt(() => this.#codec.decode(key)) !== undefined;
+    return unlessUnreadable(() => this.#codec.decode(key)) !== undefined;
   }
 
   #hasStems(key: Uint8Array): boolean {
     for (const stem of stemsOf(key)) {
       if (sameBytes(stem, this.#lastFound)) continue;
-      if (!this.#findStem.get(stem)) return false;
+      if (!unlessUnreadable(() => this.#findStem.get(stem))) return false;
       this.#lastFound = stem;
     }
     return true;

@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import { Arena } from "../../../../lib/arena.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { unlessCorrupt } from "../../errors.ts";
+import { unlessUnreadable } from "../format/failures.ts";
 import { readBlockTotals, readFreeExtents } from "../format/free-blocks.ts";
 import { LogTable } from "../format/log-table.ts";
 import type { Row } from "../format/record.ts";
@@ -30,6 +31,7 @@ export class ValueFileCheck {
   readonly #file: string;
   readonly #findings: Findings;
   readonly #reader: ValueReader;
+  readonly #onRead: () => void;
   #queue: QueuedValue[] = [];
   readonly #scratch = new Arena();
   /** The blocks of all extents so far. */
@@ -38,8 +40,9 @@ export class ValueFileCheck {
   /** A block that two extents contain. */
   #sharedBlock: number | undefined;
 
-  /** `file` is the path of the database. */
-  constructor(db: SqliteDatabase, file: string, findings: Findings) {
+  /** `file` is the path of the database. `onRead` precedes each read of a value, and its errors propagate. */
+  constructor(db: SqliteDatabase, file: string, findings: Findings, onRead: () => void) {
+    this.#onRead = onRead;
     this.#db = db;
     this.#file = file;
     this.#findings = findings;
@@ -62,11 +65,12 @@ export class ValueFileCheck {
     this.#queue = [];
 
     for (const { seq, reference } of values) {
+      this.#onRead();
       if (this.#isIntact(reference)) continue;
 
       // Not counted as a corrupt row: files that were copied at different times fail in the same way.
       const problem = `log row ${seq}: the value fails its checksum in ${valueFileOf(this.#file)}`;
-      const row = new LogTable(this.#db, this.#file).get(seq);
+      const row = unlessUnreadable(() => new LogTable(this.#db, this.#file).get(seq));
       this.#findings.report(row === undefined ? problem : `${problem}, ${describeVersion(row)}`);
     }
   }
@@ -79,22 +83,23 @@ export class ValueFileCheck {
   checkAllocation(): void {
     const totals = readBlockTotals(this.#db, this.#file);
     const path = valueFileOf(this.#file);
-    const report = (problem: string) => this.#findings.report(`${path}: ${problem}`);
+    const contradict = (problem: string) => this.#findings.contradict(`${path}: ${problem}`);
 
     let free = 0;
     for (const extent of readFreeExtents(this.#db, this.#file)) {
       this.#claim(extent);
       free += extent.end - extent.start;
     }
-    if (free !== totals.free) report(`${free} free blocks, ${totals.free} expected`);
+    if (free !== totals.free) contradict(`${free} free blocks, ${totals.free} expected`);
 
     // All blocks after the end are free too.
     const shared = this.#lastBlock >= totals.end ? this.#lastBlock : this.#sharedBlock;
-    if (shared !== undefined) report(`block ${shared} is allocated twice, or is also free`);
+    if (shared !== undefined) contradict(`block ${shared} is allocated twice, or is also free`);
 
     const fileBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
     const expectedBytes = totals.end * blockBytes;
-    if (fileBytes < expectedBytes) report(`the file has ${fileBytes} bytes, ${expectedBytes} expected`);
+    if (fileBytes < expectedBytes)
+      this.#findings.report(`${path}: the file has ${fileBytes} bytes, ${expectedBytes} expected`);
   }
 
   close(): void {

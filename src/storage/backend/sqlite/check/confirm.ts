@@ -10,6 +10,7 @@ import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlit
 import { openReader, pragmaValue } from "../format/connection.ts";
 import { readState } from "../format/state.ts";
 import { valueFileOf } from "../format/value-file.ts";
+import { CheckAborted } from "./check-control.ts";
 
 /** The existing files of the store whose database is `file`. */
 export const filesOf = (file: string): string[] =>
@@ -18,12 +19,13 @@ export const filesOf = (file: string): string[] =>
 /**
  * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read
  * directly between two attempts. That releases SQLite's locks: `read` must leave no connection open that
- * writes.
+ * writes. `onRead` precedes each of those reads, and may throw CheckAborted.
  */
 export function confirmStoreRead<T>(
   file: string,
   read: () => Promise<T>,
   findingOf: (result: T) => string | undefined = () => undefined,
+  onRead?: () => void,
 ): Promise<T> {
   const dropCaches = async () => {
     const buffer = new Uint8Array(256 * 1024);
@@ -32,6 +34,7 @@ export function confirmStoreRead<T>(
       try {
         await dropCachedPages(handle);
         for (;;) {
+          onRead?.();
           const { bytesRead } = await handle.read(buffer, 0, buffer.length);
           if (bytesRead === 0) break;
         }
@@ -40,7 +43,7 @@ export function confirmStoreRead<T>(
       }
     }
   };
-  return confirmRead(read, { dropCaches, findingOf });
+  return confirmRead(read, { dropCaches, findingOf, isFinal: (error) => error instanceof CheckAborted });
 }
 
 /**

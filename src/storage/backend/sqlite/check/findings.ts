@@ -1,11 +1,12 @@
-/** Collects the problems that a check finds, and tracks whether corrupt rows explain them. */
+/** Collects the problems that a check finds, and decides whether reads would detect them. See DESIGN.md. */
 import type { Row } from "../format/record.ts";
 import { keyName } from "../format/verify-row.ts";
 import type { TreeFindings } from "./pages/table-reader.ts";
+import type { TableName } from "./pages/tables.ts";
 
 const problemsMax = 100;
 
-/** Aborts a check that has reached `problemsMax`. */
+/** Ends a check that has `problemsMax` problems and a contradiction, because it can learn nothing more. */
 export class ProblemLimitReached extends Error {}
 
 export const describeVersion = (row: Row): string =>
@@ -13,32 +14,68 @@ export const describeVersion = (row: Row): string =>
 
 /** Every method that adds a problem may throw ProblemLimitReached. */
 export class Findings implements TreeFindings {
+  /** The first `problemsMax` problems. */
   readonly problems: string[] = [];
+  /** The first problem that no unreadable row or page explains. */
+  contradiction: string | undefined;
+  #count = 0;
   #hasCorruptPages = false;
   #corruptValues = 0;
   /** Rows with a corrupt key or link. They also break the checks between tables. */
   #corruptMetadataRows = 0;
-  /** Maps the seq of each such row of `log` to its index in `problems`, until its key is known. */
+  /** The tables with rows that the check could not read. */
+  readonly #incomplete = new Set<string>();
+  /** Maps the seq of each corrupt row of `log` to its index in `problems`, until its key is known. */
   readonly #unnamed = new Map<number, number>();
 
   /** True also if there is no problem. */
   get hasOnlyCorruptValues(): boolean {
-    return this.#corruptValues === this.problems.length;
+    return this.#corruptValues === this.#count;
   }
 
   get hasOnlyCorruptRows(): boolean {
-    if (this.#hasCorruptPages) return false;
+    if (this.#hasCorruptPages || this.contradiction !== undefined) return false;
     return this.#corruptMetadataRows > 0 || this.hasOnlyCorruptValues;
   }
 
+  /** Whether the check has read every row of these tables that it has come to so far. */
+  isComplete(tables: readonly TableName[]): boolean {
+    return !tables.some((table) => this.#incomplete.has(table));
+  }
+
+  /** Adds a problem that a read detects, or that cannot change a response. */
   report(problem: string): void {
-    this.problems.push(problem);
-    if (this.problems.length >= problemsMax) throw new ProblemLimitReached();
+    this.#count++;
+    if (this.problems.length < problemsMax) this.problems.push(problem);
+
+    const isDecided = this.contradiction !== undefined;
+    if (isDecided && this.#count >= problemsMax) throw new ProblemLimitReached();
+  }
+
+  /** Adds a problem that intact rows prove, whatever else is corrupt. */
+  contradict(problem: string): void {
+    this.contradiction ??= problem;
+    this.report(problem);
+  }
+
+  /** Adds a problem that an unreadable row in one of `tables` would explain. They must have been verified. */
+  mismatch(problem: string, tables: readonly TableName[]): void {
+    if (this.isComplete(tables)) this.contradict(problem);
+    else this.report(problem);
   }
 
   corruptPage(problem: string): void {
     this.#hasCorruptPages = true;
     this.report(`sqlite: ${problem}`);
+  }
+
+  misusedPage(problem: string): void {
+    this.#hasCorruptPages = true;
+    this.contradict(`sqlite: ${problem}`);
+  }
+
+  skippedRows(table: string): void {
+    this.#incomplete.add(table);
   }
 
   keysOutOfOrder(problem: string): void {
@@ -50,15 +87,17 @@ export class Findings implements TreeFindings {
     this.report(`log row ${row.seq}: the value fails its checksum, ${describeVersion(row)}`);
   }
 
-  /** `name` identifies a row of any table but `log`. */
-  corruptRow(name: string): void {
+  /** `name` identifies a row of `table`, which is not `log`. */
+  corruptRow(table: TableName, name: string): void {
     this.#corruptMetadataRows++;
-    this.report(`${name}: fails its checksum`);
+    this.skippedRows(table);
+    this.report(`${table} ${name}: fails its checksum`);
   }
 
   corruptLogRow(seq: number): void {
     this.#corruptMetadataRows++;
-    this.#unnamed.set(seq, this.problems.length);
+    this.skippedRows("log");
+    if (this.problems.length < problemsMax) this.#unnamed.set(seq, this.problems.length);
     this.report(`log row ${seq}: the metadata fails its checksum`);
   }
 

@@ -1,6 +1,7 @@
 /** Looks up the rows of the keys whose sums do not match, to name the rows that contradict each other. */
 import { sameBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { unlessUnreadable } from "../format/failures.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import type { Row } from "../format/record.ts";
 import { headTableNames, isMilestone, type KeyColumns, type LogColumns } from "../format/schema.ts";
@@ -42,7 +43,7 @@ export class MismatchNamer {
     if (facts.isKeyBalanced) return;
 
     for (const [index, seq] of [row.seq, ...row.older].entries()) {
-      const columns = this.#log.get(seq);
+      const columns = unlessUnreadable(() => this.#log.get(seq));
       const version = columns ? intactLogRow(columns) : undefined;
       if (version !== undefined) this.#compareVersion(table, row, index, version);
     }
@@ -58,11 +59,12 @@ export class MismatchNamer {
     const isSameVersion = version.key === row.key && version.chain === row.chain - index;
     const hasSameFields = !isLatest || sharedFields.every((field) => version[field] === row[field]);
     const hasSameLink = index === row.older.length || version.link === row.older[index];
-    if (!isSameVersion || !hasSameFields) findings.report(`${name}: differs from log row ${seq}`);
-    else if (!hasSameLink) findings.report(`${name}: differs from the link in log row ${seq}`);
+    if (!isSameVersion || !hasSameFields) findings.contradict(`${name}: differs from log row ${seq}`);
+    else if (!hasSameLink) findings.contradict(`${name}: differs from the link in log row ${seq}`);
 
-    const lacksMilestone = isMilestone(version.chain) && !this.#milestone.get(version.storedKey(), seq);
-    if (lacksMilestone) findings.report(`log row ${seq}: its milestone is missing`);
+    if (!isMilestone(version.chain)) return;
+    const milestone = unlessUnreadable(() => this.#milestone.get(version.storedKey(), seq));
+    if (!milestone) findings.mismatch(`log row ${seq}: its milestone is missing`, ["milestone"]);
   }
 
   #compareWithCur(columns: Columns): void {
@@ -72,9 +74,10 @@ export class MismatchNamer {
     facts.selectKey(row.key);
     if (facts.isKeyBalanced) return;
 
-    const found = this.#cur.get(row.key);
+    const found = unlessUnreadable(() => this.#cur.get(row.key));
     const lease = found ? intactKeyRow(found, "cur")?.lease : undefined;
     const isSame = lease !== undefined && sameBytes(leaseBytes(lease), row.lease);
-    if (!isSame) findings.report(`leased ${keyName(row.key)}: the lease differs from the key's lease`);
+    if (!isSame)
+      findings.mismatch(`leased ${keyName(row.key)}: the lease differs from the key's lease`, ["cur"]);
   }
 }

@@ -25,8 +25,8 @@ for (const ending of endings) {
     const store = await agedStore(mkdtempSync(join(root, "store-")), seed, ending);
     const copy = join(root, "copy");
     putStore(copy, store);
-    const intact = await checkOnce(copy);
-    assert.deepEqual(intact.problems, []);
+    const { result, ...intact } = await checkOnce(copy);
+    assert.deepEqual(result, { kind: "intact" });
     assert.deepEqual(intact, await referenceCheck(copy));
     assert.equal(await changedResponse(copy, store), undefined);
 

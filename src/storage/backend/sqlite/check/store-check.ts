@@ -4,15 +4,17 @@ import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import type { BinaryKey } from "../../backend.ts";
 import { metaRowChecksum } from "../format/checksums.ts";
 import { verify } from "../format/connection.ts";
+import { isCorrupt, toBackendError, unlessUnreadable } from "../format/failures.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
 import { KeyFilter } from "../format/key-filter.ts";
 import { headTableNames, type KeyTableName, type MetaRow } from "../format/schema.ts";
-import { sealBucket, sealProblems } from "../format/seal.ts";
+import { sealBucket, sealedLogRows, sealedStateProblems, sealProblems } from "../format/seal.ts";
 import { readState, type State } from "../format/state.ts";
 import { keyName } from "../format/verify-row.ts";
 import { KeyCheck, keyRowOf, storedKeyOf } from "./check-keys.ts";
 import { type CheckContext, LogCheck } from "./check-log.ts";
 import { LongKeyCheck } from "./check-long-keys.ts";
+import { ReadCheck } from "./check-reads.ts";
 import { ValueFileCheck } from "./check-values.ts";
 import { Facts } from "./facts.ts";
 import type { Findings } from "./findings.ts";
@@ -25,6 +27,15 @@ import { type TableName, Tables } from "./pages/tables.ts";
 
 /** Called periodically with the current phase and its progress. `total` is 0 if unknown. */
 export type OnCheckProgress = (what: string, done: number, total: number) => void;
+
+export interface CheckObserver {
+  readonly onProgress?: OnCheckProgress | undefined;
+  /** Precedes each read of pages or of a large value. It ends the check by throwing CheckAborted. */
+  readonly onRead?: (() => void) | undefined;
+}
+
+/** The tables that record `Facts`. */
+const factTables = ["log", "cur", "tombstone", "milestone", "leased"] as const;
 
 const rowsPerReport = 4096;
 /** With a million deleted keys, one live key in 6,000 is looked up in `tombstone`. */
@@ -39,6 +50,7 @@ export class StoreCheck {
   readonly #file: string;
   readonly #findings: Findings;
   readonly #onProgress: OnCheckProgress;
+  readonly #onRead: () => void;
   readonly #pages: DatabasePages;
   readonly #tables: Tables;
   #log: LogCheck | undefined;
@@ -48,13 +60,14 @@ export class StoreCheck {
   #visitedRows = 0;
 
   /** @throws like `verify`. */
-  constructor(db: SqliteDatabase, files: DatabaseFiles, findings: Findings, onProgress: OnCheckProgress) {
+  constructor(db: SqliteDatabase, files: DatabaseFiles, findings: Findings, observer: CheckObserver) {
     verify(db, files.file);
     this.#db = db;
     this.#file = files.file;
     this.#findings = findings;
-    this.#onProgress = onProgress;
-    this.#pages = new DatabasePages(files, db);
+    this.#onProgress = observer.onProgress ?? (() => {});
+    this.#onRead = observer.onRead ?? (() => {});
+    this.#pages = new DatabasePages(files, db, this.#onRead);
     this.#tables = new Tables(db, this.#pages, findings);
   }
 
@@ -77,30 +90,46 @@ export class StoreCheck {
     const context = { state, findings, facts: new Facts(), latestSeqs: new IntegerSet() };
     for (const table of headTableNames) this.#collectKeys(table, context.latestSeqs);
 
-    const values = new ValueFileCheck(this.#db, this.#file, findings);
+    const values = new ValueFileCheck(this.#db, this.#file, findings, this.#onRead);
+    let isMetaIntact: boolean;
     try {
       const log = this.#checkLog(context, values);
       this.#checkKeys(context, log);
       this.#tables.finish();
-      this.#checkMeta();
-      values.checkAllocation();
+      isMetaIntact = this.#checkMeta();
+      if (isMetaIntact) values.checkAllocation();
     } finally {
       values.close();
     }
 
-    if (!context.facts.isBalanced) {
-      new MismatchNamer(this.#db, context).run(this.#tables);
-      if (findings.hasOnlyCorruptValues)
-        findings.report("log: the rows do not match those of the other tables");
-    }
+    if (!context.facts.isBalanced) this.#explainImbalance(context);
+    if (findings.contradiction !== undefined) return;
 
-    if (!findings.hasOnlyCorruptValues) return;
-    for (const problem of sealProblems(this.#db, state, this.versions)) findings.report(problem);
+    for (const problem of this.#sealProblems(state, isMetaIntact)) findings.contradict(problem);
+  }
+
+  #explainImbalance(context: CheckContext): void {
+    const findings = this.#findings;
+    new MismatchNamer(this.#db, context).run(this.#tables);
+    if (findings.contradiction !== undefined) return;
+
+    if (findings.isComplete(factTables))
+      findings.contradict("log: the rows do not match those of the other tables");
+    else new ReadCheck(this.#db, this.#file, context).run(this.#tables);
+  }
+
+  /** Compares the seal with as much as could be read. */
+  #sealProblems(state: State, isMetaIntact: boolean): string[] {
+    const db = this.#db;
+    if (!isMetaIntact) return unlessUnreadable(() => sealedStateProblems(db, state)) ?? [];
+
+    const logRows = this.#findings.isComplete(["log"]) ? this.versions : (sealedLogRows(db, state) ?? 0);
+    return sealProblems(db, state, logRows);
   }
 
   #checkState(state: State): void {
     const { revision, compact_revision, compacted_revision, compact_seq, next_seq } = state;
-    const report = (problem: string) => this.#findings.report(`state: ${problem}`);
+    const report = (problem: string) => this.#findings.contradict(`state: ${problem}`);
     if (compact_revision > revision) report("the compact revision is beyond the revision");
     if (compacted_revision > compact_revision)
       report("the compacted revision is beyond the compact revision");
@@ -157,16 +186,30 @@ export class StoreCheck {
     keys.finish();
   }
 
-  #checkMeta(): void {
+  /** Returns whether SQLite has read all of `meta`, and every row has passed its checksum. */
+  #checkMeta(): boolean {
+    try {
+      return this.#readMeta();
+    } catch (error) {
+      if (!isCorrupt(error)) throw error;
+      this.#findings.corruptPage(toBackendError(error, this.#file).message);
+      return false;
+    }
+  }
+
+  #readMeta(): boolean {
+    let isIntact = true;
     for (const row of this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").iterate()) {
       if (metaRowChecksum(row.bucket, row.key, row.value) !== row.row_check) {
         this.#findings.report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
+        isIntact = false;
         continue;
       }
       if (row.bucket === sealBucket || row.bucket === blocksBucket) continue;
       const bucket = this.meta.get(row.bucket) ?? new Map<BinaryKey, Uint8Array>();
       this.meta.set(row.bucket, bucket.set(toBinaryKey(row.key), row.value));
     }
+    return isIntact;
   }
 
   /** Progress is counted in pages. Some are read twice, and free ones never, so it is approximate. */
@@ -178,6 +221,10 @@ export class StoreCheck {
       if (this.#visitedRows % rowsPerReport !== 0) return;
       this.#onProgress(phase, Math.min(pages.readCount, pages.count), pages.count);
     };
-    return { visit, endLeaf: (lower, upper) => visitor.endLeaf?.(lower, upper) };
+    return {
+      visit,
+      endLeaf: (lower, upper) => visitor.endLeaf?.(lower, upper),
+      skip: (lower, upper) => visitor.skip?.(lower, upper),
+    };
   }
 }

@@ -69,6 +69,16 @@ export function throwIfLocked(error: unknown, file: string): void {
 export const isCorrupt = (error: unknown): boolean =>
   toBackendError(error, "") instanceof BackendCorruptError;
 
+/** Returns the result of `read`, or undefined if it fails with an error that `isCorrupt` accepts. */
+export function unlessUnreadable<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isCorrupt(error)) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Converts an error of SQLite or of a system call to a backend error. Other errors are returned unchanged.
  * A failed fsync never counts as a full disk, because data may be lost after it.

@@ -3,7 +3,7 @@
  * would otherwise go unreported.
  * @see https://sqlite.org/fileformat2.html
  */
-import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { readSync, statSync } from "node:fs";
 
 const headerBytes = 100;
 
@@ -26,22 +26,17 @@ const validForAt = 92;
 const schemaCookieAt = 40;
 
 /**
- * Returns the problems in the header. The file must not be open in this process, because closing it here
- * would release SQLite's locks. Skipped if the WAL is not empty, since it may hold a newer header.
+ * Returns the problems in the header of `file`, which is open as `descriptor`. Skipped if the WAL is not
+ * empty, since it may hold a newer header.
  */
-export function headerProblems(file: string): string[] {
+export function headerProblems(file: string, descriptor: number): string[] {
   const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0;
   if (walBytes > 0) return [];
 
   const bytes = Buffer.alloc(headerBytes);
-  const descriptor = openSync(file, "r");
-  try {
-    // A truncated header is reported elsewhere.
-    const count = readSync(descriptor, bytes, 0, headerBytes, 0);
-    if (count < headerBytes) return [];
-  } finally {
-    closeSync(descriptor);
-  }
+  // A truncated header is reported elsewhere.
+  const count = readSync(descriptor, bytes, 0, headerBytes, 0);
+  if (count < headerBytes) return [];
 
   const problems: string[] = [];
   const report = (offset: number, what: string) => problems.push(`offset ${offset}: ${what}`);

@@ -37,6 +37,8 @@ interface Seal extends Totals {
   readonly isClosed?: true;
   /** `state` of the closed database that the writer has opened, until a checkpoint has changed that file. */
   readonly closedState?: number | undefined;
+  /** The boot in which the database was created or last checked. Version 0.3.0 drops it. */
+  readonly boot?: string | undefined;
 }
 
 /** Why a seal is written: as part of a regular transaction, before a checkpoint, or before closing. */
@@ -47,15 +49,18 @@ export class SealWriter {
   isClosed: boolean;
   readonly #file: string;
   readonly #put: SqliteStatement;
+  readonly #boot: string | undefined;
   #closedState: number | undefined;
   #committed: Totals;
   #pending: Totals;
 
-  constructor(db: SqliteDatabase, file: string, state: State) {
+  /** Without `boot`, the seal keeps the one that it has. */
+  constructor(db: SqliteDatabase, file: string, state: State, boot?: string) {
     this.#file = file;
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
+    this.#boot = boot ?? seal?.boot;
     this.#closedState = seal?.isClosed ? seal.state : seal?.closedState;
     const { metaSum, removedRows } = seal ?? countTotals(db, state);
     this.#committed = { metaSum, removedRows };
@@ -79,6 +84,7 @@ export class SealWriter {
       state: stateChecksum(state),
       fileId,
       closedState: this.#closedState,
+      boot: this.#boot,
       ...(occasion === "transaction" && { mtimeNs }),
       ...(occasion === "close" && { isClosed: true }),
     };
@@ -135,6 +141,15 @@ export function sealedOrigin(db: SqliteDatabase, file: string): FileOrigin | und
   return seal.fileId === identify(file).fileId ? "original" : "copy";
 }
 
+/** The boot in which the database was created or last checked. Undefined if that is unknown. */
+export const sealedBoot = (db: SqliteDatabase): string | undefined => readSeal(db)?.boot;
+
+/** Whether the seal was written to a different file, or lacks `boot`, if that is given. */
+export function isSealOutdated(db: SqliteDatabase, file: string, boot: string | undefined): boolean {
+  const lacksBoot = boot !== undefined && sealedBoot(db) !== boot;
+  return lacksBoot || sealedOrigin(db, file) === "copy";
+}
+
 /** Identifies the contents of a closed database. Undefined if `db` is not closed. */
 export function closedStateOf(db: SqliteDatabase): number | undefined {
   const seal = readSeal(db);
@@ -153,6 +168,14 @@ export function continuesClosedFile(db: SqliteDatabase, file: string, closedStat
   return seal.fileId === fileId && seal.mtimeNs === mtimeNs;
 }
 
+const differentTransactions = "state and meta are from different transactions";
+
+/** The part of `sealProblems` that needs no other row of `meta`. It accepts a seal that is not intact. */
+export function sealedStateProblems(db: SqliteDatabase, state: State): string[] {
+  const seal = readSeal(db);
+  return seal === undefined || seal.state === stateChecksum(state) ? [] : [differentTransactions];
+}
+
 /** Compares the seal with the tables. Scans `meta`, and also `log` unless the number of its rows is given. */
 export function sealProblems(db: SqliteDatabase, state: State, logRows?: number): string[] {
   const seal = readSeal(db);
@@ -161,7 +184,7 @@ export function sealProblems(db: SqliteDatabase, state: State, logRows?: number)
     const isNew = stateChecksum(state) === stateChecksum(emptyState);
     return isNew ? [] : ["meta: the seal is missing"];
   }
-  if (seal.state !== stateChecksum(state)) return ["state and meta are from different transactions"];
+  if (seal.state !== stateChecksum(state)) return [differentTransactions];
 
   const { metaSum, removedRows } = countTotals(db, state, logRows);
   const problems: string[] = [];

@@ -132,7 +132,12 @@ it("overwrites freed blocks only after a sync and after the running read", { tim
   const readEpoch = new SharedArrayBuffer(4);
   const sizes = { pageSize: 4096, cacheBytes: 1e6, walBytesMax: 1e8, pagesMax: 0 };
   const options = { ...sizes, sync: false, isBulkLoad: false, readEpoch };
-  const client = await WorkerClient.start({ file: join(dir, "store.db"), driver: undefined, options });
+  const client = await WorkerClient.start({
+    file: join(dir, "store.db"),
+    driver: undefined,
+    boot: "",
+    options,
+  });
   const history = new HistoryBuilder().put("a", largeValue("old")).put("a", largeValue("new"));
   await client.write(history.put("small").put("small").compactTo(5).memtable());
   const epoch = new ReadEpoch(readEpoch);

@@ -11,6 +11,8 @@ export interface WriterOptions extends ConnectionOptions {
   readonly backlogBytes?: number | undefined;
   /** @see SqliteBackendOptions.keptBytes */
   readonly keptBytes?: number | undefined;
+  /** The boot to record in the seal. Default: the seal keeps the one that it has. */
+  readonly boot?: string | undefined;
   /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
   /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */

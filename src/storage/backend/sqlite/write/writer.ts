@@ -21,7 +21,7 @@ import { isCorrupt, toBackendError, WriteErrors } from "../format/failures.ts";
 import { KeyCollector } from "../format/known-keys.ts";
 import { MemtableReader } from "../format/memtable-buffer.ts";
 import { MetaWriter } from "../format/meta-writer.ts";
-import { type SealOccasion, SealWriter, sealedOrigin } from "../format/seal.ts";
+import { isSealOutdated, type SealOccasion, SealWriter } from "../format/seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "../format/state.ts";
 import { blockBytes, ReadEpoch } from "../format/value-file.ts";
 import type { RowId } from "../format/verify-row.ts";
@@ -145,7 +145,7 @@ export class SqliteWriter {
       // A corrupt cell pointer could otherwise lead to a deleted row, which still passes its checksum. This
       // costs no I/O.
       pragmaValue(db, "secure_delete = FAST");
-      this.#seal = new SealWriter(db, file, this.#state);
+      this.#seal = new SealWriter(db, file, this.#state, options.boot);
       this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
       const reads = new ReadEpoch(options.readEpoch);
@@ -320,12 +320,12 @@ export class SqliteWriter {
   }
 
   /**
-   * Makes a database that was copied here the original, as its first write would. Otherwise a start would
-   * take it for an operator's copy beside the database that a leader's snapshot has created.
+   * Updates the seal's file and boot, as the first write would. Otherwise a start would repeat the check, or
+   * take the database for an operator's copy beside the one that a leader's snapshot has created.
    */
-  resealIfCopied(): void {
+  resealIfOutdated(): void {
     try {
-      if (sealedOrigin(this.#db, this.file) === "copy") this.#transaction(() => this.#state);
+      if (isSealOutdated(this.#db, this.file, this.#options.boot)) this.#transaction(() => this.#state);
     } catch (error) {
       if (!this.#canContinueAfter(error)) throw error;
     }

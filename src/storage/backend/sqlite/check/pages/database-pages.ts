@@ -1,5 +1,5 @@
 /** Reads the current version of a database's pages from its files, without SQLite. */
-import { closeSync, openSync, statSync } from "node:fs";
+import { closeSync, fstatSync, openSync, statSync } from "node:fs";
 import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../../errors.ts";
 import { pragmaValue } from "../../format/connection.ts";
@@ -56,20 +56,25 @@ export class DatabaseFiles {
  */
 export class DatabasePages {
   readonly count: number;
+  /** The pages in the database file, which follows `count` only at a checkpoint. */
+  readonly countInFile: number;
   readonly pageSize: number;
   /** The bytes at the start of each page that SQLite uses. */
   readonly usableBytes: number;
   /** How many pages have been read so far, including repeated reads. */
   readCount = 0;
   readonly #files: DatabaseFiles;
+  readonly #onRead: () => void;
   /** The offsets of the pages whose current version is in the -wal file. */
   readonly #walOffsets: ReadonlyMap<number, number>;
 
-  /** `db` is a connection to the same database. */
-  constructor(files: DatabaseFiles, db: SqliteDatabase) {
+  /** `db` is a connection to the same database. `onRead` precedes each read, and its errors propagate. */
+  constructor(files: DatabaseFiles, db: SqliteDatabase, onRead: () => void = () => {}) {
     this.#files = files;
+    this.#onRead = onRead;
     this.count = Number(pragmaValue(db, "page_count"));
     this.pageSize = Number(pragmaValue(db, "page_size"));
+    this.countInFile = Math.floor(fstatSync(files.database).size / this.pageSize);
 
     const { wal } = files;
     this.#walOffsets = wal === undefined ? new Map() : committedFrames(wal, this.pageSize);
@@ -125,6 +130,8 @@ export class DatabasePages {
 
   /** Fills `into` with adjacent pages. */
   #readRun(first: number, into: Uint8Array): void {
+    this.#onRead();
+
     const { file, database } = this.#files;
     const walOffset = this.#walOffsets.get(first);
     const descriptor = walOffset === undefined ? database : this.#files.wal!;

@@ -20,18 +20,25 @@ const firstTrunkAt = 32;
 const freeCountAt = 36;
 const largestRootAt = 52;
 
+export interface PageFindings {
+  /** A problem that SQLite rejects, or that cannot change a response. */
+  corruptPage(problem: string): void;
+  /** A problem that can make a later write overwrite or lose a page that is in use. */
+  misusedPage(problem: string): void;
+}
+
 export class PageUsage {
   readonly #pages: DatabasePages;
-  readonly #report: (problem: string) => void;
+  readonly #findings: PageFindings;
   readonly #lockPage: number;
   /** The pointer map, by page number. It takes 1.25 MiB for each GiB of the database. */
   readonly #map = new Map<number, Uint8Array>();
   readonly #claimed = new IntegerSet();
   #largestRoot = 0;
 
-  constructor(pages: DatabasePages, report: (problem: string) => void) {
+  constructor(pages: DatabasePages, findings: PageFindings) {
     this.#pages = pages;
-    this.#report = report;
+    this.#findings = findings;
     this.#lockPage = lockOffset / pages.pageSize + 1;
   }
 
@@ -42,18 +49,23 @@ export class PageUsage {
   claim(page: number, use: PageUse, parent: number): boolean {
     if (!this.#isUsable(page)) {
       const source = parent === 0 ? "the schema or the free list" : `page ${parent}`;
-      this.#report(`${source} refers to page ${page}, which cannot be used`);
+      const problem = `${source} refers to page ${page}, which cannot be used`;
+
+      // With a stale header, the database ends before the file, and a write would allocate the page again.
+      const isBeyondEnd = page > this.#pages.count && page <= this.#pages.countInFile;
+      if (isBeyondEnd) this.#findings.misusedPage(problem);
+      else this.#report(problem);
       return false;
     }
     if (this.#claimed.has(page)) {
-      this.#report(`page ${page} is ${use === PageUse.free ? "both free and in use" : "used twice"}`);
+      const what = use === PageUse.free ? "both free and in use" : "used twice";
+      this.#findings.misusedPage(`page ${page} is ${what}`);
       return false;
     }
 
     this.#claimed.add(page);
     if (use === PageUse.root) this.#largestRoot = Math.max(this.#largestRoot, page);
-    if (!this.#isInMapAs(page, use, parent))
-      this.#report(`page ${page} has a wrong entry in the pointer map`);
+    this.#checkMapEntry(page, use, parent);
     return true;
   }
 
@@ -100,9 +112,9 @@ export class PageUsage {
     return page > 1 && page <= this.#pages.count && page !== this.#lockPage && page !== this.#mapPageOf(page);
   }
 
-  #isInMapAs(page: number, use: PageUse, parent: number): boolean {
+  #checkMapEntry(page: number, use: PageUse, parent: number): void {
     // The first page has no entry.
-    if (page === 1) return true;
+    if (page === 1) return;
 
     const mapPage = this.#mapPageOf(page);
     let entries = this.#map.get(mapPage);
@@ -112,7 +124,19 @@ export class PageUsage {
     }
 
     const at = mapEntryBytes * (page - mapPage - 1);
-    return entries[at] === use && uint32At(entries, at + 1) === parent;
+    const mappedUse = entries[at]!;
+    const mappedParent = uint32At(entries, at + 1);
+    if (mappedUse === use && mappedParent === parent) return;
+
+    // SQLite rejects zeros and garbage, but acts on an entry that was once valid.
+    const problem = `page ${page} has a wrong entry in the pointer map`;
+    const isKnownUse = mappedUse >= PageUse.root && mappedUse <= PageUse.child;
+    if (isKnownUse && mappedParent <= this.#pages.count) this.#findings.misusedPage(problem);
+    else this.#report(problem);
+  }
+
+  #report(problem: string): void {
+    this.#findings.corruptPage(problem);
   }
 
   /** Page 2 is the first page of the map. Each one is followed by the pages that it describes. */

@@ -261,15 +261,13 @@ describe("the pages of a store", () => {
       const keys: string[] = [];
       const visitor = { visit: (columns: Columns) => keys.push(toBinaryKey(columns.blob(0)!)) };
       const table = { name: "cur", rootPage: roots["cur"]!, columns: 2, keyColumns: 1 };
-      const findings = { corruptPage: assert.fail, keysOutOfOrder: assert.fail };
-      new TableReader(
-        pages,
-        new PageUsage(pages, assert.fail),
-        table,
-        visitor,
-        findings,
-        queuedBytesMax,
-      ).read();
+      const findings = {
+        corruptPage: assert.fail,
+        misusedPage: assert.fail,
+        skippedRows: assert.fail,
+        keysOutOfOrder: assert.fail,
+      };
+      new TableReader(pages, new PageUsage(pages, findings), table, visitor, findings, queuedBytesMax).read();
       assert.deepEqual(
         keys.sort(),
         expected.map(({ key }) => toBinaryKey(key)),

@@ -8,7 +8,7 @@
 import { concatBytes, copyOf } from "../../../../../lib/bytes.ts";
 import { Columns } from "./columns.ts";
 import { type DatabasePages, uint32At } from "./database-pages.ts";
-import { type PageUsage, PageUse } from "./page-usage.ts";
+import { type PageFindings, type PageUsage, PageUse } from "./page-usage.ts";
 import { TreePage } from "./tree-page.ts";
 
 export interface TableShape {
@@ -24,10 +24,13 @@ export interface RowVisitor {
   visit(columns: Columns): void;
   /** Follows the rows of a leaf whose rowids are in (lower, upper]. Adjacent leaves share a bound. */
   endLeaf?(lower: number, upper: number): void;
+  /** Rows with rowids in (lower, upper] may exist, but cannot be read. */
+  skip?(lower: number, upper: number): void;
 }
 
-export interface TreeFindings {
-  corruptPage(problem: string): void;
+export interface TreeFindings extends PageFindings {
+  /** Some rows of the table cannot be read. */
+  skippedRows(table: string): void;
   /** One corrupt key in an intact page can cause this problem. */
   keysOutOfOrder(problem: string): void;
 }
@@ -92,6 +95,7 @@ export class TableReader {
     const page = this.#table.rootPage;
     const root = { page, lower: Number.NEGATIVE_INFINITY, upper: Number.POSITIVE_INFINITY };
     if (this.#usage.claim(page, PageUse.root, 0)) this.#descend(root, 0);
+    else this.#skip(root);
     this.#readQueue();
   }
 
@@ -102,7 +106,7 @@ export class TableReader {
     }
 
     const bytes = this.#pages.read(subtree.page);
-    if (!this.#decode(subtree.page, bytes)) return;
+    if (!this.#decode(subtree, bytes)) return;
 
     if (this.#page.isLeaf) {
       this.#leafDepth ??= depth;
@@ -113,6 +117,7 @@ export class TableReader {
 
     for (const child of this.#childrenOf(subtree, bytes)) {
       if (this.#usage.claim(child.page, PageUse.child, subtree.page)) this.#descend(child, depth + 1);
+      else this.#skip(child);
     }
   }
 
@@ -128,19 +133,20 @@ export class TableReader {
     this.#queuedBytes = 0;
 
     this.#pages.readEach(leaves, (leaf, bytes) => {
-      if (!this.#decode(leaf.page, bytes)) return;
+      if (!this.#decode(leaf, bytes)) return;
 
       if (this.#page.isLeaf) this.#visitLeaf(leaf, bytes);
-      else this.#reportPage(leaf.page, "is not a leaf");
+      else this.#reportUnreadable(leaf, "is not a leaf");
     });
   }
 
-  #decode(page: number, bytes: Uint8Array): boolean {
+  #decode(subtree: Subtree, bytes: Uint8Array): boolean {
+    const { page } = subtree;
     const isWellFormed = this.#page.decode(bytes, page);
     // The first page may have only a child, because the database's header takes a part of its space.
     const mayBeEmpty = page === this.#table.rootPage && (this.#page.isLeaf || page === 1);
     const isValid = isWellFormed && (this.#page.cellCount > 0 || mayBeEmpty);
-    if (!isValid) this.#reportPage(page, "is malformed");
+    if (!isValid) this.#reportUnreadable(subtree, "is malformed");
     return isValid;
   }
 
@@ -167,6 +173,7 @@ export class TableReader {
     const payload = this.#copyPayload(page, bytes, cell);
     const isWellFormed = payload !== undefined && row.decode(payload, 0, payload.length);
     if (!isWellFormed) {
+      this.#findings.skippedRows(this.#table.name);
       this.#reportPage(page, "has a malformed row");
       return undefined;
     }
@@ -175,7 +182,8 @@ export class TableReader {
     return payload;
   }
 
-  #visitLeaf({ page, lower, upper }: Subtree, bytes: Uint8Array): void {
+  #visitLeaf(leaf: Subtree, bytes: Uint8Array): void {
+    const { page, lower, upper } = leaf;
     const { keyColumns } = this.#table;
     let previous: Columns | undefined;
     let isInOrder = true;
@@ -183,7 +191,7 @@ export class TableReader {
     for (let cell = 0; cell < this.#page.cellCount; cell++) {
       const row = this.#rows[previous === this.#rows[0] ? 1 : 0];
       if (!this.#decodeRow(row, page, bytes, cell)) {
-        this.#reportPage(page, "has a malformed row");
+        this.#reportUnreadable(leaf, "has a malformed row");
         continue;
       }
 
@@ -248,6 +256,16 @@ export class TableReader {
     const { name, keyColumns } = this.#table;
     if (keyColumns === 0) this.#reportPage(page, "has rows that are out of order");
     else this.#findings.keysOutOfOrder(`page ${page} of ${name} has keys that are out of order`);
+  }
+
+  #reportUnreadable(subtree: Subtree, what: string): void {
+    this.#skip(subtree);
+    this.#reportPage(subtree.page, what);
+  }
+
+  #skip({ lower, upper }: Subtree): void {
+    this.#findings.skippedRows(this.#table.name);
+    if (typeof lower === "number" && typeof upper === "number") this.#visitor.skip?.(lower, upper);
   }
 
   #reportPage(page: number, what: string): void {

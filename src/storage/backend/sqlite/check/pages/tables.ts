@@ -20,7 +20,12 @@ const layouts = {
 
 export type TableName = keyof typeof layouts;
 
-const ignoreFindings: TreeFindings = { corruptPage() {}, keysOutOfOrder() {} };
+const ignoreFindings: TreeFindings = {
+  corruptPage() {},
+  misusedPage() {},
+  skippedRows() {},
+  keysOutOfOrder() {},
+};
 
 /** Errors of `DatabasePages` propagate from every method. */
 export class Tables {
@@ -34,7 +39,7 @@ export class Tables {
   constructor(db: SqliteDatabase, pages: DatabasePages, findings: TreeFindings) {
     this.#pages = pages;
     this.#findings = findings;
-    this.#usage = new PageUsage(pages, (problem) => findings.corruptPage(problem));
+    this.#usage = new PageUsage(pages, findings);
 
     const select = db.prepare<{ name: string; rootpage: number }>("SELECT name, rootpage FROM sqlite_schema");
     for (const { name, rootpage } of select.all()) this.#rootPages.set(name, rootpage);
@@ -48,7 +53,7 @@ export class Tables {
 
   /** Visits the same rows as `verify`, but reports nothing. */
   scan(name: TableName, visitor: RowVisitor): void {
-    const usage = new PageUsage(this.#pages, () => {});
+    const usage = new PageUsage(this.#pages, ignoreFindings);
     new TableReader(this.#pages, usage, this.#shapeOf(name), visitor, ignoreFindings).read();
   }
 

@@ -1,0 +1,19 @@
+/** What a member shows to others while it checks its database. */
+import type { Config } from "../../config/config.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { StartingCheck } from "../../server/datadir/watch-check.ts";
+import { whileStarting } from "./startup-probes.ts";
+
+export interface CheckingMember {
+  readonly config: Config;
+  readonly logger: Logger;
+}
+
+/**
+ * Runs a check of the database with the probes open. It is called only if a check is due, with the data
+ * directory locked and none of the member's ports open. A member on a shared log does not call it.
+ * @throws the error of the check, or the system's error if a port cannot be bound.
+ */
+export function whileChecking({ config, logger }: CheckingMember, check: StartingCheck): Promise<void> {
+  return whileStarting(config, logger, check.run);
+}
