@@ -8,6 +8,7 @@ import { listsOneMember } from "../src/config/bootstrap.ts";
 import type { Config } from "../src/config/config.ts";
 import { configFromObject } from "../src/config/from-object.ts";
 import type { Facts, MemberState, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
+import { hasPeers } from "../src/recovery/failure.ts";
 import { policyOf } from "../src/recovery/policy.ts";
 import { preview } from "../src/recovery/preview.ts";
 import {
@@ -15,7 +16,6 @@ import {
   behind,
   clusterVoter,
   current,
-  error,
   factsOf,
   failed,
   loaded,
@@ -51,13 +51,14 @@ const single: readonly Situation[] = [
   ["No data, and the target has a backup or is unreachable", empty],
   ["The backup has nothing that the data lacks", factsOf(loaded(), { backup: current })],
   ["The backup has later or other writes", factsOf(loaded(), { backup: ahead })],
+  ["The same, but its own record shows that it has uploaded them", factsOf(loaded(), { backup: { ...ahead, isOwnUpload: true } })],
   ["No response within 3 s (15 s if forced)", factsOf(loaded(), { backup: silent })],
   ["The same, after a start that found later writes", factsOf(loaded(), { backup: silent, history: behind })],
   ["A late response has such writes; the member has accepted none", comparedLate(100)],
   ["The same, but it has accepted writes", comparedLate(101)],
   ["The database cannot be opened", factsOf(failed())],
   ["The WAL does not continue the database", factsOf(failed({ kind: "lost data" }))],
-  ["A row has been corrupt for 10 s", factsOf(serving({ corruption: error }))],
+  ["A row is corrupt, and a repair can succeed", factsOf(failed({ wasServing: true, servedRevision: 100 }))],
 ];
 
 const healing: readonly Situation[] = [
@@ -93,23 +94,24 @@ const cluster: readonly Situation[] = [
     factsOf(starting({ data: { ...clusterVoter, isRecovering: true } }), { backup: ahead, nowMs: 5_000 }),
   ],
   ["No response within 3 s", factsOf(starting(), { backup: silent })],
-  ["The data has become corrupt, and the peers have a quorum", factsOf(failed({ wasServing: true }))],
-  ["A start finds the data corrupt, and the peers have a quorum", factsOf(failed())],
   [
-    "The same, but they all respond and have no leader for 5 s",
-    factsOf(failed({ hasFoundNoLeader: true, repair: unrepaired("has peers") })),
+    "A row is corrupt, and it is the member's turn to stop",
+    factsOf(failed({ wasServing: true, servedRevision: 100, repair: hasPeers })),
   ],
+  ["A start finds the database corrupt", factsOf(failed({ repair: hasPeers }))],
+  [
+    "The same, but no base fits, and the peers have a leader",
+    factsOf(failed({ repair: hasPeers, rebase: { ...noBase("unfit"), peers: { hasLeader: true, hasSilentVoter: false } } })),
+  ],
+  ["Its data differs from the peers'", factsOf(failed({ kind: "lost data", hasUnusableFiles: false }))],
 ];
-
-/** A single member has no peer to join. */
-const rejoinOutcomeOf = (config: Config): string => (listsOneMember(config) ? "**Waits**" : "Rejoins");
 
 /** Adapts the state to the steps that a member with this policy has taken before. */
 function memberUnder(facts: Facts): MemberState {
   const { member, policy } = facts;
 
-  // Only a member that may rejoin has polled its peers.
-  if (member.state === "failed" && member.hasFoundNoLeader && policy.onUnusable !== "rejoin") return failed();
+  // A member that may not repair its database does not stop for that.
+  if (member.state === "failed" && member.servedRevision !== undefined && !policy.mayRepair) return serving();
   if (member.state !== "serving" || member.data?.isSoleVoter !== false) return member;
 
   // Whether a member of a cluster stays out of elections was decided when it loaded its data.
@@ -143,13 +145,14 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
     case "replace":
       return "Restores its own history";
     case "rebase":
+      if (step.takesBack) return "Takes them back";
       return step.isSingle
         ? "Takes a recovery point, and the WAL after it"
         : "Keeps its ID and WAL, and gets a base";
     case "repair":
-      return step.lossMax === "nothing" ? "Repairs" : "Repairs without the last writes";
+      return step.lossMax === "nothing" ? "Repairs, if that loses nothing" : "Repairs without the last writes";
     case "rejoin":
-      return rejoinOutcomeOf(config);
+      return listsOneMember(config) ? "**Waits**" : "Rejoins";
     case "halt":
       return "**Halts**";
     case "exit":
@@ -182,29 +185,30 @@ export function recoveryPage(): string {
 These tables show what a member with \`--backup-to\` does for each value of \`recovery\`. Bold outcomes need an operator: see
 [Disaster recovery](../operations/disaster-recovery.md). \`etclite utl check --config-file FILE\` prints the decision for a stopped member.
 
-The default depends on \`initial-cluster-state\`. With \`new\` or \`existing\`, the member decides as with \`manual\`. With \`auto\`, it decides as
-with \`automatic\`, except that a single member does not repair itself, because a repair can lose the last writes.
+By default, a member recovers as far as that loses nothing. \`automatic\` also permits a restore and the loss of a single member's last writes.
+With \`initial-cluster-state: auto\`, the default permits a restore into an empty directory, and a rejoin.
 
 ## A single or forced member
 
 A member that keeps its data first raises its revision above the backup's.
 
 ${tableOf(single, [
-  ["Default, or `manual`", one],
+  ["Default", one],
   ["Default with `auto`", { ...one, ...auto }],
   heals,
+  ["`manual`", { ...one, recovery: "manual" }],
   ["`off`", { ...one, recovery: "off" }],
 ])}
 
 If a repair fails:
 
-${tableOf(healing, [heals])}
+${tableOf(healing, [["Default", one], heals])}
 
 ## A member of a cluster
 
 A *base* is an intact database that the member's WAL continues: a peer's, a recovery point, or an empty one.
 
-With a backup, a cluster accepts \`automatic\` and \`manual\` only together with \`initial-cluster-state: auto\`.
+A cluster accepts \`automatic\` only together with \`initial-cluster-state: auto\`.
 
 ${tableOf(cluster, [
   ["Default", several],

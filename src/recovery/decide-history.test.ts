@@ -201,6 +201,11 @@ describe("decide, for a member of a cluster", () => {
     assert.deepEqual(after(6_000, { history: clusterBehind }), { ...watch, stale: reason });
   });
 
+  it("neither calls for an operator nor takes a base while a voter checks its database", () => {
+    const member = { ...waiting, hasCheckingVoter: true };
+    assert.deepEqual(decide(factsOf(member, { backup: ahead, nowMs: 60_000 })), watch);
+  });
+
   it("keeps waiting after a restart without a response", () => {
     const step = decide(factsOf(starting(), { history: clusterBehind, backup: silent }));
     assert.deepEqual(step, { action: "require", index: 20 });

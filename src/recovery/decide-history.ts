@@ -231,7 +231,8 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
   const index = staleness.requiredIndex;
   if (member.requiredIndex !== index) return { action: "require", index };
 
-  const needsOperator = !member.hasLeader && facts.nowMs - member.sinceMs >= peerWaitMs;
+  const awaitsPeers = member.hasCheckingVoter || facts.nowMs - member.sinceMs < peerWaitMs;
+  const needsOperator = !member.hasLeader && !awaitsPeers;
   if (!needsOperator) return { action: "watch", forMs: leaderPollMs };
 
   // A disk that has lost entries is no old image, and the member's own records may show that they were its.

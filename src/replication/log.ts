@@ -46,6 +46,8 @@ export interface ReplicatedLog {
   readonly incomingSnapshot?: object | undefined;
   /** The other members to which this one has a connection. Undefined if it needs none. */
   readonly connectedPeers?: readonly Pick<Member, "id" | "isLearner">[];
+  /** The other members that are checking their databases, or starting after that. They are not absent. */
+  readonly checkingPeers?: readonly Pick<Member, "id" | "isLearner">[];
   /** Whether another member may be serving clients while this one cannot. */
   readonly isDispensable: boolean;
   /**

@@ -91,6 +91,7 @@ export const noPeers: Peers = {
   pauseAppends() {},
   resumeAppends() {},
   activeSinceMs: () => undefined,
+  checkingSeenMs: () => undefined,
   versions: unreachable,
   report: unreachable,
   auditLines: unreachable,

@@ -252,7 +252,7 @@ export class HealingSimulation {
       owner instanceof SimBackup ? owner.isReachable : owner?.isUp;
 
     const observed = (source: BaseSource): BaseSource => ({
-      name: source.name,
+      ...source,
       async fetch(wanted, staging) {
         const owner = ownerOf(source);
         const wasReachable = isReachable(owner);
@@ -267,7 +267,7 @@ export class HealingSimulation {
     const [sourcesOf, withSite] = [host.sourcesOf.bind(host), host.withSite.bind(host)];
     host.sourcesOf = (...args): WithSources => {
       unreachable.clear();
-      return (wal, use) => sourcesOf(...args)(wal, (sources) => use(sources.map(observed)));
+      return (wal, use) => sourcesOf(...args)(wal, (sources, peers) => use(sources.map(observed), peers));
     };
     host.withSite = (work) =>
       withSite((site) =>

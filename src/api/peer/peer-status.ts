@@ -20,6 +20,7 @@ export class PeerStatus {
   readonly #logger: Logger;
   readonly #series: PeerSeries;
   #sinceMs: number | undefined;
+  #checkingSeenMs: number | undefined;
 
   constructor(id: MemberId, clock: Clock, logger: Logger, series: PeerSeries) {
     this.#id = formatId(id);
@@ -35,6 +36,15 @@ export class PeerStatus {
   /** Monotonic time at which the peer became active; undefined while it is inactive. */
   get activeSinceMs(): number | undefined {
     return this.#sinceMs;
+  }
+
+  /** Monotonic time at which the peer last announced a check of its database. */
+  get checkingSeenMs(): number | undefined {
+    return this.#checkingSeenMs;
+  }
+
+  noteCheck(): void {
+    this.#checkingSeenMs = this.#clock.monotonicMs();
   }
 
   activate(): void {

@@ -213,6 +213,10 @@ export class PeerTransport implements Peers {
     return this.#peers.get(id)?.status.activeSinceMs;
   }
 
+  checkingSeenMs(id: MemberId): number | undefined {
+    return this.#peers.get(id)?.status.checkingSeenMs;
+  }
+
   versions(member: Member): Promise<MemberVersions> {
     return fetchVersions(this.#routed(member), this.#requestOptions);
   }

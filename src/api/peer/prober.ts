@@ -1,7 +1,10 @@
 /** Measures the round-trip time and the clock offset to one peer. */
+
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { PeerCheckingError } from "../../replication/raft/peer-check.ts";
 import { formatId } from "../../state/membership/member.ts";
+import { announcesCheck } from "./checking.ts";
 import type { PeerContext } from "./peer-context.ts";
 
 export const probingPath = "/raft/probing";
@@ -69,6 +72,7 @@ export class Prober {
           signal: this.#stopping.signal,
         },
       );
+      if (announcesCheck(response)) throw new PeerCheckingError();
       if (response.status !== 200) throw new Error(`got unexpected HTTP status code ${response.status}`);
       const remoteWallMs = readHealth(new TextDecoder().decode(response.body));
 

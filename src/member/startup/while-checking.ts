@@ -7,13 +7,22 @@ import { whileStarting } from "./startup-probes.ts";
 export interface CheckingMember {
   readonly config: Config;
   readonly logger: Logger;
+  /** @see MemberOptions.peers */
+  readonly peers: boolean;
 }
 
 /**
- * Runs a check of the database with the probes open. It is called only if a check is due, with the data
+ * Runs a check of the database with the probes open, and tells the peers. It is called only if a check is due, with the data
  * directory locked and none of the member's ports open. A member on a shared log does not call it.
  * @throws the error of the check, or the system's error if a port cannot be bound.
  */
-export function whileChecking({ config, logger }: CheckingMember, check: StartingCheck): Promise<void> {
-  return whileStarting(config, logger, check.run);
+export async function whileChecking({ config, logger, peers }: CheckingMember, check: StartingCheck): Promise<void> {
+  const announcer = peers ? await import("./announce-check.ts") : undefined;
+  const announcement = await announcer?.announceCheck(config, logger, check.progress);
+
+  try {
+    await whileStarting(config, logger, check.run);
+  } finally {
+    await announcement?.close();
+  }
 }

@@ -20,8 +20,10 @@ import { initialFacts } from "../loop.ts";
 export const policy: Policy = {
   onEmpty: "restore",
   onStale: "wait",
-  onUnusable: "none",
-  mayHeal: false,
+  mayRepair: false,
+  mayLose: false,
+  mayRejoin: false,
+  isListedAlone: true,
   asksPeers: false,
   mayWait: true,
 };
@@ -77,8 +79,8 @@ export const serving = (changes: Partial<Serving> = {}): Serving => ({
   hasLeader: true,
   peerSeenMs: 0,
   voterSeenMs: 0,
+  hasCheckingVoter: false,
   requiredIndex: 0,
-  corruption: undefined,
   upload: undefined,
   end: undefined,
   ...changes,

@@ -3,14 +3,18 @@
  * a health problem.
  */
 
+import type { MemberId } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { requestTimeoutMs } from "../log.ts";
 import type { RaftEnvironment } from "./options.ts";
+import { type CheckObserver, checkingText, isChecking } from "./peer-check.ts";
 
 const logIntervalMs = 60_000;
 
-export interface LostTailStatusOptions extends Pick<RaftEnvironment, "logger" | "metrics" | "settings"> {
+export interface LostTailStatusOptions
+  extends Pick<RaftEnvironment, "logger" | "metrics" | "settings" | "clock"> {
+  readonly peers: CheckObserver["peers"];
   readonly node: Pick<RawNode, "isRecovering" | "awaitedVoters" | "lostEnd">;
   readonly revision: () => number;
 }
@@ -31,7 +35,12 @@ export class LostTailStatus {
   get problem(): string | undefined {
     const { isRecovering, awaitedVoters } = this.#options.node;
     if (!isRecovering) return undefined;
-    const awaited = awaitedVoters.map((id) => `member ${formatId(id)}`).join(" and ") || "a leader";
+
+    const describe = (id: MemberId) =>
+      isChecking(this.#options, id)
+        ? `member ${formatId(id)} (which ${checkingText})`
+        : `member ${formatId(id)}`;
+    const awaited = awaitedVoters.map(describe).join(" and ") || "a leader";
     return `this member may have lost the end of its WAL, and counts in no quorum while it waits for ${awaited}`;
   }
 
@@ -60,6 +69,13 @@ export class LostTailStatus {
       nowMs - (this.#sinceMs ?? nowMs) > requestTimeoutMs(settings) && node.awaitedVoters.length > 0;
     if (!this.isBlocked || nowMs < this.#logAtMs) return;
     this.#logAtMs = nowMs + logIntervalMs;
+
+    const needsNoOperator = node.awaitedVoters.every((id) => isChecking(this.#options, id));
+    if (needsNoOperator) {
+      logger.warn(this.problem!, { revision: revision() });
+      return;
+    }
+
     logger.error(this.problem!, {
       revision: revision(),
       remedy:

@@ -95,6 +95,11 @@ export interface RaftPeers {
    * undefined if it is not connected.
    */
   activeSinceMs(id: MemberId): number | undefined;
+  /**
+   * Returns when a member last announced that it is checking its database, on the same clock; undefined if it
+   * never has. A checking member repeats that about once a second. @see isChecking in peer-check.ts
+   */
+  checkingSeenMs(id: MemberId): number | undefined;
   /** Fetches a member's progress. Rejects if it is unreachable. */
   report(member: Member): Promise<PeerProgress>;
   /**

@@ -39,6 +39,7 @@ import { LostTailStatus } from "./lost-tail-status.ts";
 import { Departure } from "./members/departure.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import type { RaftEnvironment, RaftPeers } from "./options.ts";
+import { isChecking } from "./peer-check.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { BumpRequiredError } from "./revision-bump.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./snapshot/receive-snapshot.ts";
@@ -256,6 +257,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     return this.#cluster
       .members()
       .filter(({ id }) => id !== localId && this.#options.peers.activeSinceMs(id) !== undefined);
+  }
+
+  get checkingPeers(): readonly Member[] {
+    return this.#cluster.members().filter(({ id }) => isChecking(this.#options, id));
   }
 
   get isDispensable(): boolean {

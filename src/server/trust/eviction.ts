@@ -50,12 +50,20 @@ export class Eviction {
 
     // The responses can take seconds, in which a peer may have reported the eviction as complete.
     if (trust.isRetired(evictionId) || trust.file !== file) return;
-    for (const member of evictedAmong(reports, secretId, file.evicted)) await this.#remove(member);
+
+    // A member that is checking its database cannot show its secret yet. It is judged once it can.
+    const { checkingPeers = [] } = server.log;
+    const isChecking = ({ id }: Member) => checkingPeers.some((peer) => peer.id === id);
+
+    const evicted = evictedAmong(reports, secretId, file.evicted);
+    for (const member of evicted.filter((one) => !isChecking(one))) await this.#remove(member);
 
     const remaining = reports.filter(({ member }) => server.cluster.member(member.id) !== undefined);
     const intruders = intrudersAmong(remaining, secretId, file.kept);
     if (intruders === undefined) return;
-    for (const member of intruders) await this.#remove(member);
+    for (const member of intruders.filter((one) => !isChecking(one))) await this.#remove(member);
+
+    if ([...evicted, ...intruders].some(isChecking)) return;
 
     await this.#merge({ retired: [{ id: evictionId, successor: secretId }], certificates: [] });
     server.logger.at("tls").info("completed the eviction", { evicted: file.evicted, "secret-id": secretId });

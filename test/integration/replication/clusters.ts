@@ -53,6 +53,7 @@ async function startCluster(
   const servers = new Map<MemberId, EtcdServer>();
   const peers: Peers = {
     ...noPeers,
+    checkingSeenMs: () => undefined,
     activeSinceMs: (id) => (servers.get(id)?.isStopped === false ? Number.NEGATIVE_INFINITY : undefined),
     versions: async ({ id }) => servers.get(id)!.status.versions,
     renewLeases: ({ id }, ids) => servers.get(id)!.leaseCalls.renewHere(ids),

@@ -5,7 +5,8 @@ import type { Revision } from "../../../src/lib/ids.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import { urlOf } from "../world/sim-cluster.ts";
-import { electionTicks, type SimMember, tickMs } from "../world/sim-member.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import { electionTicks, tickMs } from "../world/sim-settings.ts";
 import { startedCluster } from "./cluster-client.ts";
 
 const electionTimeoutMs = electionTicks * tickMs;

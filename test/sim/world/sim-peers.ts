@@ -27,6 +27,7 @@ export class SimPeers implements Peers {
   readonly #clock: MemberClock;
   /** Peer URLs by member. A member known only from its requests is reachable at any address. */
   readonly #known = new Map<MemberId, readonly string[] | "anywhere">();
+  readonly #checkingSeenMs = new Map<MemberId, number>();
 
   readonly #hosts: (() => readonly SimMember[]) | undefined;
 
@@ -137,6 +138,18 @@ export class SimPeers implements Peers {
     const sinceMs = this.#network.connectedSinceMs(this.#local, id);
     if (sinceMs === undefined || !this.#reaches(id)) return undefined;
     return this.#local.clock!.monotonicAt(sinceMs);
+  }
+
+  /** Called when a dial of `peerUrl` has found a member that announces its check. */
+  noteCheckAt(peerUrl: string): void {
+    for (const [id, urls] of this.#known) {
+      const isThere = urls !== "anywhere" && urls.includes(peerUrl);
+      if (isThere) this.#checkingSeenMs.set(id, this.#clock.monotonicMs());
+    }
+  }
+
+  checkingSeenMs(id: MemberId): number | undefined {
+    return this.#checkingSeenMs.get(id);
   }
 
   versions(member: Member): Promise<MemberVersions> {

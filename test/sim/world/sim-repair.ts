@@ -2,12 +2,15 @@
 
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { noBytes, sameBytes } from "../../../src/lib/bytes.ts";
+import type { Disk } from "../../../src/lib/disk.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import type { DiskFault } from "../../../src/lib/testing/fault-disk.ts";
+import type { Policy } from "../../../src/recovery/facts.ts";
 import type { RepairSite } from "../../../src/recovery/rebuild/rebuild-member.ts";
 import type { OldDatabase } from "../../../src/recovery/rebuild/rebuild-store.ts";
 import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-wal.ts";
+import type { RepairEnvironment } from "../../../src/server/corruption/prospects.ts";
 import { afterBump } from "../../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
@@ -23,11 +26,35 @@ import type { SimMember } from "./sim-member.ts";
 
 export const walDir = "log";
 export const segmentBytes = 32 * 1024;
+export const maxLearners = 2;
 /** The time of each write, within which the process may crash. */
 const writeMs = 2;
 const everything = Number.MAX_SAFE_INTEGER;
 
 const walFilesOf = ({ disk, clock }: SimMember): WalFiles => ({ disk, dir: walDir, clock: clock! });
+
+/** As in member/repair-environment.ts. */
+export function repairEnvironmentOf(
+  member: SimMember,
+  disk: Disk,
+  { mayRepair, mayLose }: Policy,
+): RepairEnvironment | undefined {
+  if (!mayRepair) return undefined;
+
+  const { backup } = member;
+  const current = () => String(member.boot);
+  const backupEnd = async () => {
+    if (!backup!.isReachable) throw new Error("the target is unreachable");
+    return backup!.position.index;
+  };
+  return {
+    walFiles: { disk, dir: walDir },
+    mayLose,
+    boot: { current, is: (id) => id === current() },
+    requireSpace: async () => {},
+    backupEnd: backup && backupEnd,
+  };
+}
 
 /** The member's process must be running, with its data closed. */
 export async function surveySimWal(member: SimMember): Promise<WalSurvey | undefined> {
@@ -63,6 +90,7 @@ export async function withSimSite<T>(
     rejected: old.journal.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
     openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
     openOld: () => openOld(old, member.startError),
+    wasClosedCleanly: async () => false,
 
     async stage(build) {
       const result = await build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) });

@@ -3,9 +3,11 @@
 import type { Message } from "../../../codec/raftpb/message.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { isBefore } from "../../../lib/versions.ts";
+import { PeerCheckingError } from "../../../replication/raft/peer-check.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { ResponseStream } from "../../../transport/http1/client/response-stream.ts";
 import { IdleTimer } from "../../../transport/timers/idle-timer.ts";
+import { announcesCheck } from "../checking.ts";
 import {
   clusterIdMismatch,
   identityHeaders,
@@ -197,7 +199,13 @@ export class StreamReader {
   }
 
   async #checkResponse(stream: ResponseStream): Promise<void> {
-    const { local, peerId, onLocalRemoved } = this.#options;
+    const { local, peerId, status, onLocalRemoved } = this.#options;
+    if (announcesCheck(stream)) {
+      stream.destroy();
+      status.noteCheck();
+      throw new PeerCheckingError();
+    }
+
     const version = versionIn(stream.headers.get("x-server-version") ?? "");
     if (version === undefined || isBefore(version, oldestWithStreams)) {
       stream.destroy();

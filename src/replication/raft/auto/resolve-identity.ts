@@ -8,6 +8,7 @@ import { quorumOf } from "../../../lib/quorum.ts";
 import { computeMemberId, formatId } from "../../../state/membership/member.ts";
 import { sha1 } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
+import { checkingText } from "../peer-check.ts";
 import type { IncomingSnapshot } from "../snapshot/receive-snapshot.ts";
 import type { BootstrapRecord, RecordStore } from "./bootstrap-record.ts";
 import {
@@ -209,7 +210,13 @@ async function joinOrWait(
   if (withoutAuto !== undefined) return withoutAuto;
 
   const withAuto = await tryJoin(options, [...peers, ...unlistedPeers]);
-  return withAuto ?? { wait: bootstrapWaitFields(options, peers, callers) };
+  return withAuto ?? { wait: checkWaitFields(peers) ?? bootstrapWaitFields(options, peers, callers) };
+}
+
+/** Replaces the advice to force a cluster or to give up a member, while a peer is about to start. */
+function checkWaitFields(peers: readonly PolledPeer[]): LogFields | undefined {
+  const checking = peers.find(({ isChecking }) => isChecking);
+  return checking && { why: `${checking.name} ${checkingText}`, ...missingFields(peers) };
 }
 
 /**
@@ -386,7 +393,7 @@ async function tryJoin(
   const led = ledPeers(expected, flags.name);
   if (led.length === 0) {
     const own = { name: flags.name, log: await ownLog?.() };
-    return { wait: withoutLeader(expected, peers, own) };
+    return { wait: checkWaitFields(peers) ?? withoutLeader(expected, peers, own) };
   }
 
   const { urls, status } = led[0]!;

@@ -16,6 +16,7 @@ import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../../state/membership/member.ts";
 import type { WalContents } from "../../../storage/wal/wal.ts";
+import { checkingText } from "../peer-check.ts";
 import { revisionBound } from "../revision-bump.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
 import {
@@ -31,10 +32,14 @@ import {
   PollPacer,
   pollPeers,
   remainingLogs,
+  statusTimeoutMs,
 } from "./protocol.ts";
 
 /** Values of `Claim.priority`. */
 const priorities = { copy: 0, yielded: 1, singleMember: 2, multiMember: 3 } as const;
+
+/** After its check, a peer does not respond until it has read its WAL. */
+const afterCheckMs = 10 * statusTimeoutMs;
 
 export interface LocalCluster {
   readonly localId: MemberId;
@@ -166,6 +171,8 @@ class Validation {
   readonly #required: Set<string>;
   /** Whether a peer was seen serving other data. That lowers the priority of this member's claim. */
   #hasYielded: boolean;
+  /** When each peer was last seen checking its database, by name. */
+  readonly #checkingSeenMs = new Map<string, number>();
 
   constructor(local: LocalState, options: ValidateOptions, hasYielded: boolean) {
     this.#local = local;
@@ -207,8 +214,25 @@ class Validation {
     const hasLostEntries = acknowledgedIndex(local, peers) > local.last.index;
     if (hasLostEntries && !local.isSingleMember) await local.markRecovering();
 
-    if (forceNewCluster) return checkHistory(local, peers);
+    if (forceNewCluster) return this.#awaitChecks(peers) ?? checkHistory(local, peers);
     return decide(local, flags, peers, { claim: this.#claim, required: this.#required });
+  }
+
+  /** A forced start must not discard the data of a peer that is about to report how far it reaches. */
+  #awaitChecks(peers: readonly PolledPeer[]): Wait | undefined {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const { name, isChecking } of peers) {
+      if (isChecking) this.#checkingSeenMs.set(name, nowMs);
+    }
+
+    const awaited = peers.find(({ name, status }) => {
+      const seenMs = this.#checkingSeenMs.get(name) ?? Number.NEGATIVE_INFINITY;
+      return status === undefined && nowMs - seenMs < afterCheckMs;
+    });
+    if (awaited === undefined) return undefined;
+
+    const reason = `${awaited.name} ${checkingText}, and may have newer data. To force the cluster without it, stop it`;
+    return { kind: "wait", reason };
   }
 
   async #accept(): Promise<void> {

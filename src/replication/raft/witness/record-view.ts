@@ -4,21 +4,19 @@ import { toError } from "../../../lib/caught.ts";
 import { type MemberId, noMember } from "../../../lib/ids.ts";
 import type { RawNode } from "../../../raft/raw-node.ts";
 import { formatId, type Member, parseMemberId } from "../../../state/membership/member.ts";
-import { electionTimeoutMs } from "../../log.ts";
-import type { RaftPeers, RaftSettings } from "../options.ts";
+import type { RaftPeers } from "../options.ts";
+import { checkingText, isChecking, startWaitMs } from "../peer-check.ts";
 import { Claims, type ClaimsOptions, predates } from "./claims.ts";
 import { finalTerm, WitnessRegister } from "./register.ts";
 import type { Claim, WitnessRecord, WitnessStatus } from "./store.ts";
 
-/** How long a member that has just started waits for its peer. */
-export const startWaitMs = (settings: RaftSettings): number => 10 * electionTimeoutMs(settings);
 /** Between two identical log messages. */
 const logIntervalMs = 60_000;
 
 export interface WitnessOptions extends ClaimsOptions {
   readonly node: ClaimsOptions["node"] &
     Pick<RawNode, "role" | "leader" | "isRecovering" | "isStopping" | "emptyTail">;
-  readonly peers: Pick<RaftPeers, "witnessStatus" | "activeSinceMs">;
+  readonly peers: Pick<RaftPeers, "witnessStatus" | "activeSinceMs" | "checkingSeenMs">;
   readonly changes: () => { changeWitness(change: "add" | "remove", id: MemberId): Promise<unknown> };
 }
 
@@ -43,8 +41,8 @@ export class RecordView {
   /** Why this leader's latest attempt to add or replace the witness failed. */
   obstacle: string | undefined;
   readonly #options: WitnessOptions;
-  /** When this member stops waiting for its peer after a start; 0 once it has known a leader. */
-  #startEndMs: number;
+  /** When this member stops waiting for its peer after a start; undefined once it has known a leader. */
+  #startEndMs: number | undefined;
   #logged = { text: "", atMs: 0 };
 
   constructor(options: WitnessOptions) {
@@ -119,12 +117,25 @@ export class RecordView {
    * probably booting. A disk on which this member was solo is no exception: it may be an old image.
    */
   get awaitsPeer(): boolean {
-    return this.#options.clock.monotonicMs() < this.#startEndMs;
+    const isEarly = this.#options.clock.monotonicMs() < (this.#startEndMs ?? 0);
+    return isEarly || this.checkProblem !== undefined;
+  }
+
+  /** Set while the peer's check of its database prolongs the wait after a start. */
+  get checkProblem(): string | undefined {
+    const hasKnownLeader = this.#startEndMs === undefined;
+    if (hasKnownLeader || this.#options.cluster.witnessId === undefined) return undefined;
+
+    const peer = this.peers.find(({ id }) => isChecking(this.#options, id));
+    if (peer === undefined) return undefined;
+
+    const name = peer.name || formatId(peer.id);
+    return `this member waits for ${name}, which ${checkingText}, and may have writes that this member lacks`;
   }
 
   /** Call once this member knows a leader. */
   endStartWait(): void {
-    this.#startEndMs = 0;
+    this.#startEndMs = undefined;
   }
 
   async probe(): Promise<void> {
@@ -138,7 +149,9 @@ export class RecordView {
 
   /** Why the configuration's witness would not let this member lead alone. */
   get #takeoverProblem(): string | undefined {
-    return this.claims.problem ?? this.recordProblem ?? this.eligibilityProblem;
+    // The last two advise --force-new-cluster, which is wrong beside a peer that is about to start.
+    const firstProblem = this.claims.problem ?? this.storeProblem ?? this.checkProblem;
+    return firstProblem ?? this.recordProblem ?? this.eligibilityProblem;
   }
 
   get storeProblem(): string | undefined {

@@ -38,13 +38,16 @@ export class Witness implements WitnessControl {
     return this.claims.problem !== undefined;
   }
 
-  /** Why this member has no leader, if the witness has rejected it or it has lost a split brain. */
+  /**
+   * Why this member has no leader, if the witness has rejected it, it waits for its peer's check, or it has
+   * lost a split brain.
+   */
   get problem(): string | undefined {
     const { leader } = this.#options.node;
     if (this.claims.hasYielded) return this.claims.problem;
 
     const isRejected = leader === noMember && this.#votes.isRejected;
-    return isRejected ? this.status.problem : undefined;
+    return isRejected ? this.status.problem : this.#view.checkProblem;
   }
 
   /** Reads the record, and resolves with this member's view. Never rejects. */

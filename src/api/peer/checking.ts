@@ -1,0 +1,15 @@
+/** The response of a member that is checking its database. See DESIGN.md. */
+import { checkingText } from "../../replication/raft/peer-check.ts";
+import type { ClientResponse } from "../../transport/http1/client/messages.ts";
+import type { Exchange } from "./exchange.ts";
+
+const checkingHeader = "x-etclite-checking";
+
+/** The response to every request. For etcd and for etclite 0.3.0, it is the same as none. */
+export function respondWhileChecking(exchange: Exchange, isAdvancing: boolean): void {
+  if (isAdvancing) exchange.sendError(503, `it ${checkingText}`, { [checkingHeader]: "true" });
+  else exchange.sendError(503, "the check of its database makes no progress");
+}
+
+export const announcesCheck = ({ status, headers }: Pick<ClientResponse, "status" | "headers">): boolean =>
+  status === 503 && headers.has(checkingHeader);
