@@ -11,6 +11,7 @@ import type { Facts, MemberState, PendingUpload, RepairFailure } from "../src/re
 import { hasPeers } from "../src/recovery/failure.ts";
 import { policyOf } from "../src/recovery/policy.ts";
 import { preview } from "../src/recovery/preview.ts";
+import type { RebaseStep } from "../src/recovery/steps.ts";
 import {
   ahead,
   behind,
@@ -51,7 +52,10 @@ const single: readonly Situation[] = [
   ["No data, and the target has a backup or is unreachable", empty],
   ["The backup has nothing that the data lacks", factsOf(loaded(), { backup: current })],
   ["The backup has later or other writes", factsOf(loaded(), { backup: ahead })],
-  ["The same, but its own record shows that it has uploaded them", factsOf(loaded(), { backup: { ...ahead, isOwnUpload: true } })],
+  [
+    "The same, but its own record shows that it has uploaded them",
+    factsOf(loaded(), { backup: { ...ahead, isOwnUpload: true } }),
+  ],
   ["No response within 3 s (15 s if forced)", factsOf(loaded(), { backup: silent })],
   ["The same, after a start that found later writes", factsOf(loaded(), { backup: silent, history: behind })],
   ["A late response has such writes; the member has accepted none", comparedLate(100)],
@@ -101,7 +105,12 @@ const cluster: readonly Situation[] = [
   ["A start finds the database corrupt", factsOf(failed({ repair: hasPeers }))],
   [
     "The same, but no base fits, and the peers have a leader",
-    factsOf(failed({ repair: hasPeers, rebase: { ...noBase("unfit"), peers: { hasLeader: true, hasSilentVoter: false } } })),
+    factsOf(
+      failed({
+        repair: hasPeers,
+        rebase: { ...noBase("unfit"), peers: { hasLeader: true, hasSilentVoter: false } },
+      }),
+    ),
   ],
   ["Its data differs from the peers'", factsOf(failed({ kind: "lost data", hasUnusableFiles: false }))],
 ];
@@ -117,6 +126,11 @@ function memberUnder(facts: Facts): MemberState {
   // Whether a member of a cluster stays out of elections was decided when it loaded its data.
   const { step } = preview({ ...facts, member: loaded(clusterVoter) });
   return step.action === "serve" ? { ...member, requiredIndex: step.requiredIndex } : member;
+}
+
+function describeBase({ takesBack, isSingle }: RebaseStep): string {
+  if (takesBack) return "Takes them back";
+  return isSingle ? "Takes a recovery point, and the WAL after it" : "Keeps its ID and WAL, and gets a base";
 }
 
 function outcomeOf(situation: Facts, settings: Partial<Config>): string {
@@ -145,12 +159,11 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
     case "replace":
       return "Restores its own history";
     case "rebase":
-      if (step.takesBack) return "Takes them back";
-      return step.isSingle
-        ? "Takes a recovery point, and the WAL after it"
-        : "Keeps its ID and WAL, and gets a base";
+      return describeBase(step);
     case "repair":
-      return step.lossMax === "nothing" ? "Repairs, if that loses nothing" : "Repairs without the last writes";
+      return step.lossMax === "nothing"
+        ? "Repairs, if that loses nothing"
+        : "Repairs without the last writes";
     case "rejoin":
       return listsOneMember(config) ? "**Waits**" : "Rejoins";
     case "halt":

@@ -48,5 +48,9 @@ export async function repairFaults(storesDir: string): Promise<() => Fault[]> {
       return true;
     }
   };
-  return () => repairs.map(({ quarantine }) => quarantine).filter(isKept).map(faultOf);
+  return () =>
+    repairs
+      .map(({ quarantine }) => quarantine)
+      .filter(isKept)
+      .map(faultOf);
 }

@@ -237,7 +237,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   async rebase(step: RebaseStep, surveyWal: SurveyWal) {
     const lacksPeerPort = !step.isSingle && !this.#options.peers;
-    if (lacksPeerPort) return { kind: "unfit", reason: "it has peers, but no peer port", hasCopied: false } as const;
+    if (lacksPeerPort)
+      return { kind: "unfit", reason: "it has peers, but no peer port", hasCopied: false } as const;
 
     const { announce, tryRebase } = await loadRebuild();
     const { baseSourcesOf } = await import("./base-sources.ts");

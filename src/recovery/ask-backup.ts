@@ -51,7 +51,8 @@ export async function compareAtStart(
 
   const forcedRevision = data.isForced ? data.appliedRevision : undefined;
   const result = compareWithBackup(histories, { ...local, forcedRevision });
-  if (result.staleness !== undefined) return { ...summaryOf(result), isOwnUpload: isOwnUpload(result, local) };
+  if (result.staleness !== undefined)
+    return { ...summaryOf(result), isOwnUpload: isOwnUpload(result, local) };
 
   // The part of a history that could not be listed may be the one that the member lacks.
   const [listError] = listErrorsOf(result.related.map(({ tip }) => tip));

@@ -5,6 +5,7 @@ import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
 import { decide } from "./decide.ts";
 import { baseInCluster } from "./decide-copy.ts";
 import type { Attempts, MemberState } from "./facts.ts";
+import { hasPeers } from "./failure.ts";
 import type { Step } from "./steps.ts";
 import { clusterVoter, error, factsOf, failed, loaded, serving } from "./testing/examples.ts";
 
@@ -35,13 +36,13 @@ describe("attemptsAfter", () => {
   });
 
   it("counts the rejoins that fail in a row, and not one that has ended or served", () => {
-    const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: true };
+    const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true };
     const failedRejoinsAfter = (step: Step, to: MemberState) =>
       after(step, failed(), { failedRejoins: 1 }, 0, to).failedRejoins;
 
     assert.equal(failedRejoinsAfter(rejoin, failed()), 2);
     assert.equal(failedRejoinsAfter(rejoin, closed), 0);
-    assert.equal(failedRejoinsAfter(rejoin, failed({ hasFoundNoLeader: true })), 0);
+    assert.equal(failedRejoinsAfter(rejoin, failed({ repair: hasPeers })), 0);
     assert.equal(failedRejoinsAfter(rejoin, serving()), 0);
     assert.equal(failedRejoinsAfter({ action: "halt", error, forMs: 0, needsDatabase: true }, closed), 0);
   });

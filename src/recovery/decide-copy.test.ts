@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
+import { inSync } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import type { BackendPosition } from "../storage/backend/backend.ts";
 import {
@@ -8,14 +9,16 @@ import {
   breakEvenOf,
   disablesAuth,
   lossOf,
+  mayLoseWrites,
   nextCopy,
   objectionTo,
+  ownUploads,
   shortfallOf,
   type Terms,
 } from "./decide-copy.ts";
 import type { RepairFailure } from "./facts.ts";
 import type { Candidate, OldState, RepairReport } from "./report.ts";
-import { ownResult } from "./testing/examples.ts";
+import { ownResult, uncompared } from "./testing/examples.ts";
 
 /** A new database that ends at entry 9 and revision 90, as the old one did. */
 const reportOf = (changes: Partial<RepairReport> = {}): RepairReport => ({
@@ -46,7 +49,7 @@ const candidateOf = (report: Partial<RepairReport> = {}, changes: Partial<Candid
 const later: OldState = {
   position: { appliedIndex: 10 } as BackendPosition,
   isLoadable: true,
-  isAuthEnabled: false,
+  auth: ownResult.auth,
 };
 
 const losesKeys: RepairFailure = { kind: "loses keys", reason: "", result: ownResult };
@@ -76,6 +79,19 @@ describe("nextCopy", () => {
     );
   });
 
+  it("tries a repair and a base, and nothing else, if it may lose nothing", () => {
+    const terms: Terms = { ...inLoop, lossMax: "nothing" };
+    assert.deepEqual(nextCopy({}, terms), { ...nextCopy({}, inLoop), isOnlyRepair: true });
+
+    for (const repair of [losesKeys, hasNoResult, losesWrites]) {
+      assert.deepEqual(nextCopy({ repair }, terms), {
+        ...nextCopy({ repair }, inLoop),
+        mustBeLossless: true,
+      });
+      assert.equal(nextCopy({ repair, rebase: unfit }, terms), undefined);
+    }
+  });
+
   it("restores no backup if there is none", () => {
     const tried = { repair: hasNoResult, rebase: unfit };
     assert.equal(nextCopy(tried, inLoop)?.action, "replace");
@@ -101,6 +117,40 @@ describe("lossOf", () => {
 
     // The revision of a cluster member is that of its base, before its WAL is applied.
     assert.equal(lossOf(reportOf({ ...hadMore, hasPeers: true })), "nothing");
+  });
+});
+
+describe("mayLoseWrites", () => {
+  const short = { walLoss: "short" };
+
+  it("lets a single member take a base only if that passes all that is readable", () => {
+    assert.equal(mayLoseWrites(candidateOf(), 9, false), false);
+    assert.equal(mayLoseWrites(candidateOf(short), 8, false), false);
+    assert.equal(mayLoseWrites(candidateOf(short), 9, false), true);
+    assert.equal(mayLoseWrites(candidateOf({ ...short, revisionBefore: 91 as Revision }), 8, false), true);
+  });
+
+  it("lets a cluster member give up a part of its WAL only beside a running peer", () => {
+    const candidate = candidateOf({ ...short, hasPeers: true });
+    assert.deepEqual([mayLoseWrites(candidate, 8, true), mayLoseWrites(candidate, 8, false)], [false, true]);
+  });
+});
+
+describe("ownUploads", () => {
+  it("replace a database with a raised index, but not one with a later change of users", () => {
+    const step = ownUploads(9, uncompared);
+    assert.equal(objectionTo(step, candidateOf(), later), undefined);
+    assert.match(
+      objectionTo(step, candidateOf(), { ...later, auth: { isEnabled: false, revision: 2 } })!,
+      /users/,
+    );
+  });
+
+  it("are compared with the WAL, unless the member has run without them", () => {
+    assert.deepEqual(
+      [ownUploads(9, inSync).takesBack, ownUploads(9, uncompared).takesBack],
+      ["with the WAL", "alone"],
+    );
   });
 });
 
@@ -174,7 +224,7 @@ describe("objectionTo", () => {
 });
 
 describe("disablesAuth", () => {
-  const withAuth = { ...later, isAuthEnabled: true };
+  const withAuth = { ...later, auth: { isEnabled: true, revision: 1 } };
 
   it("holds only for a single member's copy that ends before a database with authentication", () => {
     assert.equal(disablesAuth(candidateOf(), withAuth), true);

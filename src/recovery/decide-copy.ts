@@ -7,7 +7,7 @@ import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";
-import type { Failed, Loss, RepairFailure } from "./facts.ts";
+import type { Failed, Loss, RebaseFailure, RepairFailure } from "./facts.ts";
 import type { Candidate, LostWrites, OldState, RepairReport } from "./report.ts";
 import type { RebaseStep, RepairStep, ReplaceStep } from "./steps.ts";
 
@@ -27,21 +27,27 @@ export interface Terms {
 // ---- the order of the copies ----
 
 /** Returns the next copy to try for a single member, or undefined if there is none. */
-export function nextCopy(tried: Tried, { lossMax, hasBackup, isListedAlone }: Terms): CopyStep | undefined {
-  const { repair, rebase, restore, servedRevision = 0 } = tried;
-  const mayLose = lossMax !== "nothing";
+export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
+  const { repair, rebase } = tried;
+  const mayLose = terms.lossMax !== "nothing";
 
   // 1. Its own files, if they lose nothing.
-  const first: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone };
+  const first: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone: terms.isListedAlone };
   if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
 
   // 2. A base, with as much of the WAL as continues it.
-  if (rebase === undefined) {
-    const step = baseInsteadOf(repair, tried.servedRevision);
-    return mayLose ? step : { ...step, mustBeLossless: true };
-  }
+  if (!mayLose)
+    return rebase ? undefined : { ...baseInsteadOf(repair, tried.servedRevision), mustBeLossless: true };
+  if (rebase === undefined) return baseInsteadOf(repair, tried.servedRevision);
 
+  return lastResortAfter({ ...tried, repair, rebase }, terms);
+}
+
+function lastResortAfter(
+  { repair, rebase, restore, servedRevision = 0 }: Tried & { repair: RepairFailure; rebase: RebaseFailure },
+  { lossMax, hasBackup, isListedAlone }: Terms,
+): CopyStep | undefined {
   // 3. Its own files, at a loss.
   if (repair.kind !== "no result") {
     const loss = repair.kind === "loses keys" ? "keys" : "last writes";
@@ -49,7 +55,7 @@ export function nextCopy(tried: Tried, { lossMax, hasBackup, isListedAlone }: Te
   }
 
   // 4. A restore. That sets the WAL aside, so it must be certain that the WAL continues no base.
-  const mayRestore = mayLose && hasBackup && rebase.kind === "unfit" && restore === undefined;
+  const mayRestore = hasBackup && rebase.kind === "unfit" && restore === undefined;
   const revisionMin = Math.max(servedRevision, rebase.loadableRevision ?? 0);
   return mayRestore ? { action: "replace", revisionMin } : undefined;
 }
@@ -93,7 +99,10 @@ export function ownUploads(index: number, { since }: HistoryState): RebaseStep {
  * @param applied The position of the old database. Undefined if that is unreadable.
  * @param termInWal The term of that entry, if the WAL is readable from the first entry up to it.
  */
-export function ownSource(applied: LogPosition | undefined, termInWal: number | undefined): "wal" | "database" {
+export function ownSource(
+  applied: LogPosition | undefined,
+  termInWal: number | undefined,
+): "wal" | "database" {
   if (applied === undefined || applied.index === 0) return "wal";
   return termInWal === applied.term ? "wal" : "database";
 }
@@ -188,7 +197,7 @@ export function objectionTo(
  * @param walEnd The last readable entry of the WAL.
  * @param isFromPeer Whether its base is the database of a running peer, whose log has what this WAL lacks.
  */
-export function losesWrites({ report }: Candidate, walEnd: number, isFromPeer: boolean): boolean {
+export function mayLoseWrites({ report }: Candidate, walEnd: number, isFromPeer: boolean): boolean {
   if (lossOf(report) === "nothing") return false;
   if (report.hasPeers) return !isFromPeer;
 

@@ -130,15 +130,33 @@ describe("decide, for a sole voter that has loaded its data", () => {
     assert.deepEqual(stepWith(raised, later), { ...forked, backupRevision: raised + 50, mustBump: true });
   });
 
+  it("takes back the writes that it has uploaded itself, unless that could lose or undo anything", () => {
+    const backup = { ...ahead, isOwnUpload: true };
+    const policy = { mayRepair: true };
+    const actionOf = (changes: Parameters<typeof factsOf>[1], data: Parameters<typeof loaded>[0] = {}) =>
+      preview(factsOf(loaded(data), { backup, policy, ...changes })).step.action;
+
+    assert.equal(actionOf({}), "rebase");
+    assert.equal(actionOf({ history: uncompared }), "rebase");
+
+    assert.equal(actionOf({ backup: ahead }), "wait");
+    assert.equal(actionOf({ policy: {} }), "wait");
+    assert.equal(actionOf({ policy: { onStale: "keep" } }), "keep");
+    assert.equal(actionOf({ attempts: { healDueMs: 1 } }), "wait");
+    assert.equal(actionOf({ history: uncompared }, { revision: 101 }), "wait");
+    assert.equal(actionOf({ history: newGeneration("kept", 200) }), "wait");
+    assert.equal(actionOf({}, { isForced: true }), "wait");
+  });
+
   it("never replaces or repairs the data, and repeats no revision of a backup that it has seen", () => {
     const histories = [inSync, uncompared, behind, bumped(true), bumped(false), newGeneration("new", 200)];
     const situations = histories.flatMap((history) =>
       [current, ahead, silent].map((backup) => ({ history, backup })),
     );
     for (const { history, backup } of situations) {
-      for (const onUnusable of ["none", "heal", "rejoin"] as const) {
+      for (const policy of [{}, { mayRepair: true, mayLose: true }, { mayRepair: true, mayRejoin: true }]) {
         for (const revision of [100, 150, raised, raised + 1]) {
-          const facts = factsOf(loaded({ revision }), { history, backup, policy: { onUnusable } });
+          const facts = factsOf(loaded({ revision }), { history, backup, policy });
           const { step } = preview(facts);
           const context = JSON.stringify({ history, backup, revision, step });
 

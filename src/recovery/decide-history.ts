@@ -168,7 +168,8 @@ function decideStale(facts: Facts, data: VoterData, staleness: Staleness): Step 
   const { reason, backupRevision } = staleness;
   if (policy.onStale === "keep") return { action: "keep", backupRevision, warning: { kind: "kept", reason } };
 
-  if (mayTakeBack(facts, data)) return { action: "close", next: { ...lacking(staleness), wasServing: false } };
+  if (mayTakeBack(facts, data))
+    return { action: "close", next: { ...lacking(staleness), wasServing: false } };
 
   return { action: "close", next: { state: "stale", reason }, history: behind(history, data, staleness) };
 }
@@ -237,7 +238,8 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
 
   // A disk that has lost entries is no old image, and the member's own records may show that they were its.
   const mayTakeBase = facts.policy.mayRepair && facts.nowMs >= facts.attempts.healDueMs;
-  if (data.isRecovering && mayTakeBase) return { action: "close", next: { ...lacking(staleness), repair: hasPeers } };
+  if (data.isRecovering && mayTakeBase)
+    return { action: "close", next: { ...lacking(staleness), repair: hasPeers } };
 
   // The verdict is recorded before it is reported, so that it survives a restart without the backup.
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };

@@ -4,6 +4,7 @@ import { AssertionError } from "../lib/assert.ts";
 import { decide } from "./decide.ts";
 import { baseInCluster } from "./decide-copy.ts";
 import type { Facts } from "./facts.ts";
+import { hasPeers } from "./failure.ts";
 import { assertMayPerform } from "./invariants.ts";
 import type { Step } from "./steps.ts";
 import {
@@ -17,12 +18,13 @@ import {
   serving,
 } from "./testing/examples.ts";
 
-const rejoins = { policy: { onUnusable: "rejoin" } } as const;
-const heals = { policy: { onUnusable: "heal", mayHeal: true } } as const;
+const repairs = { policy: { mayRepair: true } } as const;
+const rejoins = { policy: { mayRepair: true, mayRejoin: true } } as const;
+const heals = { policy: { mayRepair: true, mayLose: true } } as const;
 const repair = { kind: "no result", reason: "" } as const;
 const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
-const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true, needsLeader: false };
+const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true };
 const rebase = baseInCluster();
 const replace: Step = { action: "replace", revisionMin: 5 };
 const lossyRepair: Step = { action: "repair", lossMax: "last writes", isListedAlone: true };
@@ -38,29 +40,33 @@ const serve: Step = {
 const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<string, Facts>> }[] = [
   {
     step: rejoin,
-    allowed: factsOf(failed(), rejoins),
+    allowed: factsOf(failed({ repair: hasPeers, rebase: unfit }), rejoins),
     forbidden: {
       "while the member serves": factsOf(serving(), rejoins),
-      "after another error": factsOf(failed({ kind: "other" }), rejoins),
-      "against the settings": factsOf(failed(), heals),
+      "after another error": factsOf(failed({ kind: "other", rebase: unfit }), rejoins),
+      "against the settings": factsOf(failed({ rebase: unfit }), heals),
+      "before a base was tried": factsOf(failed({ repair: hasPeers }), rejoins),
     },
   },
   {
     step: rebase,
-    allowed: factsOf(failed({ hasFoundNoLeader: true }), rejoins),
+    allowed: factsOf(failed(), rejoins),
     forbidden: {
-      "beside a leader": factsOf(failed(), rejoins),
-      "after a verdict of the peers": factsOf(
-        failed({ hasFoundNoLeader: true, hasUnusableFiles: false }),
-        rejoins,
-      ),
-      "against the settings of a cluster": factsOf(failed({ hasFoundNoLeader: true })),
+      "after a verdict of the peers": factsOf(failed({ hasUnusableFiles: false }), rejoins),
+      "at a loss, in a cluster with the default settings": factsOf(failed(), repairs),
     },
+  },
+  {
+    step: { ...rebase, mustBeLossless: true },
+    allowed: factsOf(failed(), repairs),
+    forbidden: { "against the settings": factsOf(failed()) },
   },
   {
     step: { ...rebase, isSingle: true },
     allowed: factsOf(failed({ repair }), heals),
-    forbidden: { "against the settings of a single member": factsOf(failed({ repair }), rejoins) },
+    forbidden: {
+      "at a loss, for a single member with the default settings": factsOf(failed({ repair }), rejoins),
+    },
   },
   {
     step: replace,
@@ -78,7 +84,10 @@ const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<s
   {
     step: lossyRepair,
     allowed: factsOf(failed({ repair, rebase: unfit }), heals),
-    forbidden: { "before the backup was tried": factsOf(failed({ repair }), heals) },
+    forbidden: {
+      "before the backup was tried": factsOf(failed({ repair }), heals),
+      "with the default settings": factsOf(failed({ repair, rebase: unfit }), repairs),
+    },
   },
   {
     step: { action: "restore" },

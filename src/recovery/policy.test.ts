@@ -14,30 +14,40 @@ describe("policyOf", () => {
     const expected = {
       onEmpty: "ignore",
       onStale: "wait",
-      onUnusable: "none",
-      mayHeal: false,
+      mayRepair: true,
+      mayLose: false,
+      mayRejoin: false,
+      isListedAlone: false,
       asksPeers: false,
       mayWait: true,
     };
     assert.deepEqual(policyFor(several), expected);
-    assert.deepEqual(policyFor({ ...several, recovery: "off" }), { ...expected, onStale: "keep" });
+    assert.deepEqual(policyFor({ ...several, recovery: "off" }), {
+      ...expected,
+      onStale: "keep",
+      mayRepair: false,
+    });
   });
 
-  it("heals only a single member with automatic recovery, and otherwise rejoins if it can", () => {
+  it("repairs by default, and gives up writes or the member's ID only on request", () => {
     const cases = [
-      [{ ...single, ...automatic }, "heal"],
-      [{ ...single, ...automatic, ...auto }, "heal"],
-      [{ ...single, recovery: "manual" }, "none"],
-      [{ ...single, ...automatic, ...auto, backupTo: "" }, "heal"],
-      [{ ...single, ...automatic, initialClusterState: "existing" }, "none"],
-      [{ ...single, ...auto }, "rejoin"],
-      [{ ...several, ...automatic, ...auto }, "rejoin"],
-      [{ ...several, ...auto, recovery: "manual" }, "none"],
-      [{ ...several, ...auto, recovery: "off" }, "none"],
+      [single, "repair"],
+      [{ ...single, ...automatic }, "repair lose"],
+      [{ ...single, ...automatic, ...auto }, "repair lose rejoin"],
+      [{ ...single, recovery: "manual" }, ""],
+      [{ ...single, storageBackend: "memory" }, ""],
+      [{ ...single, ...automatic, initialClusterState: "existing" }, "repair"],
+      [{ ...single, ...auto }, "repair rejoin"],
+      [{ ...several, ...auto, recovery: "manual" }, ""],
+      [{ ...several, ...auto, recovery: "off" }, ""],
       [{ sharedLog: "postgres://db" }, "rejoin"],
+      [{ sharedLog: "postgres://db", recovery: "manual" }, "rejoin"],
     ] as const;
-    for (const [settings, expected] of cases)
-      assert.equal(policyFor(settings).onUnusable, expected, JSON.stringify(settings));
+    for (const [settings, expected] of cases) {
+      const { mayRepair, mayLose, mayRejoin } = policyFor(settings);
+      const permitted = [mayRepair && "repair", mayLose && "lose", mayRejoin && "rejoin"].filter(Boolean);
+      assert.equal(permitted.join(" "), expected, JSON.stringify(settings));
+    }
   });
 
   it("asks the peers only with auto on Raft", () => {

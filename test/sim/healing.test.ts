@@ -36,7 +36,12 @@ function preferEmptyBase(host: SimRecoveryHost): void {
   const rankOf = ({ name }: BaseSource) => (name === "an empty database" ? 0 : 1);
 
   host.sourcesOf = (hasPeers) => (wal, use) =>
-    sourcesOf(hasPeers)(wal, (sources, peers) => use(sources.toSorted((a, b) => rankOf(a) - rankOf(b)), peers));
+    sourcesOf(hasPeers)(wal, (sources, peers) =>
+      use(
+        sources.toSorted((a, b) => rankOf(a) - rankOf(b)),
+        peers,
+      ),
+    );
 }
 
 describe("an operator who follows the log's advice", () => {

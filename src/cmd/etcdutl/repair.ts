@@ -94,7 +94,8 @@ function textOf(report: RepairReport): string {
 }
 
 function linesInCluster({ base, recoveredIndex, walLoss, isRecovering }: RepairReport): string[] {
-  const wait = "it then needs a response from every other voter, so also repair any other member that has halted";
+  const wait =
+    "it then needs a response from every other voter, so also repair any other member that has halted";
   return [
     `the member keeps its ID and its WAL up to entry ${recoveredIndex}, which its next start applies to ${base}`,
     walLoss === undefined ? "no loss was detected" : `lost writes, unless a peer has them: ${walLoss}`,

@@ -22,10 +22,20 @@ describe("--backup-to", () => {
     const cases = [
       [["--recovery=automatic", several], /requires a single member or/],
       [["--recovery=automatic", "--backup-to=b", several], /requires a single member or/],
-      [["--recovery=manual", "--backup-to=b", several], /requires a single member or/],
-      [["--recovery=manual", "--shared-log=postgres://db/etcd"], /cannot be combined with --shared-log/],
+      [["--recovery=automatic", "--shared-log=postgres://db/etcd"], /cannot be combined with --shared-log/],
     ] as const;
     for (const [args, expected] of cases) assert.match((await loadInvalid({ args })).error, expected);
+  });
+
+  it("accepts a --recovery that only forbids something in every deployment", async () => {
+    const deployments = [
+      "initial-cluster: default=http://localhost:2380,b=http://localhost:2381\nbackup-to: b",
+      "shared-log: postgres://db/etcd",
+    ];
+    for (const deployment of deployments) {
+      for (const recovery of ["manual", "off"])
+        assert.equal((await loadYaml(`${deployment}\nrecovery: ${recovery}`)).config.recovery, recovery);
+    }
   });
 
   it("reads recovery: off as a word, although it is a boolean in YAML 1.1", async () => {

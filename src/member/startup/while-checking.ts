@@ -16,7 +16,10 @@ export interface CheckingMember {
  * directory locked and none of the member's ports open. A member on a shared log does not call it.
  * @throws the error of the check, or the system's error if a port cannot be bound.
  */
-export async function whileChecking({ config, logger, peers }: CheckingMember, check: StartingCheck): Promise<void> {
+export async function whileChecking(
+  { config, logger, peers }: CheckingMember,
+  check: StartingCheck,
+): Promise<void> {
   const announcer = peers ? await import("./announce-check.ts") : undefined;
   const announcement = await announcer?.announceCheck(config, logger, check.progress);
 

@@ -5,6 +5,7 @@ import { sleep } from "../../lib/sleep.ts";
 import type { Listening } from "../../replication/raft/auto/auto-bootstrap.ts";
 import {
   AutoUnsupportedError,
+  afterCheckMs,
   type BaseRefusal,
   type BootstrapStatus,
   isSilent,
@@ -66,7 +67,7 @@ async function awaitPeers(options: PeerBaseOptions): Promise<PolledPeer[]> {
 
     const checking = peers.filter(({ isChecking }) => isChecking).map(({ name }) => name);
     if (checking.length > 0) {
-      endMs = clock.monotonicMs() + requestTimeoutMs;
+      endMs = clock.monotonicMs() + afterCheckMs;
       await pacer.wait("waiting for peers that check their databases", { checking });
     } else {
       if (clock.monotonicMs() >= endMs) return peers;

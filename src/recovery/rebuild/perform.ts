@@ -17,7 +17,7 @@ import { type MemberDirs, names } from "../../server/datadir/layout.ts";
 import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { isUnreadable } from "../../storage/wal/salvage.ts";
-import { disablesAuth, losesWrites, lossOf, objectionTo, shortfallOf } from "../decide-copy.ts";
+import { disablesAuth, lossOf, mayLoseWrites, objectionTo, shortfallOf } from "../decide-copy.ts";
 import type { RebaseFailure, RepairFailure } from "../facts.ts";
 import { hasPeers as ofClusterMember } from "../failure.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
@@ -213,7 +213,7 @@ async function baseOptionsOf(
     if (operator === undefined) requirePermitted(step, candidate, old);
     else if (disablesAuth(candidate, old)) operator.onWarning(withoutAuth);
 
-    if (step.mustBeLossless && losesWrites(candidate, survey.end.index, source.isPeer === true))
+    if (step.mustBeLossless && mayLoseWrites(candidate, survey.end.index, source.isPeer === true))
       throw new UnfitBaseError("it may lack the last writes, so only `etclite utl repair` installs it");
   };
 

@@ -112,7 +112,7 @@ export async function buildFromOwnFiles(
   needsCompleteWal = false,
 ): Promise<Rebuilt> {
   const { files } = site;
-  const hasFirstEntry = wal !== undefined && wal.baseIndexes.includes(0) && wal.end.index > 0;
+  const hasFirstEntry = wal?.baseIndexes.includes(0) === true && wal.end.index > 0;
   const old = await site.openOld().catch((error: Error) => {
     if (!hasFirstEntry || !(error instanceof BackendCorruptError)) throw error;
     return undefined;
@@ -120,7 +120,8 @@ export async function buildFromOwnFiles(
 
   try {
     const applied = old && appliedPosition(old.position);
-    const termInWal = hasFirstEntry && applied ? await salvageTerm(files, logStart, applied.index) : undefined;
+    const termInWal =
+      hasFirstEntry && applied ? await salvageTerm(files, logStart, applied.index) : undefined;
     const source = ownSource(applied, termInWal);
     const origin = { source, revisionBefore: old?.position.revision };
 
@@ -136,7 +137,10 @@ export async function buildFromOwnFiles(
       // This ends the bulk load.
       await target.sync();
       await applyCommitted(target, site);
-      return replayInto(target, site, { log: await salvageWal(files, appliedPosition(target.position)), origin });
+      return replayInto(target, site, {
+        log: await salvageWal(files, appliedPosition(target.position)),
+        origin,
+      });
     };
     return await site.stage(async (staging) => {
       const target = await staging.createBackend();
@@ -148,7 +152,11 @@ export async function buildFromOwnFiles(
 }
 
 /** Puts the database that was built last in the place of the old one. */
-export async function install(site: RepairSite, rebuilt: Rebuilt, isAutomatic: boolean): Promise<RepairReport> {
+export async function install(
+  site: RepairSite,
+  rebuilt: Rebuilt,
+  isAutomatic: boolean,
+): Promise<RepairReport> {
   const { report, bump, replacement } = rebuilt;
   const lostNothing = lossOf(report) === "nothing" && report.historyBefore === undefined;
 
@@ -177,7 +185,12 @@ async function replayInto(
   replayed: Replayed,
 ): Promise<Rebuilt> {
   const { log, salvage, origin } = replayed;
-  const { losses, lostWrites } = await rebuildStore(target, { salvage, entries: log.entries, walFiles: files, rejected });
+  const { losses, lostWrites } = await rebuildStore(target, {
+    salvage,
+    entries: log.entries,
+    walFiles: files,
+    rejected,
+  });
 
   const confState = storedConfState(target);
   if (confState === undefined)
@@ -201,7 +214,8 @@ async function replayInto(
 
   // The next repair needs this WAL, unless its entries would give another result than this one.
   const mayLackWrites = !log.isComplete || (origin.source === "base" && !isEndConfirmed(replayed));
-  const isResultOfWal = lossOf(report) === "nothing" && losses.historyBefore === undefined && rejected.length === 0;
+  const isResultOfWal =
+    lossOf(report) === "nothing" && losses.historyBefore === undefined && rejected.length === 0;
   if (isResultOfWal && !mayLackWrites) return candidate;
 
   // One entry beyond the WAL, a follower or the backup needs a snapshot.
@@ -332,7 +346,8 @@ export async function inspectOld({ openOld }: RepairSite): Promise<OldState> {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
   });
-  if (old === undefined) return { position: undefined, isLoadable: false, auth: { isEnabled: false, revision: 0 } };
+  if (old === undefined)
+    return { position: undefined, isLoadable: false, auth: { isEnabled: false, revision: 0 } };
 
   return stateOf(old).finally(() => old.close());
 }

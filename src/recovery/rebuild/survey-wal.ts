@@ -112,7 +112,8 @@ class Surveyor implements SalvageSink {
       lastWriteIndex: this.#lastWriteIndex,
       baseIndexes: [this.#runAfter, ...this.#earlierRuns.toReversed()],
       hasPeers: hasPeers || isMembershipKnown ? hasPeers : undefined,
-      isIntact: this.#unexplainedGaps === 0 && this.#earlierRuns.length === 0 && this.#commit <= this.#end.index,
+      isIntact:
+        this.#unexplainedGaps === 0 && this.#earlierRuns.length === 0 && this.#commit <= this.#end.index,
     };
   }
 

@@ -263,7 +263,8 @@ export class CorruptionChecks {
    */
   async #heal(): Promise<void> {
     const { corruption } = this.#options.server;
-    const isIntact = this.#finalCause === undefined && corruption.lasting === undefined && !corruption.blocking;
+    const isIntact =
+      this.#finalCause === undefined && corruption.lasting === undefined && !corruption.blocking;
     const outvoted = this.#handlesAlarm && isIntact ? await this.#compareUnderAlarm() : undefined;
 
     const hasStopped = await this.#stopIfPossible(outvoted).catch((error: unknown) => {
@@ -287,7 +288,9 @@ export class CorruptionChecks {
     const { server, machine, onFatal } = this.#options;
     const { corruption } = server;
 
-    const verdict = corruption.isSingleMember ? await this.#judgeAlone() : await this.#judgeInCluster(outvoted);
+    const verdict = corruption.isSingleMember
+      ? await this.#judgeAlone()
+      : await this.#judgeInCluster(outvoted);
     if (verdict === undefined || this.#stopped) return false;
     if (verdict.action === "stay") throw new Error(verdict.reason);
 

@@ -138,7 +138,9 @@ async function lackOfBase(
 
   // A backup that does not respond is no reason to give up the last resort.
   const hasOwn = await base.hasOwn().catch(() => false);
-  return hasOwn ? undefined : "no peer has an intact database, and its WAL continues no other that is available";
+  return hasOwn
+    ? undefined
+    : "no peer has an intact database, and its WAL continues no other that is available";
 }
 
 function reasonAgainstLastResort(

@@ -58,7 +58,9 @@ export async function requireSpaceForRepair(
   if (free >= needed) return;
 
   const shortage = describeShortage(found.stores, needed, free);
-  throw new Error(`it lacks disk space for a new database: about ${shortage}; ${await howToFreeSpace(found)}`);
+  throw new Error(
+    `it lacks disk space for a new database: about ${shortage}; ${await howToFreeSpace(found)}`,
+  );
 }
 
 /** A new database does not fit on its disk. */

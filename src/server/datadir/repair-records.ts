@@ -29,7 +29,9 @@ export async function listRepairs(stores: string): Promise<RecordedRepair[]> {
 
   for (const name of entries.filter((entry) => entry.startsWith(quarantinePrefix)).sort()) {
     const quarantine = join(stores, name);
-    const found = await readState<RepairRecord>(nodeDisk, join(quarantine, names.repairRecord)).catch(() => {});
+    const found = await readState<RepairRecord>(nodeDisk, join(quarantine, names.repairRecord)).catch(
+      () => {},
+    );
     if (found?.value !== undefined) repairs.push({ ...found.value, quarantine });
   }
   return repairs;

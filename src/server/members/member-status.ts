@@ -97,7 +97,13 @@ export class MemberStatus {
     const dataProblem = isCorrupt ? corruptDataProblem : "";
     const fault = this.isWalStalled ? "its writes are stalled" : (log.problem ?? dataProblem);
     const problem = isLeaving() ? leavingProblem : fault;
-    return { status: this.fields(), problem, isServing: isServing(), repairsInTurn: true, ...reportDetails?.() };
+    return {
+      status: this.fields(),
+      problem,
+      isServing: isServing(),
+      repairsInTurn: true,
+      ...reportDetails?.(),
+    };
   }
 }
 

@@ -217,10 +217,10 @@ it("a member without a database does not join a cluster that was forced without 
   assert.equal(await joinWith(6), undefined);
 });
 
-it("a member without a database concludes that there is no leader only if every voter responds", async () => {
+it("a member without a database misses a listed peer only if that is a voter", async () => {
   const flags = flagsOf("a", "b", "c");
   const { members } = leader(flags);
-  const isLeaderless = async (names: readonly string[]) => {
+  const missesVoter = async (names: readonly string[]) => {
     const voters = names.map((name) => ({ ...members[0]!, name, peerUrls: [] }));
     const status = async ([url]: readonly string[]) => {
       if (url === "http://c:2380") throw new Error("connection refused");
@@ -228,8 +228,11 @@ it("a member without a database concludes that there is no leader only if every 
     };
 
     const verdicts: boolean[] = [];
-    await resolve(flags, status, { ownLog: ownLogTo(1), onPoll: (verdict) => verdicts.push(verdict) });
+    await resolve(flags, status, {
+      ownLog: ownLogTo(1),
+      onPoll: (view) => verdicts.push(view.hasSilentVoter),
+    });
     return verdicts[0];
   };
-  assert.deepEqual([await isLeaderless(["a", "b", "c"]), await isLeaderless(["a", "b"])], [false, true]);
+  assert.deepEqual([await missesVoter(["a", "b", "c"]), await missesVoter(["a", "b"])], [true, false]);
 });

@@ -124,20 +124,14 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     const peers = await pollPeers(flags, client);
     const callers = await unlistedCallers(options);
 
-    const view = viewOf(peers, flags.name);
-    options.onPoll?.(view);
+    await reportPoll(options, status, peers);
     if (options.isStopped()) break;
 
-    // A member that can rejoin at once need not read its WAL first.
-    const log = view.hasLeader ? undefined : await options.ownLog?.();
-    if (log !== undefined) listener.publish({ ...status, log });
-
     const own = mayDecide(options, record, openedMs, callers) ? decide(flags, nonce, peers) : undefined;
-    if (own !== undefined) {
-      // An empty cluster must not replace a backup. The caller restores that instead.
-      const isTargetEmpty = await options.isTargetEmpty?.();
-      if (isTargetEmpty === false) return undefined;
-    }
+
+    // An empty cluster must not replace a backup. The caller restores that instead.
+    const isTargetEmpty = own && (await options.isTargetEmpty?.());
+    if (isTargetEmpty === false) return undefined;
 
     const identity = await tryBootstrap(options, record, peers, own);
     if (identity !== undefined) return identity;
@@ -147,6 +141,22 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     await pacer.wait("waiting to join a cluster", outcome.wait);
   }
   return undefined;
+}
+
+/**
+ * Reports to the peers where this member's WAL ends. A member that can rejoin at once need not read it first.
+ */
+async function reportPoll(
+  { listener, ownLog, onPoll }: ResolveOptions,
+  own: Unjoined,
+  peers: readonly PolledPeer[],
+): Promise<void> {
+  const view = viewOf(peers, own.name);
+  onPoll?.(view);
+  if (view.hasLeader || peers.some(({ lacksAuto }) => lacksAuto)) return;
+
+  const log = await ownLog?.();
+  if (log !== undefined) listener.publish({ ...own, log });
 }
 
 export function viewOf(peers: readonly PolledPeer[], ownName: string): PeerView {

@@ -22,6 +22,7 @@ import type { RecordStore } from "./bootstrap-record.ts";
 import {
   type AutoClient,
   type AutoFlags,
+  afterCheckMs,
   type Claim,
   type Joined,
   type JoinedPeer,
@@ -32,14 +33,10 @@ import {
   PollPacer,
   pollPeers,
   remainingLogs,
-  statusTimeoutMs,
 } from "./protocol.ts";
 
 /** Values of `Claim.priority`. */
 const priorities = { copy: 0, yielded: 1, singleMember: 2, multiMember: 3 } as const;
-
-/** After its check, a peer does not respond until it has read its WAL. */
-const afterCheckMs = 10 * statusTimeoutMs;
 
 export interface LocalCluster {
   readonly localId: MemberId;
