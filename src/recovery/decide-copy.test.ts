@@ -18,6 +18,7 @@ import {
 } from "./decide-copy.ts";
 import type { RepairFailure } from "./facts.ts";
 import type { Candidate, OldState, RepairReport } from "./report.ts";
+import type { RebaseStep } from "./steps.ts";
 import { ownResult, uncompared } from "./testing/examples.ts";
 
 /** A new database that ends at entry 9 and revision 90, as the old one did. */
@@ -28,6 +29,7 @@ const reportOf = (changes: Partial<RepairReport> = {}): RepairReport => ({
   writes: [],
   recreatedLeases: [],
   incompleteBuckets: [],
+  doubts: [],
   historyBefore: undefined,
   recoveredIndex: 9 as RaftIndex,
   recoveredRevision: 90 as Revision,
@@ -108,6 +110,10 @@ describe("lossOf", () => {
   it("counts a lease, a write or an unknown row like a key", () => {
     const losses = [{ incompleteBuckets: ["lease"] }, { writes: ["a put"] }, { unidentifiedRows: ["row 1"] }];
     for (const loss of losses) assert.equal(lossOf(reportOf(loss)), "keys");
+  });
+
+  it("counts a doubt like a lost key", () => {
+    assert.equal(lossOf(reportOf({ doubts: ["metadata"] })), "keys");
   });
 
   it("finds lost writes in the WAL, and by the revision of the old database", () => {
@@ -213,6 +219,22 @@ describe("objectionTo", () => {
     assert.match(objectionAt(10, { isEnabled: true, revision: 1 })!, /users/);
     assert.match(objectionAt(10, { isEnabled: false, revision: 2 })!, /users/);
     assert.equal(objectionAt(9, { isEnabled: true, revision: 2 }), undefined);
+  });
+
+  it("prefers a base with the entire WAL to a doubtful repair, whose users count for nothing", () => {
+    const objectionOf = (own: Partial<RepairReport>, base: Partial<RepairReport> = {}) => {
+      const doubtful = candidateOf(own, { auth: { isEnabled: true, revision: 7 } });
+      const repair = shortfallOf({ action: "repair", lossMax: "nothing", isListedAlone: true }, doubtful)!;
+      return objectionTo(nextCopy({ repair }, inLoop) as RebaseStep, candidateOf(base), later);
+    };
+
+    const hasMoreRevisions = { doubts: ["keys"], recoveredRevision: 95 as Revision } as const;
+    assert.equal(objectionOf(hasMoreRevisions), undefined);
+    assert.match(objectionOf(hasMoreRevisions, { walLoss: "a gap" })!, /95/);
+
+    const recoveredIndex = 10 as RaftIndex;
+    assert.equal(objectionOf({ doubts: ["metadata"], recoveredIndex }), undefined);
+    assert.match(objectionOf({ doubts: ["keys"], recoveredIndex })!, /users/);
   });
 
   it("without a repair, demands the entries of the old database only if a start could load that", () => {

@@ -117,9 +117,10 @@ const isWithin = (loss: Loss, lossMax: Loss): boolean => losses.indexOf(loss) <=
  * Old versions and the times of revisions do not count: without them, the state is one that the member had.
  */
 export function lossOf(report: RepairReport): Loss {
-  const { keys, unidentifiedRows, writes, incompleteBuckets } = report;
+  const { keys, unidentifiedRows, writes, incompleteBuckets, doubts } = report;
   const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket);
-  const keepsEveryKey = [keys, unidentifiedRows, writes, lostBuckets].every(({ length }) => length === 0);
+  const findings = [keys, unidentifiedRows, writes, lostBuckets, doubts];
+  const keepsEveryKey = findings.every(({ length }) => length === 0);
   if (!keepsEveryKey) return "keys";
 
   // A WAL that has lost whole frames at its end looks intact. Only the old database shows that loss.
@@ -138,6 +139,11 @@ export function shortfallOf(
 
   const revisionMin = Math.min(report.recoveredRevision, breakEvenOf(lostWrites));
   const result = { index: report.recoveredIndex, auth, revisionMin };
+  const { doubts } = report;
+  if (doubts.length > 0) {
+    const reason = "a repair may return outdated data, because the rows do not match the last transaction";
+    return { kind: "loses keys", reason, result: { ...result, doubts } };
+  }
   if (loss === "keys") return { kind: "loses keys", reason: "a repair would lose data", result };
 
   return {
@@ -170,14 +176,21 @@ const lacksUsers = "it lacks a change of users, roles or authentication";
 /** Returns why the candidate from a base must not replace the old database, or undefined if it may. */
 export function objectionTo(
   { revisionMin, own, takesBack }: RebaseStep,
-  { report: { recoveredIndex, recoveredRevision }, auth }: Candidate,
+  { report: { recoveredIndex, recoveredRevision, walLoss }, auth }: Candidate,
   { position, isLoadable, auth: oldAuth }: OldState,
 ): string | undefined {
   // Such a change takes no revision, so the member has counted as idle.
   if (takesBack !== undefined) return auth.revision < oldAuth.revision ? lacksUsers : undefined;
 
+  // The revision of a doubtful result may be too high, because the WAL was applied to other data.
+  const doubts = own?.doubts ?? [];
+  const hasEveryEntry = walLoss === undefined && recoveredIndex >= (own?.index ?? 0);
+  if (doubts.length > 0 && hasEveryEntry) return undefined;
+
   if (recoveredRevision < revisionMin)
     return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${revisionMin}`;
+
+  if (doubts.includes("metadata")) return undefined;
 
   if (own !== undefined) {
     const hasSameUsers = auth.isEnabled === own.auth.isEnabled && auth.revision === own.auth.revision;

@@ -2,6 +2,7 @@
 
 import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
 import type { BackendPosition, KeyMetadata } from "../storage/backend/backend.ts";
+import type { Doubt } from "../storage/backend/sqlite/check/salvage.ts";
 
 /** `etclite utl repair --write-out json` prints all of it. */
 export interface RepairReport extends Losses {
@@ -35,6 +36,8 @@ export interface Losses {
   readonly writes: readonly string[];
   readonly recreatedLeases: readonly LeaseId[];
   readonly incompleteBuckets: readonly string[];
+  /** The parts that may be from an earlier time: what was deleted may be back, and recent changes missing. */
+  readonly doubts: readonly Doubt[];
   /** The history before this revision was discarded. Undefined if it is complete. */
   readonly historyBefore: Revision | undefined;
   /** The last revision that was recovered, before any was skipped. */
@@ -71,7 +74,7 @@ export interface Candidate {
 export interface OldState {
   /** Undefined if not even that is readable. */
   readonly position: BackendPosition | undefined;
-  /** Whether a start could load its members, users, leases and alarms. */
+  /** Whether a start could load its members, users, leases and alarms, and the seal does not contradict them. */
   readonly isLoadable: boolean;
   /** That of a new store if those rows are lost. */
   readonly auth: AuthVersion;

@@ -84,6 +84,15 @@ function revisionLosses({ revisionBefore, recoveredRevision: recovered, walLoss 
 
 const unverified = "no loss was detected, but the old database cannot confirm where the WAL should end";
 
+const doubtTexts: Record<RepairReport["doubts"][number], string> = {
+  keys:
+    "may be wrong: the keys could not be verified. Deleted keys may be back, values may be outdated, " +
+    "and recent keys may be missing",
+  metadata:
+    "may be wrong: users, roles, leases and members could not be verified. Deleted ones may be back, recent ones " +
+    "may be missing, and passwords, permissions and whether authentication is enabled may be outdated",
+};
+
 function textOf(report: RepairReport): string {
   const outcome =
     report.quarantine === undefined
@@ -106,6 +115,7 @@ function linesInCluster({ base, recoveredIndex, walLoss, isRecovering }: RepairR
 function linesOfSingle(report: RepairReport): string[] {
   const { keys, unidentifiedRows, writes, recreatedLeases, incompleteBuckets, historyBefore } = report;
   const losses = [
+    ...report.doubts.map((doubt) => doubtTexts[doubt]),
     ...revisionLosses(report),
     ...keys.map(
       ({ key, modRevision }) => `lost key: ${keyName(fromBinaryKey(key))} (mod revision ${modRevision})`,

@@ -212,8 +212,10 @@ async function replayInto(
   };
   const candidate = { report, auth: authVersionOf(target), lostWrites };
 
+  const mayLackEnd = !log.isComplete || (origin.source === "base" && !isEndConfirmed(replayed));
+  const mayLackWrites = mayLackEnd || losses.doubts.length > 0;
+
   // The next repair needs this WAL, unless its entries would give another result than this one.
-  const mayLackWrites = !log.isComplete || (origin.source === "base" && !isEndConfirmed(replayed));
   const isResultOfWal =
     lossOf(report) === "nothing" && losses.historyBefore === undefined && rejected.length === 0;
   if (isResultOfWal && !mayLackWrites) return candidate;

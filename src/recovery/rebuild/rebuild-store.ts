@@ -29,6 +29,7 @@ import type { HistoryGap, Salvage, Salvaged } from "../../storage/backend/sqlite
 import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
 import type { AuthVersion, Losses, LostWrites, OldState } from "../report.ts";
+import { identifyPuts } from "./identify-puts.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
@@ -37,7 +38,7 @@ const bytesPerScan = 1024 * 1024;
 const placeholderFile = "the repaired database";
 
 /** What a repair reads of a corrupt database. */
-export type OldDatabase = Pick<Salvage, "position" | "readMeta" | "copyTo" | "close">;
+export type OldDatabase = Pick<Salvage, "position" | "wasClosed" | "readMeta" | "copyTo" | "close">;
 
 export interface RebuildSource {
   /** Undefined if `entries` continue the target as it is: a base, or an empty backend. */
@@ -56,6 +57,7 @@ export const noLosses: Omit<Losses, "recoveredRevision"> = {
   writes: [],
   recreatedLeases: [],
   incompleteBuckets: [],
+  doubts: [],
   historyBefore: undefined,
 };
 
@@ -67,6 +69,7 @@ const nothingLost: Salvaged = {
   unidentified: [],
   gaps: [],
   incompleteBuckets: [],
+  doubts: [],
 };
 
 /** The buckets that a start does not need. */
@@ -74,8 +77,8 @@ const derivedBuckets = [timesBucket, keyCountBucket, sealBucket];
 
 /** Reads what `old` shows without a repair. */
 export async function stateOf(old: OldDatabase): Promise<OldState> {
-  const { meta, incompleteBuckets } = await old.readMeta(plainBuckets);
-  const isLoadable = incompleteBuckets.every((name) => derivedBuckets.includes(name));
+  const { meta, incompleteBuckets, seal } = await old.readMeta(plainBuckets);
+  const isLoadable = seal !== "differs" && incompleteBuckets.every((name) => derivedBuckets.includes(name));
 
   const auth = authVersionIn(meta.filter(({ bucket }) => bucket === authBuckets.auth));
   return { position: old.position, isLoadable, auth };
@@ -101,12 +104,15 @@ export async function rebuildStore(
       buckets: [...plainBuckets, timesBucket],
       expendableBuckets: [leaseBucket, alarmBucket, ...derivedBuckets],
       findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
+      identifyValues: (search) => identifyPuts(source, salvage.position, search),
+      keepsLaterRows: entries.length === 0,
     })) ?? nothingLost;
   // This ends a bulk load.
   await target.sync();
-  const recreatedLeases = salvaged.incompleteBuckets.includes(leaseBucket)
-    ? await recreateLeases(target)
-    : [];
+  const { doubts } = salvaged;
+  const isDoubtful = doubts.length > 0;
+  const mayLackLeases = isDoubtful || salvaged.incompleteBuckets.includes(leaseBucket);
+  const recreatedLeases = mayLackLeases ? await recreateLeases(target) : [];
   // Each entry adds at most one revision, so no client has seen a later one.
   const revisionMax = target.position.revision + entries.length;
   const writes = await replay(withoutPlaceholders(target, salvaged.placeholders), source);
@@ -117,7 +123,7 @@ export async function rebuildStore(
 
   const { position } = target;
   // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.
-  const historyBefore = salvaged.hasLostVersions ? ((revisionMax + 2) as Revision) : undefined;
+  const historyBefore = salvaged.hasLostVersions || isDoubtful ? ((revisionMax + 2) as Revision) : undefined;
   if (historyBefore !== undefined) {
     const revision = historyBefore;
     const versions = keys.map(({ key }, sub): Version => ({ ...tombstone, key, modRevision: revision, sub }));
@@ -140,6 +146,7 @@ export async function rebuildStore(
     writes,
     recreatedLeases,
     incompleteBuckets,
+    doubts,
     historyBefore,
     recoveredRevision: position.revision,
   };

@@ -141,11 +141,12 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
 
   return {
     position,
+    wasClosed: false,
     close() {},
 
     async readMeta(buckets) {
       const incompleteBuckets = buckets.filter((bucket) => bucket === image.corruptBucket);
-      return { meta: metaOf(buckets), incompleteBuckets };
+      return { meta: metaOf(buckets), incompleteBuckets, seal: "matches" };
     },
 
     async copyTo(target, { buckets, findValues }) {
@@ -166,6 +167,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
         unidentified: [],
         gaps: [],
         incompleteBuckets: [],
+        doubts: [],
       };
     },
   };

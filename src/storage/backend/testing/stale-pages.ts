@@ -16,7 +16,7 @@ import { openLocally } from "./local-client.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 /** Small pages, so that a small store has three levels of pages, overflow pages and two pointer maps. */
-const pageSize = 512;
+export const pageSize = 512;
 const valueFileName = "store.values";
 const walFileName = `${fileName}-wal`;
 
@@ -128,13 +128,16 @@ function valueFor(history: HistoryBuilder, random: Prng): string {
   return "".padEnd(bytes, `${history.revision} `);
 }
 
-function readFiles(dir: string): StoreFiles {
+export function readFiles(dir: string): StoreFiles {
   const names = [fileName, walFileName, valueFileName].filter((name) => existsSync(join(dir, name)));
   return new Map(names.map((name) => [name, readFileSync(join(dir, name))]));
 }
 
 /** Yields every earlier version of each page of the database and of the value file, zeros, and garbage. */
-export function* pageFaults({ files, earlier }: AgedStore, random: Prng): Generator<PageFault> {
+export function* pageFaults(
+  { files, earlier }: Pick<AgedStore, "files" | "earlier">,
+  random: Prng,
+): Generator<PageFault> {
   for (const file of [fileName, valueFileName]) {
     const contents = files.get(file)!;
     for (let offset = 0; offset < contents.length; offset += pageSize) {
@@ -165,7 +168,7 @@ export function flippedBit({ files }: AgedStore, random: Prng): PageFault {
 }
 
 /** Replaces the directory `dir` with a copy of the store, to which it applies `faults`. */
-export function putStore(dir: string, { files }: AgedStore, ...faults: readonly PageFault[]): void {
+export function putStore(dir: string, { files }: Pick<AgedStore, "files">, ...faults: readonly PageFault[]): void {
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir);
   for (const [name, intact] of files) {

@@ -1,13 +1,15 @@
 /**
  * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and
  * `tombstone` confirm the latest version of each key, and name the keys whose row in `log` is lost. All other
- * index tables are rebuilt by the copy.
+ * index tables are rebuilt by the copy. Any page may be stale, so the result is compared with the seal.
  */
 
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
+import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { systemClock } from "../../../../lib/runtime/system-clock.ts";
@@ -16,6 +18,7 @@ import type {
   Backend,
   BackendPosition,
   BinaryKey,
+  KeyMetadata,
   MetaChange,
   SealedMemtable,
   Version,
@@ -25,7 +28,7 @@ import { metaRowChecksum } from "../format/checksums.ts";
 import { openReader, pragmaValue, verify } from "../format/connection.ts";
 import { toBackendError } from "../format/failures.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
-import { versionFrom } from "../format/key-metadata.ts";
+import { metadataFrom, versionFrom } from "../format/key-metadata.ts";
 import { KeyCodec } from "../format/long-keys.ts";
 import { decodeRecord, hasCrcOf, type Row, recoverRecord, unverifiedKeyOf } from "../format/record.ts";
 import {
@@ -35,12 +38,14 @@ import {
   type KeyTableName,
   type LogColumns,
   type MetaRow,
+  type MilestoneColumns,
 } from "../format/schema.ts";
-import { sealedLogRows } from "../format/seal.ts";
+import { type Sealed, sealBucket, sealedWith } from "../format/seal.ts";
 import { emptyState, readState, type State, toPosition } from "../format/state.ts";
 import { referenceOf, ValueReader } from "../format/value-file.ts";
-import { intactKeyRow, intactLogRow, keyName } from "../format/verify-row.ts";
+import { intactKeyRow, intactLogRow, intactMilestone, keyName } from "../format/verify-row.ts";
 import { confirmStoreRead } from "./confirm.ts";
+import { type Census, RowCensus } from "./row-census.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
 const memtableBytes = 4 * 1024 * 1024;
@@ -58,7 +63,37 @@ export interface SalvageOptions {
    * replaces the corrupt one.
    */
   readonly findValues?: (offer: (key: Uint8Array, value: Uint8Array) => void) => Promise<void>;
+  /**
+   * Called for latest versions that only `cur` still has, so that no checksum can confirm a value. Resolves
+   * with the values that are certain, by seq.
+   */
+  readonly identifyValues?: (search: ValueSearch) => Promise<ReadonlyMap<number, Uint8Array>>;
+  /**
+   * Whether to copy the rows that are later than a stale position, at a raised revision. Set it unless the WAL
+   * continues that position.
+   */
+  readonly keepsLaterRows?: boolean;
 }
+
+/** What is known about a database whose rows match the seal, but which has lost values. */
+export interface ValueSearch {
+  readonly wanted: readonly WantedValue[];
+  readonly meta: readonly MetaChange[];
+  /** Returns the seq of the latest version of any key, if that is certain. Seqs ascend with the history. */
+  readonly latestSeqOf: (key: Uint8Array) => number | undefined;
+}
+
+export interface WantedValue extends KeyMetadata {
+  readonly seq: number;
+  readonly valueBytes: number;
+  /** The mod revision of the key before this version, which is 0 for a new key. Undefined if unknown. */
+  readonly previousRevision: number | undefined;
+  /** In the compacted history, nothing rules out that a stale row of `cur` hides a later write that is lost. */
+  readonly mayBeSuperseded: boolean;
+}
+
+/** A part of the data that the seal does not confirm. It may be from an earlier time, entirely or partly. */
+export type Doubt = "keys" | "metadata";
 
 export interface Salvaged {
   /**
@@ -76,11 +111,14 @@ export interface Salvaged {
   /** Where in the history those rows were that both tables have lost, in ascending order. */
   readonly gaps: readonly HistoryGap[];
   readonly incompleteBuckets: readonly string[];
+  readonly doubts: readonly Doubt[];
 }
 
 export interface SalvagedMeta {
   readonly meta: MetaChange[];
   readonly incompleteBuckets: string[];
+  /** How all rows of `meta` compare with the seal. "unknown" if corruption prevents the comparison. */
+  readonly seal: "matches" | "differs" | "unknown";
 }
 
 /** Consecutive versions that are lost without a trace. */
@@ -92,55 +130,53 @@ export interface HistoryGap {
   readonly count: number;
 }
 
-/** The findings of a pass over `log`. Keys are stored keys. */
-interface LogSurvey {
-  /** The seq of the latest row of each key with intact metadata, until `cur` or `tombstone` confirms it. */
-  readonly unconfirmed: Map<BinaryKey, number>;
-  /** The seqs that may have had a row, but have none with intact metadata. */
-  readonly lost: Set<number>;
-  /** The lost seqs that a later version of their key links to. */
-  readonly superseded: Set<number>;
+type BucketRow = MetaRow & { readonly bucket: string };
+
+/** The findings of a pass over `log` and the index tables. Keys are stored keys. */
+interface Survey extends Census {
+  readonly rows: RowCensus;
   readonly corruptValues: Map<BinaryKey, Row[]>;
   /** Long keys of which a part is lost. */
   readonly undecodable: Set<BinaryKey>;
-  intactRows: number;
-  intactValues: number;
-}
-
-/** The result of comparing `log` with `cur` and `tombstone`. */
-interface Survey extends Pick<LogSurvey, "unconfirmed" | "corruptValues" | "undecodable"> {
-  /** Rows of `cur` and `tombstone` whose row in `log` is lost, ordered by seq. */
-  readonly replacements: readonly Row[];
+  /** The replacements whose value is lost. */
+  readonly withoutValue: readonly Row[];
   /** The number of rows that the copy must find, and of those with an intact value. */
   readonly rowCount: number;
   readonly valueCount: number;
-  readonly isIndexIntact: boolean;
-  /** The lost seqs that are neither replaced nor superseded, in ascending order. */
-  readonly unexplained: readonly number[];
-  readonly hasLostRows: boolean;
+  /** The position of the copy. */
+  readonly state: State;
+  readonly sealedRows: number | undefined;
 }
 
 export class Salvage {
   readonly position: BackendPosition;
+  /** Whether the writer has closed the database at `position`, and nothing shows that it was opened since. */
+  readonly wasClosed: boolean;
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #hadWal: boolean;
   readonly #codec: KeyCodec;
   readonly #state: State;
   readonly #values: ValueReader;
-  /** Replacements for corrupt values, by seq. */
+  /** Replacements for corrupt or lost values, by seq. */
   readonly #found = new Map<number, Uint8Array>();
 
-  private constructor(db: SqliteDatabase, file: string) {
+  private constructor(db: SqliteDatabase, file: string, hadWal: boolean) {
     verify(db, file);
     // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
     // the same rows.
     pragmaValue(db, "cell_size_check = OFF");
     this.#db = db;
     this.#file = file;
+    this.#hadWal = hadWal;
     this.#codec = new KeyCodec(db, file);
     this.#values = new ValueReader(file);
     this.#state = readState(db, file);
     this.position = toPosition(this.#state);
+
+    // The seal stays closed until the first transaction, but even an empty -wal file shows a start.
+    const isSealClosed = this.#sealed()?.isClosed === true;
+    this.wasClosed = isSealClosed && !hadWal && this.#rowAfterState() === undefined;
   }
 
   /**
@@ -149,13 +185,15 @@ export class Salvage {
    */
   static async open(dir: string): Promise<Salvage> {
     const file = join(dir, fileName);
+    const hadWal = existsBlocking(`${file}-wal`);
     return confirmStoreRead(file, async () => {
       let db: SqliteDatabase | undefined;
       try {
         db = openReader(await sqliteDriver(), file, cacheBytes);
-        return new Salvage(db, file);
+        return new Salvage(db, file, hadWal);
       } catch (error) {
         db?.close();
+        if (db !== undefined && !hadWal) removeReaderFiles(file);
         throw toBackendError(error, file);
       }
     });
@@ -164,6 +202,7 @@ export class Salvage {
   close(): void {
     this.#values.close();
     this.#db.close();
+    if (!this.#hadWal) removeReaderFiles(this.#file);
   }
 
   /** Returns the intact rows of `buckets`, and the names of all buckets that have lost any. */
@@ -172,11 +211,9 @@ export class Salvage {
       this.#db.exec("PRAGMA shrink_memory");
       return this.#readMeta(buckets);
     };
-    return confirmStoreRead(
-      this.#file,
-      read,
-      ({ incompleteBuckets }) => incompleteBuckets.join() || undefined,
-    );
+    const findingOf = ({ incompleteBuckets, seal }: SalvagedMeta) =>
+      seal === "matches" && incompleteBuckets.length === 0 ? undefined : [seal, ...incompleteBuckets].join();
+    return confirmStoreRead(this.#file, read, findingOf);
   }
 
   /**
@@ -190,27 +227,71 @@ export class Salvage {
       this.#db.exec("PRAGMA shrink_memory");
       const found = this.#readMeta(options.buckets);
       this.#requireBuckets(found, options);
-      return { ...found, survey: await this.#survey() };
+      return { ...found, survey: await this.#survey(options) };
     };
-    const { meta, incompleteBuckets, survey } = await confirmStoreRead(this.#file, readAll, (found) =>
-      summaryOf(found.survey, found.meta),
+    const { meta, incompleteBuckets, seal, survey } = await confirmStoreRead(this.#file, readAll, (found) =>
+      summaryOf(found.survey, found),
     );
+
+    const doubts: Doubt[] = [];
+    if (survey.verdict === "doubtful") doubts.push("keys");
+    if (seal !== "matches") doubts.push("metadata");
 
     if (survey.corruptValues.size > 0) {
       await options.findValues?.((key, value) => this.#offerValue(survey, key, value));
     }
+    const isProven = survey.verdict === "proven" && seal === "matches" && incompleteBuckets.length === 0;
+    if (isProven) await this.#identifyValues(survey, meta, options);
 
-    const traceless = survey.isIndexIntact ? [] : survey.unexplained;
+    const { traceless, sealedRows = 0 } = survey;
     const gaps = new GapFinder(traceless);
     const { placeholders, withoutKey } = await this.#copyRows(target, survey, meta, gaps);
-    const sealedRows = this.#attempt(() => sealedLogRows(this.#db, this.#state)) ?? 0;
     return {
       placeholders,
       hasLostVersions: survey.hasLostRows || placeholders.length > 0 || withoutKey.length > 0,
       unidentified: this.#describe([...traceless, ...withoutKey]),
-      gaps: gaps.finish(this.position.revision, sealedRows - survey.rowCount),
+      gaps: gaps.finish(survey.state.revision, sealedRows - survey.rowCount),
       incompleteBuckets,
+      doubts,
     };
+  }
+
+  async #identifyValues(
+    survey: Survey,
+    meta: MetaChange[],
+    { identifyValues }: SalvageOptions,
+  ): Promise<void> {
+    const { rows, withoutValue, undecodable } = survey;
+    const wanted: WantedValue[] = [];
+    for await (const row of iterateYielding(withoutValue, systemClock)) {
+      if (row.version === 0 || undecodable.has(row.key)) continue;
+
+      const { seq, valueBytes } = row;
+      const mayBeSuperseded = seq <= rows.lastRemovable;
+      if (valueBytes === 0 && !mayBeSuperseded) {
+        this.#found.set(seq, noBytes);
+        continue;
+      }
+      const metadata = metadataFrom(row, this.#codec.keyOf(row));
+      const previousRevision = this.#previousRevisionOf(row);
+      wanted.push({ ...metadata, seq, valueBytes, previousRevision, mayBeSuperseded });
+    }
+    if (wanted.length === 0 || identifyValues === undefined) return;
+
+    const latestSeqOf = (key: Uint8Array) => {
+      const stored = this.#attempt(() => this.#codec.encodeBytes(key));
+      return stored && rows.certainSeqOf(toBinaryKey(stored));
+    };
+    for (const [seq, value] of await identifyValues({ wanted, meta, latestSeqOf }))
+      this.#found.set(seq, value);
+  }
+
+  #previousRevisionOf({ version, createRevision, link }: Row): number | undefined {
+    if (version === 1) return 0;
+    if (version === 2) return createRevision;
+
+    const previous = decodeRecord(this.#recordAt(link) ?? null);
+    return previous?.seq === link ? previous.modRevision : undefined;
   }
 
   /** Keeps `value` as the replacement for each corrupt value of `key` whose checksum it passes. */
@@ -234,10 +315,12 @@ export class Salvage {
     let rowCount = 0;
     let valueCount = 0;
 
-    for (const { row, value } of this.#merged(survey.replacements)) {
-      gaps.pass(row.seq, row.modRevision);
+    for (const { row, value } of this.#merged(survey)) {
       rowCount++;
       if (value !== undefined) valueCount++;
+      if (survey.obsolete.has(row.seq)) continue;
+
+      gaps.pass(row.seq, row.modRevision);
       if (survey.undecodable.has(row.key)) {
         withoutKey.push(row.seq);
         continue;
@@ -247,8 +330,7 @@ export class Salvage {
       const version = versionFrom(row, this.#codec.keyOf(row), value ?? noBytes);
       batch.add(version);
 
-      const isDoubtful = value === undefined || mayBeStale(row, survey);
-      if (row.version !== 0 && isDoubtful) placeholders.push({ ...version, value: noBytes });
+      if (isPlaceholder(row, value, survey)) placeholders.push({ ...version, value: noBytes });
     }
 
     const matchesSurvey = rowCount === survey.rowCount && valueCount === survey.valueCount + this.#found.size;
@@ -256,76 +338,78 @@ export class Salvage {
       const what = "check the disk and try again: a second read has returned different rows";
       throw Object.assign(new BackendIoError(this.#file, what, false), { isUnconfirmed: true });
     }
-    await target.write({ ...this.position, versions: batch.versions, meta, isImport: true });
+    await target.write({ ...toPosition(survey.state), versions: batch.versions, meta, isImport: true });
     return { placeholders, withoutKey };
   }
 
   /**
-   * Compares `log` with `cur`. It yields to the event loop, or a watchdog would end the repair of a large
-   * database.
+   * Compares `log` with the index tables and the seal. It yields to the event loop, or a watchdog would end the
+   * repair of a large database.
    */
-  async #survey(): Promise<Survey> {
-    const log = await this.#surveyLog();
-    const { unconfirmed, lost, superseded, corruptValues, undecodable } = log;
+  async #survey({ keepsLaterRows = false }: SalvageOptions): Promise<Survey> {
+    const last = this.#rowAfterState();
+    const raised = last && { ...this.#state, next_seq: last.seq + 1, revision: last.modRevision };
+    const state = (keepsLaterRows && raised) || this.#state;
+    const sealedRows = this.#sealed()?.logRows;
+    const rows = new RowCensus(state, sealedRows);
+    if (last !== undefined) rows.addRowAfterState();
 
-    const replacements: Row[] = [];
-    let hasCorruptIndexRows = false;
-    const onCorrupt = () => {
-      hasCorruptIndexRows = true;
-    };
-    for (const table of headTableNames) {
-      const keyRows = this.#keyTableRows(table, [...unconfirmed.keys()].sort(), onCorrupt);
-      for await (const row of iterateYielding(keyRows, systemClock)) {
-        const latestInLog = unconfirmed.get(row.key) ?? 0;
-        if (row.seq > latestInLog) replacements.push(row);
-        if (latestInLog === 0 && !this.#hasDecodableKey(row)) undecodable.add(row.key);
-        unconfirmed.delete(row.key);
-      }
+    const { intactRows, intactValues, corruptValues, undecodable } = await this.#surveyLog(rows, state);
+    await this.#surveyIndex(rows);
+    const census = rows.conclude();
+
+    const withoutValue: Row[] = [];
+    for await (const row of iterateYielding(census.replacements, systemClock)) {
+      if (!this.#hasDecodableKey(row)) undecodable.add(row.key);
+      if (this.#recover(row) === undefined) withoutValue.push(row);
     }
 
-    for (const { seq } of replacements) lost.delete(seq);
-    replacements.sort((a, b) => a.seq - b.seq);
-    const recovered = replacements.filter((row) => this.#recover(row).value !== undefined);
-    return {
-      replacements,
-      rowCount: log.intactRows + replacements.length,
-      valueCount: log.intactValues + recovered.length,
-      corruptValues,
-      undecodable,
-      unconfirmed,
-      isIndexIntact: !hasCorruptIndexRows && unconfirmed.size === 0,
-      unexplained: [...lost].filter((seq) => !superseded.has(seq)),
-      hasLostRows: lost.size > 0,
-    };
+    const rowCount = intactRows + census.replacements.length;
+    const valueCount = intactValues + census.replacements.length - withoutValue.length;
+    const counts = { rowCount, valueCount, sealedRows };
+    return { ...census, ...counts, rows, corruptValues, undecodable, withoutValue, state };
   }
 
-  async #surveyLog(): Promise<LogSurvey> {
-    const log: LogSurvey = {
-      unconfirmed: new Map(),
-      lost: new Set(),
-      superseded: new Set(),
-      corruptValues: new Map(),
-      undecodable: new Set(),
-      intactRows: 0,
-      intactValues: 0,
-    };
+  async #surveyLog(rows: RowCensus, state: State) {
+    const corruptValues = new Map<BinaryKey, Row[]>();
+    const undecodable = new Set<BinaryKey>();
+    let intactRows = 0;
+    let intactValues = 0;
 
-    const rows = this.#logRows((seq) => log.lost.add(seq));
-    for await (const row of iterateYielding(rows, systemClock)) {
+    const logRows = this.#logRows(rows, state, (seq) => rows.addLostSeq(seq));
+    for await (const row of iterateYielding(logRows, systemClock)) {
       const { key } = row;
-      log.intactRows++;
-      log.unconfirmed.set(key, row.seq);
-      if (!this.#hasDecodableKey(row)) log.undecodable.add(key);
-      if (log.lost.has(row.link)) log.superseded.add(row.link);
+      intactRows++;
+      rows.addLogRow(row);
+      if (!this.#hasDecodableKey(row)) undecodable.add(key);
 
-      if (this.#intactValue(row)) {
-        log.intactValues++;
-      } else {
-        const earlier = log.corruptValues.get(key) ?? [];
-        log.corruptValues.set(key, [...earlier, row]);
-      }
+      if (this.#intactValue(row)) intactValues++;
+      else corruptValues.set(key, [...(corruptValues.get(key) ?? []), row]);
     }
-    return log;
+    return { intactRows, intactValues, corruptValues, undecodable };
+  }
+
+  async #surveyIndex(rows: RowCensus): Promise<void> {
+    const knownKeys = rows.sortedKeys();
+    for (const table of headTableNames) {
+      const keyRows = this.#keyTableRows(table, knownKeys, () => rows.addCorruptIndexRow());
+      for await (const row of iterateYielding(keyRows, systemClock)) rows.addIndexRow(row);
+    }
+
+    if (!rows.hasLostSeqs) return;
+    for await (const row of iterateYielding(this.#milestones(), systemClock)) rows.addMilestone(row);
+  }
+
+  #sealed(): Sealed | undefined {
+    return this.#attempt(() => sealedWith(this.#db, this.#state));
+  }
+
+  /** The last row of `log`, if it is later than `state`. */
+  #rowAfterState(): Row | undefined {
+    const select = "SELECT * FROM log ORDER BY seq DESC LIMIT 1";
+    const columns = this.#attempt(() => this.#db.prepare<LogColumns>(select).get());
+    const row = columns ? intactLogRow(columns) : undefined;
+    return row !== undefined && row.seq >= this.#state.next_seq ? row : undefined;
   }
 
   #hasDecodableKey(row: Row): boolean {
@@ -336,22 +420,23 @@ export class Salvage {
    * The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if
    * it is lost.
    */
-  *#merged(replacements: readonly Row[]): Generator<{ row: Row; value: Uint8Array | undefined }> {
+  *#merged({ rows, state, replacements }: Survey): Generator<{ row: Row; value: Uint8Array | undefined }> {
+    const replaced = (row: Row) => ({ row, value: this.#found.get(row.seq) ?? this.#recover(row) });
     let next = 0;
-    for (const row of this.#logRows(() => {})) {
+    for (const row of this.#logRows(rows, state, () => {})) {
       while (next < replacements.length && replacements[next]!.seq < row.seq) {
-        yield this.#recover(replacements[next++]!);
+        yield replaced(replacements[next++]!);
       }
       yield { row, value: this.#found.get(row.seq) ?? this.#intactValue(row) };
     }
-    for (const row of replacements.slice(next)) yield this.#recover(row);
+    for (const row of replacements.slice(next)) yield replaced(row);
   }
 
   /** Recovers the value of a `log` row whose metadata is corrupt. */
-  #recover(row: Row): { row: Row; value: Uint8Array | undefined } {
+  #recover(row: Row): Uint8Array | undefined {
     const corrupt = this.#recordAt(row.seq);
     const record = corrupt && recoverRecord(corrupt, row);
-    return { row, value: record && this.#intactValue(decodeRecord(record)!) };
+    return record && this.#intactValue(decodeRecord(record)!);
   }
 
   #intactValue(row: Row): Uint8Array | undefined {
@@ -370,23 +455,44 @@ export class Salvage {
    * The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may
    * have had a row.
    */
-  *#logRows(onLost: (seq: number) => void): Generator<Row> {
+  *#logRows(rows: RowCensus, { next_seq: end }: State, onLost: (seq: number) => void): Generator<Row> {
     const select = this.#db.prepare<LogColumns>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
-    const { next_seq: end, compact_revision: compactRevision } = this.#state;
-    // Only compaction leaves gaps.
-    let mayHaveGaps = compactRevision > 0;
-    for (let seq = 1; seq < end; seq++) {
+    let seq = 1;
+    while (seq < end) {
       const columns = this.#attempt(() => select.get(seq) ?? null);
-      if (columns === null && mayHaveGaps) return;
-
       const row = columns ? intactLogRow(columns) : undefined;
-      if (row && row.seq >= seq && (mayHaveGaps || row.seq === seq)) {
-        mayHaveGaps &&= row.modRevision <= compactRevision;
-        seq = row.seq;
-        yield row;
-      } else {
-        onLost(seq);
-      }
+      const foundSeq = columns === null ? end : (row?.seq ?? 0);
+
+      // Only compaction leaves gaps.
+      const gapEnd = Math.min(foundSeq, rows.lastRemovable + 1);
+      const isSkipped = gapEnd > seq;
+      if (isSkipped) seq = gapEnd;
+      if (seq >= end) return;
+
+      // The row is looked up again after a gap, because a stale page may have led the search too far.
+      if (row?.seq === seq) yield row;
+      else if (isSkipped) continue;
+      else onLost(seq);
+      seq++;
+    }
+  }
+
+  /** The rows of `milestone`, up to the first that is corrupt or out of order. */
+  *#milestones(): Generator<Row> {
+    const select = this.#db.prepare<MilestoneColumns>(
+      "SELECT * FROM milestone WHERE (key, seq) > (+?, +?) ORDER BY key, seq LIMIT 1",
+    );
+    let after = { key: "", seq: 0 };
+    for (;;) {
+      const { key, seq } = after;
+      const columns = this.#attempt(() => select.get(fromBinaryKey(key), seq));
+      const row = columns ? intactMilestone(columns) : undefined;
+      if (row === undefined) return;
+
+      const isInOrder = row.key > key || (row.key === key && row.seq > seq);
+      if (!isInOrder) return;
+      yield row;
+      after = row;
     }
   }
 
@@ -429,29 +535,54 @@ export class Salvage {
   }
 
   #readMeta(buckets: readonly string[]): SalvagedMeta {
-    const incomplete = new Set<string>();
+    // A stale page may be one of another table, whose rows have fewer columns.
+    const isForeign = ({ bucket, row_check }: BucketRow) => typeof bucket !== "string" && row_check === null;
+    const scanned = this.#attempt(() => this.#db.prepare<BucketRow>("SELECT * FROM meta").all());
+    const all = scanned?.filter((row) => !isForeign(row));
+    const seal = this.#compareWithSeal(all);
+
+    // Only a scan finds a row whose bucket name is corrupt. The copy builds its own free list.
+    const corrupt = (all ?? []).filter((row) => row.bucket !== blocksBucket && !isIntactMeta(row));
+    const incomplete = new Set(corrupt.map(({ bucket }) => bucket));
+
+    // A search may find other rows than the scan that the seal has confirmed.
+    const rowsOf = (bucket: string) =>
+      seal === "matches" ? all!.filter((row) => row.bucket === bucket) : this.#searchBucket(bucket);
     const meta: MetaChange[] = [];
-    const select = this.#db.prepare<MetaRow>("SELECT * FROM meta WHERE bucket = +?");
     for (const bucket of buckets) {
-      const rows = this.#attempt(() => select.all(bucket));
-      if (rows === undefined) incomplete.add(bucket);
-      for (const { key, value, row_check } of rows ?? []) {
-        const isIntact = metaRowChecksum(bucket, key, value) === row_check;
-        if (isIntact) meta.push({ bucket, key: toBinaryKey(key), value });
-        else incomplete.add(bucket);
-      }
+      const rows = rowsOf(bucket);
+      const intact = (rows ?? []).filter((row) => isIntactMeta({ ...row, bucket }));
+      if (intact.length !== rows?.length) incomplete.add(bucket);
+      for (const { key, value } of intact) meta.push({ bucket, key: toBinaryKey(key), value });
+    }
+    return { meta, incompleteBuckets: [...incomplete], seal };
+  }
+
+  #searchBucket(bucket: string): MetaRow[] | undefined {
+    return this.#attempt(() => this.#db.prepare<MetaRow>("SELECT * FROM meta WHERE bucket = +?").all(bucket));
+  }
+
+  /** @param all The rows of `meta`. Undefined if a page is unreadable. */
+  #compareWithSeal(all: readonly BucketRow[] | undefined): SalvagedMeta["seal"] {
+    if (all === undefined) return "unknown";
+
+    const hasCorruptRows = !all.every(isIntactMeta);
+    const sealed = this.#sealed();
+    if (sealed === undefined) {
+      const hasIntactSeal = all.some((row) => row.bucket === sealBucket && isIntactMeta(row));
+      return hasCorruptRows && !hasIntactSeal ? "unknown" : "differs";
     }
 
-    // The queries above miss a row whose bucket name is corrupt.
-    const all = this.#attempt(() =>
-      this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").all(),
-    );
-    for (const { bucket, key, value, row_check } of all ?? []) {
-      // The copy builds its own free list.
-      if (bucket !== blocksBucket && metaRowChecksum(bucket, key, value) !== row_check)
-        incomplete.add(bucket);
+    // In a corrupt row, either the checksum or the other columns may still be as they were written.
+    let storedSum = 0;
+    let computedSum = 0;
+    for (const { bucket, key, value, row_check } of all) {
+      if (bucket === sealBucket) continue;
+      storedSum = (storedSum + Number(row_check)) >>> 0;
+      computedSum = (computedSum + metaRowChecksum(bucket, key, value)) >>> 0;
     }
-    return { meta, incompleteBuckets: [...incomplete] };
+    if (storedSum === sealed.metaSum || computedSum === sealed.metaSum) return "matches";
+    return hasCorruptRows ? "unknown" : "differs";
   }
 
   /**
@@ -553,16 +684,30 @@ class ImportBatch {
   }
 }
 
+/** A read-only connection leaves these files behind, and they would look like those of a server. */
+function removeReaderFiles(file: string): void {
+  for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
+}
+
+function isIntactMeta({ bucket, key, value, row_check }: BucketRow): boolean {
+  return metaRowChecksum(bucket, key, value) === row_check;
+}
+
 /** Returns a text that two surveys have in common if they agree. */
-function summaryOf(survey: Survey, meta: readonly MetaChange[]): string {
-  const { rowCount, valueCount, unconfirmed, undecodable, isIndexIntact } = survey;
-  return [meta.length, rowCount, valueCount, unconfirmed.size, undecodable.size, isIndexIntact].join();
+function summaryOf(survey: Survey, { meta, seal }: SalvagedMeta): string {
+  const { rowCount, valueCount, obsolete, traceless, undecodable, verdict } = survey;
+  const counts = [meta.length, rowCount, valueCount, obsolete.size, traceless.length, undecodable.size];
+  return [...counts, seal, verdict].join();
+}
+
+function isPlaceholder(row: Row, value: Uint8Array | undefined, survey: Survey): boolean {
+  const isLive = row.version !== 0;
+  return isLive && (value === undefined || mayBeStale(row, survey));
 }
 
 /** Whether a lost row of `log` may have superseded `row`. Only the key's row in `cur` could rule that out. */
-function mayBeStale(row: Row, { unconfirmed, unexplained }: Survey): boolean {
-  const isUnconfirmed = unconfirmed.get(row.key) === row.seq;
-  return isUnconfirmed && row.seq < (unexplained.at(-1) ?? 0);
+function mayBeStale(row: Row, { rows, traceless }: Survey): boolean {
+  return row.seq < (traceless.at(-1) ?? 0) && rows.isUnconfirmed(row);
 }
 
 /** Whether `value` passes the checksum in `row`, or in the intact reference that `row` holds. */

@@ -195,10 +195,25 @@ export function sealProblems(db: SqliteDatabase, state: State, logRows?: number)
   return problems;
 }
 
-/** The number of rows that `log` has if it is intact. Undefined without a seal. */
-export function sealedLogRows(db: SqliteDatabase, state: State): number | undefined {
+/** What a database has if all of its pages are current. */
+export interface Sealed {
+  /** The sum of the checksums of the rows of `meta` outside `sealBucket`, modulo 2^32. */
+  readonly metaSum: number;
+  readonly logRows: number;
+  readonly isClosed: boolean;
+}
+
+/** Undefined unless the seal is intact, and from the same transaction as `state`. */
+export function sealedWith(db: SqliteDatabase, state: State): Sealed | undefined {
   const seal = readSeal(db);
-  return seal && state.next_seq - 1 - seal.removedRows;
+  if (seal === undefined) {
+    const isNew = stateChecksum(state) === stateChecksum(emptyState);
+    return isNew ? { metaSum: 0, logRows: 0, isClosed: false } : undefined;
+  }
+  if (seal.state !== stateChecksum(state)) return undefined;
+
+  const logRows = state.next_seq - 1 - seal.removedRows;
+  return { metaSum: seal.metaSum, logRows, isClosed: seal.isClosed === true };
 }
 
 /** Returns undefined if the row is missing or fails its checksum. */

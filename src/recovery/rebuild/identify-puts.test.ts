@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Entry } from "../../codec/raftpb/entry.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
+import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
+import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
+import type { BackendPosition, MetaChange } from "../../storage/backend/backend.ts";
+import type { WantedValue } from "../../storage/backend/sqlite/check/salvage.ts";
+import { entriesOf, putOf, type Request, request, updateOf, walWith } from "../testing/request-log.ts";
+import { identifyPuts } from "./identify-puts.ts";
+
+interface Changes {
+  readonly wanted?: Partial<Record<keyof WantedValue, unknown>>;
+  readonly position?: Partial<Record<keyof BackendPosition, number>>;
+  readonly rejected?: number[];
+  readonly meta?: MetaChange[];
+}
+
+/** The key "k" has a value of three bytes at revision 50. "early" was last written before that, "late" after. */
+async function valueIn(batches: Entry[][], changes: Changes = {}): Promise<string | undefined> {
+  const { rejected = [], meta = [] } = changes;
+  const metadata = { key: "k", modRevision: 50, sub: 0, createRevision: 10, version: 5, lease: 0n };
+  const row = { seq: 50, valueBytes: 3, previousRevision: 40, mayBeSuperseded: false };
+  const wanted = { ...metadata, ...row, ...changes.wanted } as WantedValue;
+  const seqs: Record<string, number> = { early: 30, k: 50, late: 51 };
+
+  const { index, term } = batches.at(-1)!.at(-1)!;
+  const position = { appliedIndex: index, appliedTerm: term, revision: 51, ...changes.position };
+  const search = { wanted: [wanted], meta, latestSeqOf: (key: Uint8Array) => seqs[toBinaryKey(key)] };
+  const source = { walFiles: await walWith(...batches), rejected };
+  const value = (await identifyPuts(source, position as BackendPosition, search)).get(50);
+  return value && toBinaryKey(value);
+}
+
+/** The WAL starts at entry 100. */
+const valueAfter = (requests: Request[], changes?: Changes) => valueIn([entriesOf(requests, 100)], changes);
+
+const early = putOf("early", "");
+const late = putOf("late", "");
+const old = putOf("k", "old");
+const current = putOf("k", "new");
+
+describe("identifyPuts", () => {
+  it("takes the last put that cannot have failed", async () => {
+    assert.equal(await valueAfter([old, current, late]), "new");
+    assert.equal(await valueAfter([old, putOf("k", "longer")]), undefined);
+  });
+
+  it("skips rejected entries, and those after the database", async () => {
+    assert.equal(await valueAfter([current, old], { rejected: [101] }), "new");
+    assert.equal(await valueAfter([current, old], { position: { appliedIndex: 100 } }), "new");
+  });
+
+  it("does not choose between puts that may both have written the version", async () => {
+    assert.equal(await valueAfter([old, updateOf("k", "new", 40)]), undefined);
+    assert.equal(await valueAfter([early, updateOf("k", "old", 40), updateOf("k", "new", 40)]), undefined);
+    assert.equal(await valueAfter([early, putOf("k", "", { ignoreValue: true })]), undefined);
+  });
+
+  it("rules out a put by its length, its lease or its condition", async () => {
+    const others = [updateOf("k", "longer", 40), putOf("k", "old", { lease: 1n }), updateOf("k", "old", 0)];
+    assert.equal(await valueAfter([current, ...others]), "new");
+    assert.equal(await valueAfter([early, updateOf("k", "old", 35), updateOf("k", "new", 40)]), "new");
+  });
+
+  it("takes a put that may have failed only if the right one cannot have been trimmed", async () => {
+    const update = updateOf("k", "new", 40);
+    assert.equal(await valueAfter([early, update]), "new");
+    assert.equal(await valueAfter([update]), undefined);
+    assert.equal(await valueAfter([update, late]), undefined);
+    assert.equal(await valueAfter([putOf("k", "new", { lease: 1n })], { wanted: { lease: 1n } }), undefined);
+  });
+
+  it("uses no entry before a gap, of another leader, or of a WAL that ends early", async () => {
+    assert.equal(await valueIn([entriesOf([old], 100), entriesOf([late], 102)]), undefined);
+    assert.equal(await valueIn([entriesOf([old], 100), entriesOf([late], 100, 2)]), undefined);
+    assert.equal(await valueAfter([old], { position: { appliedIndex: 101 } }), undefined);
+    assert.equal(await valueAfter([old], { position: { appliedTerm: 2 } }), undefined);
+  });
+
+  it("does not rely on a put that an alarm or authentication may have denied", async () => {
+    const alarm = (action: 0 | 2) => request("alarm", "AlarmRequest", { action });
+    assert.equal(await valueAfter([old, alarm(2)]), undefined);
+    assert.equal(await valueAfter([current, alarm(0)]), "new");
+    assert.equal(await valueAfter([old, request("authDisable", "AuthDisableRequest", {})]), undefined);
+
+    const value = Uint8Array.of(1);
+    assert.equal(await valueAfter([old], { meta: [{ bucket: alarmBucket, key: "a", value }] }), undefined);
+    const meta = [{ bucket: authBuckets.auth, key: authEnabledKey, value }];
+    assert.equal(await valueAfter([old], { meta }), undefined);
+  });
+
+  it("needs the exact revision of a put in the compacted history", async () => {
+    const wanted = { mayBeSuperseded: true };
+    assert.equal(await valueAfter([current, late], { wanted }), "new");
+    assert.equal(await valueAfter([old, current], { wanted }), undefined);
+  });
+});

@@ -1,0 +1,293 @@
+/**
+ * Decides which of the intact rows of a corrupt database belong to it at its position, and whether that is
+ * proven. See "Salvage" in DESIGN.md.
+ */
+import type { BinaryKey } from "../../backend.ts";
+import type { Row } from "../format/record.ts";
+import type { State } from "../format/state.ts";
+import { IntegerSet } from "./integer-set.ts";
+
+export interface Census {
+  /** Rows of `cur` and `tombstone` whose row in `log` is lost, ordered by seq. */
+  readonly replacements: readonly Row[];
+  /** The seqs of rows that compaction has removed, and that a stale page of `log` still has. */
+  readonly obsolete: ReadonlySet<number>;
+  /** The lost seqs that may have been the latest version of an unknown key, in ascending order. */
+  readonly traceless: readonly number[];
+  /** Whether the history lacks a version that has no replacement. */
+  readonly hasLostRows: boolean;
+  /**
+   * "proven": the latest version of every key is known. "incomplete": torn pages account for the `traceless`
+   * rows. "doubtful": a deleted key may be back, or a write may be missing without a trace.
+   */
+  readonly verdict: "proven" | "incomplete" | "doubtful";
+}
+
+/** The latest versions in the compacted history that only one side lists, although the other is readable. */
+interface Dispute {
+  readonly onlyInLog: readonly number[];
+  readonly onlyInIndex: readonly Row[];
+  /** How many of them exist according to the seal. NaN without a seal. */
+  readonly sealedCount: number;
+}
+
+/** Which of the disputed rows exist. */
+interface Resolution {
+  readonly keepsLogRows: boolean;
+  readonly keepsIndexRows: boolean;
+}
+
+const keepsAll: Resolution = { keepsLogRows: true, keepsIndexRows: true };
+
+/** Receives `log` in order, then `cur` and `tombstone` (the index), then `milestone`. Keys are stored keys. */
+export class RowCensus {
+  readonly #state: State;
+  readonly #sealedRows: number | undefined;
+  /** Whether any obsolete row up to the compact revision may or may not have been removed yet. */
+  readonly #isCompacting: boolean;
+  #lastRemovable: number;
+
+  /** The seq of the latest row of each key in `log`. */
+  readonly #latest = new Map<BinaryKey, number>();
+  /** The index rows that are later than that. */
+  readonly #later = new Map<BinaryKey, Row>();
+  readonly #present = new IntegerSet();
+  /** The seqs in `#latest` that the index has reached. */
+  readonly #confirmed = new IntegerSet();
+  /** The seqs that may have had a row, but have none with intact metadata. In ascending order. */
+  readonly #lost = new Set<number>();
+  /** The lost seqs that a later version of their key lists. */
+  readonly #superseded = new Set<number>();
+  /** Absent rows in the compacted history that a read at the compact revision needs. */
+  readonly #lostPredecessors = new Set<number>();
+  readonly #obsolete = new Set<number>();
+  #logRows = 0;
+  #hasBrokenLink = false;
+  #hasCorruptIndexRows = false;
+  #hasStaleIndexRows = false;
+  #hasRowsAfterState = false;
+
+  /** @param sealedRows The number of rows of `log`. Undefined unless the seal matches `state`. */
+  constructor(state: State, sealedRows: number | undefined) {
+    this.#state = state;
+    this.#sealedRows = sealedRows;
+
+    const lastSeq = state.next_seq - 1;
+    const mayHaveGaps = state.compact_revision > 0 && sealedRows !== lastSeq;
+    const hasFinished = sealedRows !== undefined && state.compacted_revision >= state.compact_revision;
+    this.#isCompacting = mayHaveGaps && !hasFinished;
+
+    const lastProcessed = hasFinished ? state.compact_seq : lastSeq;
+    this.#lastRemovable = mayHaveGaps ? lastProcessed : 0;
+  }
+
+  /** The end of the compacted history: every later seq has had a row. It is final once `log` has been added. */
+  get lastRemovable(): number {
+    return this.#lastRemovable;
+  }
+
+  get hasLostSeqs(): boolean {
+    return this.#lost.size > 0;
+  }
+
+  /** The keys that have a row in `log`, in ascending order. */
+  sortedKeys(): BinaryKey[] {
+    return [...this.#latest.keys()].sort();
+  }
+
+  /** The seq of the latest version of `key`. Undefined unless `log` has that, or it follows the compacted history. */
+  certainSeqOf(key: BinaryKey): number | undefined {
+    const later = this.#later.get(key);
+    if (later !== undefined) return later.seq > this.#lastRemovable ? later.seq : undefined;
+
+    const seq = this.#latest.get(key);
+    return seq === undefined || this.#obsolete.has(seq) ? undefined : seq;
+  }
+
+  /** Whether `row` is the latest of its key in `log`, and the index does not rule out a later one. */
+  isUnconfirmed({ key, seq }: Row): boolean {
+    return this.#latest.get(key) === seq && !this.#confirmed.has(seq);
+  }
+
+  addLogRow(row: Row): void {
+    const { key, seq } = row;
+    if (row.modRevision > this.#state.compact_revision)
+      this.#lastRemovable = Math.min(this.#lastRemovable, seq - 1);
+    if (this.#isRemovedTombstone(row)) this.#obsolete.add(seq);
+    if (this.#lost.has(row.link)) this.#superseded.add(row.link);
+
+    this.#supersede(this.#latest.get(key), row);
+    this.#requirePredecessor(row);
+    this.#latest.set(key, seq);
+    this.#present.add(seq);
+    this.#logRows++;
+  }
+
+  addLostSeq(seq: number): void {
+    this.#lost.add(seq);
+  }
+
+  /** Records a row that is later than `state`, which is therefore stale. */
+  addRowAfterState(): void {
+    this.#hasRowsAfterState = true;
+  }
+
+  addCorruptIndexRow(): void {
+    this.#hasCorruptIndexRows = true;
+  }
+
+  addIndexRow(row: Row): void {
+    const { key, seq } = row;
+    const inLog = this.#latest.get(key);
+    const other = this.#later.get(key);
+    const latestSeq = other?.seq ?? inLog ?? 0;
+    const isStale = seq < latestSeq || other !== undefined || this.#isRemovedTombstone(row);
+    if (isStale) this.#hasStaleIndexRows = true;
+
+    if (this.hasLostSeqs) this.#addLineage(row, 1);
+    if (seq < latestSeq) return;
+
+    if (inLog !== undefined) this.#confirmed.add(inLog);
+    if (this.#present.has(seq)) return;
+
+    if (seq >= this.#state.next_seq) {
+      this.addRowAfterState();
+      return;
+    }
+    this.#supersede(inLog, row);
+    this.#requirePredecessor(row);
+    this.#later.set(key, row);
+  }
+
+  addMilestone(row: Row): void {
+    this.#addLineage(row, 0);
+  }
+
+  /** Call it once, after all rows. */
+  conclude(): Census {
+    const later = [...this.#later.values()].filter((row) => !this.#isRemovedTombstone(row));
+    const dispute = this.#disputeAbout(later);
+    const resolution = this.#resolve(dispute);
+
+    const { keepsLogRows, keepsIndexRows } = resolution ?? keepsAll;
+    if (!keepsLogRows) for (const seq of dispute.onlyInLog) this.#obsolete.add(seq);
+    const replacements = later.filter(({ seq }) => keepsIndexRows || !this.#isDenied(seq));
+    replacements.sort((a, b) => a.seq - b.seq);
+
+    // If the count is complete, the other lost seqs in the compacted history have had no row.
+    const replaced = new Set(replacements.map(({ seq }) => seq));
+    const unreplaced = [...this.#lost].filter((seq) => !replaced.has(seq));
+    const mayHaveHadRow = (seq: number) => resolution === undefined || seq > this.#lastRemovable;
+    const traceless = unreplaced.filter((seq) => mayHaveHadRow(seq) && !this.#superseded.has(seq));
+
+    return {
+      replacements,
+      obsolete: this.#obsolete,
+      traceless,
+      hasLostRows: unreplaced.some(mayHaveHadRow) || this.#lostPredecessors.size > 0 || this.#hasBrokenLink,
+      verdict: this.#verdictOn(dispute, resolution, traceless),
+    };
+  }
+
+  #isRemovedTombstone({ version, seq }: Row): boolean {
+    return version === 0 && seq <= this.#state.compact_seq;
+  }
+
+  /** Whether `log` is readable where the absent row `seq` would be, and compaction may have removed it. */
+  #isDenied(seq: number): boolean {
+    return seq <= this.#lastRemovable && !this.#lost.has(seq);
+  }
+
+  /** `previous` is the seq of the latest row in `log` of the same key before `row`, if any. */
+  #supersede(previous: number | undefined, { link, modRevision }: Row): void {
+    if (previous === undefined) return;
+
+    const { compact_seq, compacted_revision } = this.#state;
+    const isSuccessor = link === previous;
+    const isSuccessorCompacted = isSuccessor ? modRevision <= compacted_revision : link <= compact_seq;
+    if (previous <= compact_seq && isSuccessorCompacted) this.#obsolete.add(previous);
+    else if (!isSuccessor && this.#isDenied(link)) this.#hasBrokenLink = true;
+  }
+
+  #requirePredecessor({ link, version, modRevision }: Row): void {
+    const mayFollowTombstone = version === 1;
+    const keepsPredecessor = modRevision > this.#state.compact_revision && !mayFollowTombstone;
+    const isAbsent = link > 0 && link <= this.#lastRemovable && !this.#present.has(link);
+    if (keepsPredecessor && isAbsent) this.#lostPredecessors.add(link);
+  }
+
+  /**
+   * Even a stale row proves that the versions in its lineage are superseded.
+   * @param knownLinks How many links at its start `#requirePredecessor` decides.
+   */
+  #addLineage(row: Row, knownLinks: number): void {
+    let successor = row.seq;
+    for (const [at, seq] of row.older.entries()) {
+      const hasLostSuccessor =
+        at >= knownLinks && successor > this.#lastRemovable && this.#lost.has(successor);
+      successor = seq;
+      if (!this.#lost.has(seq)) continue;
+
+      this.#superseded.add(seq);
+      const isTombstone = row.version === at + 1;
+      if (hasLostSuccessor && seq <= this.#lastRemovable && !isTombstone) this.#lostPredecessors.add(seq);
+    }
+  }
+
+  #disputeAbout(later: readonly Row[]): Dispute {
+    const onlyInLog: number[] = [];
+    for (const seq of this.#latest.values()) {
+      if (this.#confirmed.has(seq) || this.#obsolete.has(seq)) continue;
+
+      if (seq <= this.#lastRemovable) onlyInLog.push(seq);
+      else this.#hasStaleIndexRows = true;
+    }
+
+    const absent = new Set(this.#lostPredecessors);
+    for (const seq of this.#lost) if (seq > this.#lastRemovable) absent.add(seq);
+    for (const { seq } of later) if (!this.#isDenied(seq)) absent.add(seq);
+
+    const undisputed = this.#logRows - this.#obsolete.size - onlyInLog.length + absent.size;
+    return {
+      onlyInLog,
+      onlyInIndex: later.filter(({ seq }) => this.#isDenied(seq)),
+      sealedCount: (this.#sealedRows ?? Number.NaN) - undisputed,
+    };
+  }
+
+  /** Undefined unless exactly one resolution yields the number of rows in the seal. */
+  #resolve({ onlyInLog, onlyInIndex, sealedCount }: Dispute): Resolution | undefined {
+    // An obsolete row that a stale page has or lacks could then make up for a disputed one.
+    const lacksReadableRows = onlyInLog.length > 0 && !this.#hasCorruptIndexRows;
+    if (this.#isCompacting && (lacksReadableRows || onlyInIndex.length > 0)) return undefined;
+
+    // A side that is known to be stale is no evidence that a row was removed.
+    const trustsLog = this.#obsolete.size === 0;
+    const trustsIndex = !this.#hasCorruptIndexRows && !this.#hasStaleIndexRows;
+    const fitting: Resolution[] = [];
+    if (sealedCount === onlyInLog.length + onlyInIndex.length) fitting.push(keepsAll);
+    if (trustsLog && onlyInIndex.length > 0 && sealedCount === onlyInLog.length)
+      fitting.push({ keepsLogRows: true, keepsIndexRows: false });
+    if (trustsIndex && onlyInLog.length > 0 && sealedCount === onlyInIndex.length)
+      fitting.push({ keepsLogRows: false, keepsIndexRows: true });
+    if (fitting.length !== 1) return undefined;
+
+    // A stale index row could take the place of an unreadable row in the count.
+    const [resolution] = fitting;
+    const [firstLost = Number.POSITIVE_INFINITY] = this.#lost;
+    const keepsDeniedRows = resolution!.keepsIndexRows && onlyInIndex.length > 0;
+    return keepsDeniedRows && firstLost <= this.#lastRemovable ? undefined : resolution;
+  }
+
+  #verdictOn(
+    { onlyInLog, onlyInIndex, sealedCount }: Dispute,
+    resolution: Resolution | undefined,
+    traceless: readonly number[],
+  ): Census["verdict"] {
+    if (this.#hasRowsAfterState) return "doubtful";
+    if (traceless.length === 0) return resolution === undefined ? "doubtful" : "proven";
+
+    const hasNoExtraRows = onlyInIndex.length === 0 && sealedCount >= onlyInLog.length;
+    return this.#hasCorruptIndexRows && hasNoExtraRows ? "incomplete" : "doubtful";
+  }
+}
