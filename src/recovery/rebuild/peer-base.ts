@@ -99,13 +99,17 @@ async function fetchFrom(
     await imported;
   });
 
+  // A peer refuses until it has noticed the end of this member's connections.
   const patienceEndMs = clock.monotonicMs() + requestTimeoutMs;
-  const isFinal = ({ isUnfit }: BaseRefusal) => isUnfit || clock.monotonicMs() >= patienceEndMs;
+  let wasAccepted = false;
+  const isFinal = ({ isUnfit }: BaseRefusal) => isUnfit || wasAccepted || clock.monotonicMs() >= patienceEndMs;
 
   try {
     while (!isSettled && !isStopped()) {
       const refusal = imported ? undefined : await client.requestBase(urls, request, requestTimeoutMs);
       if (refusal !== undefined && imported === undefined && isFinal(refusal)) throw errorOf(refusal);
+
+      wasAccepted ||= refusal === undefined;
       await sleep(clock, pollIntervalMs);
     }
   } catch (error) {

@@ -29,6 +29,7 @@ import {
   buildFromBase,
   buildFromOwnFiles,
   ClusterMemberError,
+  confirmsEnd,
   IncompleteWalError,
   inspectOld,
   install,
@@ -177,7 +178,7 @@ export async function tryRebase(
 
     return withSources(options.wal, async (sources, view) => {
       peers = view;
-      const wouldWait = view?.hasSilentVoter && !(options.closedAt && options.wal.isIntact);
+      const wouldWait = view?.hasSilentVoter && !options.isEndConfirmed;
       if (step.mayRejoin && wouldWait)
         return failureOf("blocked", "with a base, it would count in no quorum until every voter responds");
 
@@ -218,15 +219,14 @@ async function baseOptionsOf(
   };
 
   // The backup has shown that the WAL of a member which takes its uploads back has lost its end.
-  const mayConfirmEnd = old.position !== undefined && step.takesBack === undefined;
-  const wasClosed = mayConfirmEnd && (await site.wasClosedCleanly());
+  const isEndConfirmed = step.takesBack === undefined && (await confirmsEnd(site, old));
 
   return {
     wal: step.takesBack === "alone" ? { ...noWal, baseIndexes: [0] } : survey,
     indexMin: step.indexMin,
     revisionWithoutWal: step.own && step.revisionMin,
     old: old.position,
-    closedAt: wasClosed ? old.position : undefined,
+    isEndConfirmed,
     maxLearners,
     accept,
     ignoresFailures: operator !== undefined,

@@ -5,7 +5,7 @@
  */
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import { type Entry, emptyConfState, isNewer } from "../../codec/raftpb/entry.ts";
+import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -168,14 +168,20 @@ interface Replayed {
   readonly log: SalvagedLog;
   readonly salvage?: OldDatabase | undefined;
   readonly origin: Pick<RepairReport, "source" | "base" | "revisionBefore">;
-  /** With a base: the position of the old database, if that shows that the WAL has not lost its end. */
-  readonly closedAt?: BackendPosition | undefined;
+  /** With a base. @see confirmsEnd */
+  readonly isEndConfirmed?: boolean;
 }
 
-/** A database lags behind the WAL and records no vote, so only one that was closed confirms its end. */
-function isEndConfirmed({ log, closedAt }: Replayed): boolean {
-  if (closedAt === undefined || !log.isComplete) return false;
-  return !isNewer(appliedPosition(closedAt), log.last);
+/**
+ * Whether the old database shows that the WAL has not lost its end. A database lags behind the WAL and
+ * records no vote, so only one that was closed can show that.
+ */
+export async function confirmsEnd(site: RepairSite, { position }: OldState): Promise<boolean> {
+  const wasClosed = position !== undefined && (await site.wasClosedCleanly());
+  if (!wasClosed) return false;
+
+  const log = await salvageWal(site.files, appliedPosition(position));
+  return log.isComplete;
 }
 
 /** Applies a single member's log, all of which counts as committed. */
@@ -212,7 +218,7 @@ async function replayInto(
   };
   const candidate = { report, auth: authVersionOf(target), lostWrites };
 
-  const mayLackEnd = !log.isComplete || (origin.source === "base" && !isEndConfirmed(replayed));
+  const mayLackEnd = !log.isComplete || (origin.source === "base" && !replayed.isEndConfirmed);
   const mayLackWrites = mayLackEnd || losses.doubts.length > 0;
 
   // The next repair needs this WAL, unless its entries would give another result than this one.
@@ -248,8 +254,8 @@ export interface BaseOptions {
    */
   readonly revisionWithoutWal?: number | undefined;
   readonly old: BackendPosition | undefined;
-  /** @see Replayed.closedAt */
-  readonly closedAt?: BackendPosition | undefined;
+  /** @see confirmsEnd */
+  readonly isEndConfirmed: boolean;
   /** @see ReplayOptions.maxLearners */
   readonly maxLearners?: number | undefined;
   /** @throws UnfitBaseError, or another error if the candidate rules out the remaining copies too. */
@@ -360,7 +366,7 @@ async function continueBase(
   source: BaseSource,
   wanted: WantedBase,
   staging: Staging,
-  { old, closedAt, maxLearners }: BaseOptions,
+  { old, isEndConfirmed, maxLearners }: BaseOptions,
 ): Promise<Rebuilt> {
   const base = await source.fetch(wanted, staging);
   try {
@@ -377,7 +383,7 @@ async function continueBase(
       throw new UnfitBaseError("its cluster does not have the member ID of the WAL, or that is unreadable");
 
     const origin = { source: "base", base: source.name, revisionBefore: old?.revision } as const;
-    const replayed = { log, origin, closedAt };
+    const replayed = { log, origin, isEndConfirmed };
     return hasPeers ? keepLog(base, site, replayed, old) : await replayInto(base, site, replayed);
   } finally {
     await base.close();
@@ -405,12 +411,13 @@ function emptying(indexes: readonly number[]): (entry: Entry) => Entry {
 function keepLog(
   base: Backend,
   site: RepairSite,
-  replayed: Replayed,
+  { log, origin, isEndConfirmed }: Replayed,
   old: BackendPosition | undefined,
 ): Rebuilt {
-  const { log, origin } = replayed;
   const { revision, appliedIndex } = base.position;
-  const recovering = isEndConfirmed(replayed) ? {} : recoveringAfter(log, old && appliedPosition(old));
+  const ifLost = recoveringAfter(log, old && appliedPosition(old));
+  const keepsEnd = isEndConfirmed && ifLost.lostEnd === undefined;
+  const recovering = keepsEnd ? {} : ifLost;
 
   // The record of the rejections stays with the old database.
   const entries = log.entries.map(emptying(site.rejected));

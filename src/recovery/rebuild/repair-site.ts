@@ -22,7 +22,7 @@ import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
 import { checkClosedStore } from "../../storage/backend/sqlite/check-closed-store.ts";
 import { openWal } from "../../storage/wal/open.ts";
 import { replaceWal } from "../../storage/wal/salvage.ts";
-import { brokenSuffix } from "../../storage/wal/segment-name.ts";
+import { brokenSuffix, isReplacedSegment } from "../../storage/wal/segment-name.ts";
 import type { Staging } from "./base-source.ts";
 import type { RepairSite } from "./rebuild-member.ts";
 
@@ -80,7 +80,8 @@ export async function withRepairSite<T>(
       for (const name of earlier) await setAside(join(found.log, name), name);
 
       // Without the record, the old files are merely kept. The repair has succeeded in any case.
-      const record = { quarantine, isAutomatic, lostNothing: lostNothing && earlier.length === 0 };
+      const hadReplacedWal = found.entries.some(({ name }) => isReplacedSegment(name));
+      const record = { quarantine, isAutomatic, lostNothing: lostNothing && !hadReplacedWal };
       await recordRepair(found.stores, record).catch(() => {});
       return quarantine;
     },

@@ -336,9 +336,11 @@ export class CorruptionPolicy implements EntryRejections {
 
     const key = cause instanceof BackendCorruptError ? cause.key : undefined;
     const fields = { error: key === undefined ? cause.message : `${cause.message}, key ${key}` };
+    const mayRepair = this.#options.boot !== undefined && !this.#hasTriedRepair;
+    const remedy = mayRepair ? `unless the member repairs itself, ${this.#remedy}` : this.#remedy;
     if (event === "failed") logger.warn("a read of the backend failed; retrying", fields);
     else if (event === "recovered") logger.warn("the error in the backend no longer occurs", fields);
-    else logger.error("detected corruption in the backend", { ...fields, remedy: this.#remedy });
+    else logger.error("detected corruption in the backend", { ...fields, remedy });
   }
 
   #record(record: CorruptionRecord): void {

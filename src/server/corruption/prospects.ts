@@ -8,6 +8,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { WalFiles } from "../../storage/wal/salvage.ts";
 import { listSegments } from "../../storage/wal/segment-list.ts";
+import { isReplacedSegment } from "../../storage/wal/segment-name.ts";
 
 /** The disks and the backup of a member whose settings permit a repair. */
 export interface RepairEnvironment {
@@ -41,7 +42,8 @@ interface WalExtent {
 
 async function extentOf({ walFiles: { disk, dir } }: RepairEnvironment): Promise<WalExtent> {
   const { segments, broken } = await listSegments(disk, dir);
-  return { afterIndex: Math.max(0, segments[0]!.firstIndex - 1), hasReplacedSegments: broken.length > 0 };
+  const hasReplacedSegments = broken.some(isReplacedSegment);
+  return { afterIndex: Math.max(0, segments[0]!.firstIndex - 1), hasReplacedSegments };
 }
 
 /**

@@ -18,7 +18,7 @@ import {
 } from "./format.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 import { listSegments } from "./segment-list.ts";
-import { brokenSuffix, type SegmentName } from "./segment-name.ts";
+import { brokenSuffix, isReplacedSegment, type SegmentName } from "./segment-name.ts";
 import { type FrameLocation, readFrame } from "./segment-reader.ts";
 import { type BadFrame, classifyTail, viewOf } from "./tail.ts";
 import { WalCorruptError, WalIoError, withIoContext } from "./wal.ts";
@@ -501,7 +501,7 @@ export async function replaceWal({ disk, dir }: WalFiles, log: ReplacementLog): 
   for (const [from, to] of kept) await withIoContext("rename", to, disk.rename(`${dir}/${from}`, to));
 
   // They may have the only copy of the entries after a gap, and a bump replaces the WAL again at once.
-  for (const earlier of broken.filter((one) => one.endsWith(`.wal${brokenSuffix}`))) {
+  for (const earlier of broken.filter(isReplacedSegment)) {
     const to = `${dir}/${earlier.replace(/^.*?\.wal/, name.name)}`;
     await withIoContext("rename", to, disk.rename(`${dir}/${earlier}`, to));
   }

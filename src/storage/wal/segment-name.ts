@@ -27,6 +27,9 @@ export function parseSegmentName(name: string): SegmentName | undefined {
   return { name, sequence, firstIndex };
 }
 
+/** Whether `name` is that of a segment of a replaced WAL, and not the copy of a torn tail. */
+export const isReplacedSegment = (name: string): boolean => name.endsWith(`.wal${brokenSuffix}`);
+
 export function brokenName(segment: string, offset: number): string {
   return `${segment}.${offset.toString(16)}${brokenSuffix}`;
 }

@@ -8,7 +8,7 @@ import { isCorrupt, toBackendError, unlessUnreadable } from "../format/failures.
 import { blocksBucket } from "../format/free-blocks.ts";
 import { KeyFilter } from "../format/key-filter.ts";
 import { headTableNames, type KeyTableName, type MetaRow } from "../format/schema.ts";
-import { sealBucket, sealedLogRows, sealedStateProblems, sealProblems } from "../format/seal.ts";
+import { sealBucket, sealedStateProblems, sealedWith, sealProblems } from "../format/seal.ts";
 import { readState, type State } from "../format/state.ts";
 import { keyName } from "../format/verify-row.ts";
 import { KeyCheck, keyRowOf, storedKeyOf } from "./check-keys.ts";
@@ -123,7 +123,7 @@ export class StoreCheck {
     const db = this.#db;
     if (!isMetaIntact) return unlessUnreadable(() => sealedStateProblems(db, state)) ?? [];
 
-    const logRows = this.#findings.isComplete(["log"]) ? this.versions : (sealedLogRows(db, state) ?? 0);
+    const logRows = this.#findings.isComplete(["log"]) ? this.versions : (sealedWith(db, state)?.logRows ?? 0);
     return sealProblems(db, state, logRows);
   }
 

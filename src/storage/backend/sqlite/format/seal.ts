@@ -37,6 +37,8 @@ interface Seal extends Totals {
   readonly isClosed?: true;
   /** `state` of the closed database that the writer has opened, until a checkpoint has changed that file. */
   readonly closedState?: number | undefined;
+  /** The applied index at which a writer has last found the database not closed. Version 0.3.0 drops it. */
+  readonly crashIndex?: number | undefined;
   /** The boot in which the database was created or last checked. Version 0.3.0 drops it. */
   readonly boot?: string | undefined;
 }
@@ -50,6 +52,7 @@ export class SealWriter {
   readonly #file: string;
   readonly #put: SqliteStatement;
   readonly #boot: string | undefined;
+  readonly #crashIndex: number | undefined;
   #closedState: number | undefined;
   #committed: Totals;
   #pending: Totals;
@@ -61,6 +64,7 @@ export class SealWriter {
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
     this.#boot = boot ?? seal?.boot;
+    this.#crashIndex = seal?.isClosed ? seal.crashIndex : state.applied_index;
     this.#closedState = seal?.isClosed ? seal.state : seal?.closedState;
     const { metaSum, removedRows } = seal ?? countTotals(db, state);
     this.#committed = { metaSum, removedRows };
@@ -84,6 +88,7 @@ export class SealWriter {
       state: stateChecksum(state),
       fileId,
       closedState: this.#closedState,
+      crashIndex: this.#crashIndex,
       boot: this.#boot,
       ...(occasion === "transaction" && { mtimeNs }),
       ...(occasion === "close" && { isClosed: true }),
@@ -200,6 +205,7 @@ export interface Sealed {
   /** The sum of the checksums of the rows of `meta` outside `sealBucket`, modulo 2^32. */
   readonly metaSum: number;
   readonly logRows: number;
+  /** False also if it was closed by a start that failed after a crash, or by a tool. */
   readonly isClosed: boolean;
 }
 
@@ -213,7 +219,8 @@ export function sealedWith(db: SqliteDatabase, state: State): Sealed | undefined
   if (seal.state !== stateChecksum(state)) return undefined;
 
   const logRows = state.next_seq - 1 - seal.removedRows;
-  return { metaSum: seal.metaSum, logRows, isClosed: seal.isClosed === true };
+  const isClosed = seal.isClosed === true && seal.crashIndex !== state.applied_index;
+  return { metaSum: seal.metaSum, logRows, isClosed };
 }
 
 /** Returns undefined if the row is missing or fails its checksum. */
