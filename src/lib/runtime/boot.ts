@@ -1,4 +1,4 @@
-/** Tells whether the host has rebooted. A disk loses writes that it has synced only together with its power. */
+/** Tells whether the host has rebooted. A disk loses synced writes only together with its power. */
 import { readFileSync } from "node:fs";
 
 const timePrefix = "time:";

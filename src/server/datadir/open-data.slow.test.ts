@@ -20,11 +20,19 @@ import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { MissingDiskError } from "../../lib/runtime/files/mounts.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
+import {
+  corruptRows,
+  createSmallStore,
+  earlierBoot,
+  editStore,
+  lostRows,
+} from "../../storage/backend/testing/small-store.ts";
 import { databaseNames, incompleteMarker, storesDirOf } from "./layout.ts";
 import { createMemberDir } from "./new-member.ts";
-import { type DataDir, openData } from "./open-data.ts";
+import { type DataDir, type OpenDataOptions, openData } from "./open-data.ts";
 import { stageMember } from "./staging.ts";
 import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
@@ -259,5 +267,56 @@ describe("a data directory", () => {
     await openWithWal(dir);
     assert.ok(readdirSync(disk).some((name) => name.endsWith(".wal")));
     assert.ok(existsSync(join(dir, "member", "snap", "etclite", "store", "store.db")));
+  });
+});
+
+describe("the first start after a reboot", { timeout: 120_000 }, () => {
+  /** Returns a function that opens a directory whose database is from `earlierBoot` and has these faults. */
+  async function dataWith(...faults: readonly string[]) {
+    const dataDir = mkdtempSync(join(root, "reboot-"));
+    const store = join(storesDirOf(dataDir), databaseNames[0]);
+    await close(await open(dataDir));
+    rmSync(store, { recursive: true });
+    await createSmallStore(store);
+    await editStore(store, ...faults);
+
+    const logger = recordingLogger();
+    const start = (options: OpenDataOptions) => openData(configFromObject({ dataDir }), logger, options);
+    return { start, logger };
+  }
+
+  it("checks the database once, within `whileChecking`, and warns of an unreadable row", async () => {
+    const { start, logger } = await dataWith(corruptRows.log);
+    const advanced: boolean[] = [];
+    const whileChecking: OpenDataOptions["whileChecking"] = async ({ progress, run }) => {
+      const before = progress();
+      await run();
+      advanced.push(progress() > before);
+    };
+
+    const data = await start({ whileChecking });
+    const isIntact = await data.stores.checkCurrent();
+    await close(data);
+    await close(await start({ whileChecking }));
+
+    assert.equal(isIntact, false);
+    assert.deepEqual(advanced, [true]);
+    assert.ok(logger.lines.some(({ level, message }) => level === "warn" && /unreadable/.test(message)));
+  });
+
+  it("ends on its signal, and releases the directory", async () => {
+    const { start } = await dataWith();
+    const signal = AbortSignal.abort(new Error("stop"));
+    await assert.rejects(start({ signal }), signal.reason);
+
+    const data = await start({});
+    await close(data);
+    assert.deepEqual(data.stores.current.checkAtOpen, { kind: "intact" });
+  });
+
+  it("is not needed for `checkCurrent` to find an inconsistent database", async () => {
+    const { start } = await dataWith(lostRows.cur);
+    const data = await start({ boot: earlierBoot });
+    assert.equal(await data.stores.checkCurrent().finally(() => close(data)), false);
   });
 });

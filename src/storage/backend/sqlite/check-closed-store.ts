@@ -9,7 +9,7 @@ import { exchange, workerPath } from "./worker-client.ts";
 
 /**
  * Checks the store in `dir` in another thread, and changes nothing. The store must not be open. The result is
- * "not run" if it is missing, in use or of another format, and "unreadable" also if it is too corrupt to open.
+ * "not run" if it is missing, in use or of another format, and "unreadable" also if it cannot be opened.
  * @throws the signal's reason, or an error of the thread.
  */
 export async function checkClosedStore(dir: string, signal?: AbortSignal): Promise<CheckResult> {

@@ -81,6 +81,7 @@ describe("the lock on the database", options, () => {
         defragment: () => store.defragment(true),
         dropCaches: () => store.dropCaches(),
         releaseMemory: () => store.releaseMemory(),
+        check: async () => assert.deepEqual(await store.check(), { kind: "intact" }),
         probe: () => originOf(store.file),
         read: () => store.history({ revision: 0 as Revision, sub: 0 }, 1_000, 1e7),
       };

@@ -141,7 +141,7 @@ const sliceMs = 10;
 
 /**
  * Opens or creates the database in `options.dir` and starts the writer thread.
- * @throws BackendCorruptError or BackendIoError if the database cannot be opened, or an error of `watchCheck`.
+ * @throws BackendCorruptError or BackendIoError if the database cannot be opened, or `watchCheck`'s error.
  *   A store that a check finds inconsistent is rejected with a BackendCorruptError, and left unchanged.
  */
 export async function openSqliteBackend(options: SqliteBackendOptions): Promise<SqliteBackend> {

@@ -52,7 +52,7 @@ let writer: SqliteWriter | undefined;
 /** Set together with `writer`. */
 let claim: DirClaim;
 let driver: SqliteDriver;
-/** The files that checks read. They stay open until `writer` is closed, or the process would lose its lock. */
+/** The files that checks read. Closing them before `writer` would release the process's lock. */
 let checkedFiles: DatabaseFiles | undefined;
 /** As last sent to the main thread. */
 let isCheckpointBlocked = false;

@@ -1,5 +1,6 @@
 /** Verified reads of `log`. A returned row may still have a corrupt value (`Row.hasCorruptValue`). */
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { BackendCorruptError } from "../../errors.ts";
 import { decodeRecords, type Row } from "./record.ts";
 import type { LogColumns } from "./schema.ts";
 import { verifyLogRow } from "./verify-row.ts";
@@ -42,7 +43,13 @@ export class LogTable {
   /** Returns the last row at or before `seq`. */
   floor(seq: number): Row | undefined {
     const columns = this.#floor.get(seq);
-    return columns ? verifyLogRow(columns, this.#file) : undefined;
+    if (!columns) return undefined;
+
+    // A corrupt interior page can lead to a later row, and a search that accepted it would never end.
+    const row = verifyLogRow(columns, this.#file);
+    if (row.seq > seq)
+      throw new BackendCorruptError(this.#file, `row ${row.seq} of log`, "the row is out of order");
+    return row;
   }
 
   /** Like `get`, for each of `wanted`. Each row is fetched only when it is needed. */
