@@ -5,6 +5,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { DirLock } from "../../lib/runtime/files/dir-lock.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { ServiceStatus } from "../../lib/service-status.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { RunningMember } from "../../member/member.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
@@ -35,7 +36,7 @@ export interface HolderOptions {
   readonly owner: string | undefined;
   readonly logger: Logger;
   readonly listener: RoleListener;
-  readonly start: (listener: RoleListener) => Promise<EmbeddedMember>;
+  readonly start: (listener: RoleListener, status: ServiceStatus) => Promise<EmbeddedMember>;
 }
 
 export class Holder implements Role {
@@ -80,10 +81,11 @@ export class Holder implements Role {
       await holder.#publication.publish();
       if (left?.identity === dir.identity && left.address) removeAddress(left.address);
 
-      holder.#embedded = await options.start({
+      const listener: RoleListener = {
         onChange: () => void holder.#onMemberChange(),
         onFatal: (error) => holder.#onFatal(error),
-      });
+      };
+      holder.#embedded = await options.start(listener, holder.#publication.status);
       await holder.#onMemberChange();
       return holder;
     } catch (error) {

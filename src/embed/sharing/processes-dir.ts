@@ -1,5 +1,14 @@
 /** `<data-dir>/processes`, through which the users of an embedded store find each other. It holds no data. */
-import { accessSync, constants, existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { messageOf } from "../../lib/caught.ts";
@@ -70,6 +79,24 @@ export class ProcessesDir {
       return JSON.parse(readFileSync(this.recordPath, "utf8")) ?? undefined;
     } catch {
       return undefined;
+    }
+  }
+
+  /** Shows that the holder is still at work on its start. Does nothing on failure. */
+  touchRecord(): void {
+    try {
+      utimesSync(this.recordPath, new Date(), new Date());
+    } catch {
+      // The other processes then keep their time limit.
+    }
+  }
+
+  /** The time since the record was written or touched. Infinity if that is unknown. */
+  get recordAgeMs(): number {
+    try {
+      return Math.abs(Date.now() - statSync(this.recordPath).mtimeMs);
+    } catch {
+      return Number.POSITIVE_INFINITY;
     }
   }
 
