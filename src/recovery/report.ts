@@ -74,7 +74,9 @@ export interface Candidate {
 export interface OldState {
   /** Undefined if not even that is readable. */
   readonly position: BackendPosition | undefined;
-  /** Whether a start could load its members, users, leases and alarms, and the seal does not contradict them. */
+  /**
+   * Whether a start could load its members, users, leases and alarms, and the seal does not contradict them.
+   */
   readonly isLoadable: boolean;
   /** That of a new store if those rows are lost. */
   readonly auth: AuthVersion;

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { toBinary } from "../../codec/messages.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
+import { encodeUtf8 } from "../../lib/utf8.ts";
 import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import type { BackendPosition, MetaChange } from "../../storage/backend/backend.ts";
@@ -16,7 +18,9 @@ interface Changes {
   readonly meta?: MetaChange[];
 }
 
-/** The key "k" has a value of three bytes at revision 50. "early" was last written before that, "late" after. */
+/**
+ * The key "k" has a value of three bytes at revision 50. "early" was last written before that, "late" after.
+ */
 async function valueIn(batches: Entry[][], changes: Changes = {}): Promise<string | undefined> {
   const { rejected = [], meta = [] } = changes;
   const metadata = { key: "k", modRevision: 50, sub: 0, createRevision: 10, version: 5, lease: 0n };
@@ -54,13 +58,17 @@ describe("identifyPuts", () => {
   it("does not choose between puts that may both have written the version", async () => {
     assert.equal(await valueAfter([old, updateOf("k", "new", 40)]), undefined);
     assert.equal(await valueAfter([early, updateOf("k", "old", 40), updateOf("k", "new", 40)]), undefined);
-    assert.equal(await valueAfter([early, putOf("k", "", { ignoreValue: true })]), undefined);
+    assert.equal(await valueAfter([early, putOf("k", "any", { ignoreValue: true })]), undefined);
   });
 
   it("rules out a put by its length, its lease or its condition", async () => {
     const others = [updateOf("k", "longer", 40), putOf("k", "old", { lease: 1n }), updateOf("k", "old", 0)];
     assert.equal(await valueAfter([current, ...others]), "new");
     assert.equal(await valueAfter([early, updateOf("k", "old", 35), updateOf("k", "new", 40)]), "new");
+  });
+
+  it("ignores the conditions if the transaction has written before", async () => {
+    assert.equal(await valueAfter([old, updateOf("k", "new", 35)], { wanted: { sub: 1 } }), undefined);
   });
 
   it("takes a put that may have failed only if the right one cannot have been trimmed", async () => {
@@ -88,6 +96,18 @@ describe("identifyPuts", () => {
     assert.equal(await valueAfter([old], { meta: [{ bucket: alarmBucket, key: "a", value }] }), undefined);
     const meta = [{ bucket: authBuckets.auth, key: authEnabledKey, value }];
     assert.equal(await valueAfter([old], { meta }), undefined);
+  });
+
+  it("relies on a permitted put, unless the permissions have changed since", async () => {
+    const bytes = toBinary("User", { name: encodeUtf8("root"), roles: ["root"] });
+    const meta = [
+      { bucket: authBuckets.auth, key: authEnabledKey, value: Uint8Array.of(1) },
+      { bucket: authBuckets.users, key: "root", value: bytes },
+    ];
+    const byRoot = { ...current, caller: { username: "root", authRevision: 1 } };
+    const grant = request("authUserGrantRole", "AuthUserGrantRoleRequest", {});
+    assert.equal(await valueAfter([byRoot], { meta }), "new");
+    assert.equal(await valueAfter([byRoot, grant], { meta }), undefined);
   });
 
   it("needs the exact revision of a put in the compacted history", async () => {

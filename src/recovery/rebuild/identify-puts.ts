@@ -82,7 +82,9 @@ interface Known extends ValueSearch {
   readonly rejected: ReadonlySet<number>;
 }
 
-/** Finds the last run of entries that ends at the database's position, and has no gap or overwritten entry. */
+/**
+ * Finds the last run of entries that ends at the database's position, and has no gap or overwritten entry.
+ */
 class RunFinder implements SalvageSink {
   readonly #known: Known;
   #run: Run;

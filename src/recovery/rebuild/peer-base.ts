@@ -102,7 +102,8 @@ async function fetchFrom(
   // A peer refuses until it has noticed the end of this member's connections.
   const patienceEndMs = clock.monotonicMs() + requestTimeoutMs;
   let wasAccepted = false;
-  const isFinal = ({ isUnfit }: BaseRefusal) => isUnfit || wasAccepted || clock.monotonicMs() >= patienceEndMs;
+  const isFinal = ({ isUnfit }: BaseRefusal) =>
+    isUnfit || wasAccepted || clock.monotonicMs() >= patienceEndMs;
 
   try {
     while (!isSettled && !isStopped()) {

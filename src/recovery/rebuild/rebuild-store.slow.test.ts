@@ -41,7 +41,9 @@ const derivedTables = ["cur", "tombstone", "leased", "milestone"];
 const root = mkdtempSync(join(tmpdir(), "etclite-rebuild-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** Many of the requests fail. Most values have the same length, so that they can be mistaken for each other. */
+/**
+ * Many of the requests fail. Most values have the same length, so that they can be mistaken for each other.
+ */
 function randomRequest(random: Prng, backend: Backend): Request {
   const key = `/things/${random.below(random.chance(0.3) ? 4 : 90)}`;
   const value = `${random.below(1e6)}`.padEnd(random.chance(0.03) ? 2500 : 20);

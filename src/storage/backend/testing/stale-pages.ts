@@ -168,7 +168,11 @@ export function flippedBit({ files }: AgedStore, random: Prng): PageFault {
 }
 
 /** Replaces the directory `dir` with a copy of the store, to which it applies `faults`. */
-export function putStore(dir: string, { files }: Pick<AgedStore, "files">, ...faults: readonly PageFault[]): void {
+export function putStore(
+  dir: string,
+  { files }: Pick<AgedStore, "files">,
+  ...faults: readonly PageFault[]
+): void {
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir);
   for (const [name, intact] of files) {

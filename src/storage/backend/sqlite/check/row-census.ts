@@ -39,7 +39,9 @@ interface Resolution {
 
 const keepsAll: Resolution = { keepsLogRows: true, keepsIndexRows: true };
 
-/** Receives `log` in order, then `cur` and `tombstone` (the index), then `milestone`. Keys are stored keys. */
+/**
+ * Receives `log` in order, then `cur` and `tombstone` (the index), then `milestone`. Keys are stored keys.
+ */
 export class RowCensus {
   readonly #state: State;
   readonly #sealedRows: number | undefined;
@@ -81,7 +83,9 @@ export class RowCensus {
     this.#lastRemovable = mayHaveGaps ? lastProcessed : 0;
   }
 
-  /** The end of the compacted history: every later seq has had a row. It is final once `log` has been added. */
+  /**
+   * The end of the compacted history: every later seq has had a row. It is final once `log` has been added.
+   */
   get lastRemovable(): number {
     return this.#lastRemovable;
   }
@@ -95,7 +99,10 @@ export class RowCensus {
     return [...this.#latest.keys()].sort();
   }
 
-  /** The seq of the latest version of `key`. Undefined unless `log` has that, or it follows the compacted history. */
+  /**
+   * The seq of the latest version of `key`. Undefined unless `log` has that, or it follows the compacted
+   * history.
+   */
   certainSeqOf(key: BinaryKey): number | undefined {
     const later = this.#later.get(key);
     if (later !== undefined) return later.seq > this.#lastRemovable ? later.seq : undefined;
@@ -240,7 +247,7 @@ export class RowCensus {
       if (this.#confirmed.has(seq) || this.#obsolete.has(seq)) continue;
 
       if (seq <= this.#lastRemovable) onlyInLog.push(seq);
-      else this.#hasStaleIndexRows = true;
+      else if (!this.#hasCorruptIndexRows) this.#hasStaleIndexRows = true;
     }
 
     const absent = new Set(this.#lostPredecessors);
@@ -256,13 +263,15 @@ export class RowCensus {
   }
 
   /** Undefined unless exactly one resolution yields the number of rows in the seal. */
-  #resolve({ onlyInLog, onlyInIndex, sealedCount }: Dispute): Resolution | undefined {
+  #resolve(dispute: Dispute): Resolution | undefined {
+    const { onlyInLog, onlyInIndex, sealedCount } = dispute;
+
     // An obsolete row that a stale page has or lacks could then make up for a disputed one.
     const lacksReadableRows = onlyInLog.length > 0 && !this.#hasCorruptIndexRows;
     if (this.#isCompacting && (lacksReadableRows || onlyInIndex.length > 0)) return undefined;
 
     // A side that is known to be stale is no evidence that a row was removed.
-    const trustsLog = this.#obsolete.size === 0;
+    const trustsLog = !this.#isLogStale();
     const trustsIndex = !this.#hasCorruptIndexRows && !this.#hasStaleIndexRows;
     const fitting: Resolution[] = [];
     if (sealedCount === onlyInLog.length + onlyInIndex.length) fitting.push(keepsAll);
@@ -272,11 +281,26 @@ export class RowCensus {
       fitting.push({ keepsLogRows: false, keepsIndexRows: true });
     if (fitting.length !== 1) return undefined;
 
-    // A stale index row could take the place of an unreadable row in the count.
-    const [resolution] = fitting;
+    return this.#mayBeCoincidence(dispute, fitting[0]!) ? undefined : fitting[0];
+  }
+
+  #isLogStale(): boolean {
+    return this.#obsolete.size > 0 || [...this.#lostPredecessors].some((seq) => this.#isDenied(seq));
+  }
+
+  /** Whether a row that `resolution` keeps may be a removed one, which hides a lost one in the count. */
+  #mayBeCoincidence({ onlyInLog, onlyInIndex }: Dispute, resolution: Resolution): boolean {
     const [firstLost = Number.POSITIVE_INFINITY] = this.#lost;
-    const keepsDeniedRows = resolution!.keepsIndexRows && onlyInIndex.length > 0;
-    return keepsDeniedRows && firstLost <= this.#lastRemovable ? undefined : resolution;
+    const keepsDeniedRows = resolution.keepsIndexRows && onlyInIndex.length > 0;
+    if (keepsDeniedRows && firstLost <= this.#lastRemovable) return true;
+
+    const keepsUnconfirmedRows = resolution.keepsLogRows && onlyInLog.length > 0;
+    if (!keepsUnconfirmedRows) return false;
+    if (this.#isLogStale()) return true;
+
+    // If the index is only torn, its intact rows are right, and `log` is stale.
+    const mayBeOnlyTorn = this.#hasCorruptIndexRows && !this.#hasStaleIndexRows;
+    return mayBeOnlyTorn && !resolution.keepsIndexRows;
   }
 
   #verdictOn(

@@ -20,7 +20,9 @@ type Step = (history: HistoryBuilder) => unknown;
 const compact = (history: HistoryBuilder) => history.put("z").compactTo(history.revision);
 const reverted = (table: string) => `DELETE FROM ${table}; INSERT INTO ${table} SELECT * FROM old.${table};`;
 
-/** Writes "a", "b" and a lease, and then `change`. In `damage`, the schema `old` is the store between the two. */
+/**
+ * Writes "a", "b" and a lease, and then `change`. In `damage`, the schema `old` is the store between the two.
+ */
 async function storeAfter(change: Step, damage = ""): Promise<string> {
   const dir = mkdtempSync(join(root, "store-"));
   const history = new HistoryBuilder();

@@ -69,8 +69,8 @@ export interface SalvageOptions {
    */
   readonly identifyValues?: (search: ValueSearch) => Promise<ReadonlyMap<number, Uint8Array>>;
   /**
-   * Whether to copy the rows that are later than a stale position, at a raised revision. Set it unless the WAL
-   * continues that position.
+   * Whether to copy the rows that are later than a stale position, at a raised revision. Set it unless the
+   * WAL continues that position.
    */
   readonly keepsLaterRows?: boolean;
 }
@@ -88,7 +88,9 @@ export interface WantedValue extends KeyMetadata {
   readonly valueBytes: number;
   /** The mod revision of the key before this version, which is 0 for a new key. Undefined if unknown. */
   readonly previousRevision: number | undefined;
-  /** In the compacted history, nothing rules out that a stale row of `cur` hides a later write that is lost. */
+  /**
+   * In the compacted history, nothing rules out that a stale row of `cur` hides a later write that is lost.
+   */
   readonly mayBeSuperseded: boolean;
 }
 
@@ -343,8 +345,8 @@ export class Salvage {
   }
 
   /**
-   * Compares `log` with the index tables and the seal. It yields to the event loop, or a watchdog would end the
-   * repair of a large database.
+   * Compares `log` with the index tables and the seal. It yields to the event loop, or a watchdog would end
+   * the repair of a large database.
    */
   async #survey({ keepsLaterRows = false }: SalvageOptions): Promise<Survey> {
     const last = this.#rowAfterState();

@@ -123,7 +123,9 @@ export class StoreCheck {
     const db = this.#db;
     if (!isMetaIntact) return unlessUnreadable(() => sealedStateProblems(db, state)) ?? [];
 
-    const logRows = this.#findings.isComplete(["log"]) ? this.versions : (sealedWith(db, state)?.logRows ?? 0);
+    const logRows = this.#findings.isComplete(["log"])
+      ? this.versions
+      : (sealedWith(db, state)?.logRows ?? 0);
     return sealProblems(db, state, logRows);
   }
 
