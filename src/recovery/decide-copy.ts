@@ -173,6 +173,12 @@ export function breakEvenOf({ lost, latestReadable, compactRevision }: LostWrite
 
 const lacksUsers = "it lacks a change of users, roles or authentication";
 
+/** Whether a candidate that ends at `index` has other users than the later result of the own rows. */
+function revertsUsers(index: number, auth: Candidate["auth"], own: NonNullable<RebaseStep["own"]>): boolean {
+  const hasSameUsers = auth.isEnabled === own.auth.isEnabled && auth.revision === own.auth.revision;
+  return index < own.index && !hasSameUsers;
+}
+
 /** Returns why the candidate from a base must not replace the old database, or undefined if it may. */
 export function objectionTo(
   { revisionMin, own, takesBack }: RebaseStep,
@@ -191,12 +197,7 @@ export function objectionTo(
     return `the WAL continues it up to revision ${recoveredRevision}, and must reach ${revisionMin}`;
 
   if (doubts.includes("metadata")) return undefined;
-
-  if (own !== undefined) {
-    const hasSameUsers = auth.isEnabled === own.auth.isEnabled && auth.revision === own.auth.revision;
-    const revertsUsers = recoveredIndex < own.index && !hasSameUsers;
-    return revertsUsers ? lacksUsers : undefined;
-  }
+  if (own !== undefined) return revertsUsers(recoveredIndex, auth, own) ? lacksUsers : undefined;
 
   // No repair has valued the old rows. But they can still be used, after a forced start or without the WAL.
   const loadableIndex = isLoadable ? position!.appliedIndex : 0;

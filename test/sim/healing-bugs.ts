@@ -108,7 +108,72 @@ export const healingBugs: readonly HealingBug[] = [
       };
     },
   },
+  {
+    name: "a start after a reboot does not check the database",
+    recovery: "default",
+    size: 1,
+    found: /durable: the cluster serves/,
+    firstSeed: 1,
+    patchHost(host, member) {
+      const { open } = host;
+      host.open = (step) => {
+        for (const image of member.images.stores) image.hasRebooted = false;
+        return open(step);
+      };
+    },
+  },
+  {
+    name: "any database confirms the end of the WAL",
+    recovery: "default",
+    size: 1,
+    found: /unique revisions/,
+    firstSeed: 1,
+    patchHost: trustAnyDatabase,
+  },
+  {
+    name: "an old image takes back the writes that it has not uploaded",
+    recovery: "default",
+    size: 1,
+    found: /stale data: /,
+    firstSeed: 1,
+    patchHost(host) {
+      const askBackup = host.askBackup.bind(host);
+      host.askBackup = async (...args) => ({ ...(await askBackup(...args)), isOwnUpload: true });
+    },
+  },
+  {
+    name: "a member stops again and again for one finding",
+    recovery: "default",
+    size: 1,
+    found: /one attempt: /,
+    firstSeed: 1,
+    patchHost(host, member) {
+      const { open } = host;
+      host.open = (step) => {
+        for (const { journal } of member.images.stores)
+          journal.splice(0, journal.length, ...journal.filter(({ event }) => event !== "attempt"));
+        return open(step);
+      };
+    },
+  },
+  {
+    name: "a repair gives up the last writes with the default settings",
+    recovery: "default",
+    size: 1,
+    found: /lossless: /,
+    firstSeed: 1,
+    patchHost(host) {
+      const rebase = host.rebase.bind(host);
+      host.rebase = ({ mustBeLossless: _, ...step }, surveyWal) => rebase(step, surveyWal);
+    },
+  },
 ];
+
+/** Makes a member take its old database for one that was closed. */
+export function trustAnyDatabase(host: SimRecoveryHost): void {
+  const withSite = host.withSite.bind(host);
+  host.withSite = (work) => withSite((site) => work({ ...site, wasClosedCleanly: async () => true }));
+}
 
 function patchCheck(host: SimRecoveryHost, patch: BackupCheck): void {
   const { open } = host;

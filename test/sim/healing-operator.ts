@@ -123,6 +123,9 @@ export class HealingOperator {
   /** Takes the next step. The backup must be reachable. */
   async act(): Promise<void> {
     const { cluster, check } = this.#options;
+    const withoutId = cluster.members.find(({ staysDown }) => staysDown);
+    if (withoutId !== undefined) return this.#restartAll(`replaces ${withoutId.name}`);
+
     const waitsWithWal = (member: SimMember) => !member.isUp && member.disk.paths().some(isSegment);
     const needsRepair = (member: SimMember) => {
       if (isStale(member)) return false;
@@ -211,12 +214,23 @@ export class HealingOperator {
     this.#options.cluster.events.after(100, () => member.start());
   }
 
+  /** `auto` stands for the commands that admit the members without data. */
   #restartAll(action: string): void {
     const { cluster, log } = this.#options;
+    if (cluster.members.length > 1) for (const member of cluster.members) useAuto(member);
+
     log(`the operator ${action}`);
     this.forget();
     cluster.events.after(100, () => cluster.startAll());
   }
+}
+
+function useAuto(member: SimMember): void {
+  if (member.initialClusterState === "auto") return;
+
+  member.crash("kill");
+  member.initialClusterState = "auto";
+  member.staysDown = false;
 }
 
 const isStale = ({ staleReason, history, isUp }: SimMember): boolean =>

@@ -1,11 +1,12 @@
 /**
  * One, two or three members, mostly with a backup, whose databases, rows, WAL frames and backup files become
- * unreadable. Such a cluster may lose writes, so the checkers of `Simulation` do not apply.
+ * unreadable or stale. Such a cluster may lose writes, so the checkers of `Simulation` do not apply.
  * check/loss-check.ts derives from the faults what it must keep, and when it may need an operator.
  */
 
 import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
+import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { failedWith } from "../../src/recovery/failure.ts";
 import type { MemberHooks } from "../../src/recovery/host.ts";
@@ -19,13 +20,14 @@ import { metaBucket } from "../../src/state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
 import type { Wal } from "../../src/storage/wal/wal.ts";
 import { bytesOf, textOf } from "../framework/test-client.ts";
+import { AttemptsCheck } from "./check/attempts-check.ts";
 import { LossCheck } from "./check/loss-check.ts";
-import { type Base, Marks } from "./check/readable.ts";
+import { type Base, isUnloadable, Marks } from "./check/readable.ts";
 import { Violation } from "./check/violation.ts";
 import { HealingOperator, isSegment } from "./healing-operator.ts";
 import { Runner } from "./runner.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";
-import { SimBackup } from "./world/sim-backup.ts";
+import { isSameUpload, SimBackup, type SimPosition } from "./world/sim-backup.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
@@ -38,10 +40,10 @@ export interface HealingOptions {
   /** By default, this and `recovery` depend on the seed. Two members have a witness. */
   readonly size?: 1 | 2 | 3;
   readonly recovery?: Config["recovery"];
-  /** Leaves out corrupt rows of `meta` and read errors, so that a seed from before those faults repeats. */
-  readonly hasEarlierFaults?: boolean;
+  /** By default, this depends on the seed too. A pair always has `auto`. */
+  readonly isAuto?: boolean | undefined;
   /** Injects a bug into the steps of the recovery loop. */
-  readonly patchHost?: ((host: SimRecoveryHost) => void) | undefined;
+  readonly patchHost?: ((host: SimRecoveryHost, member: SimMember) => void) | undefined;
   readonly log?: (line: string) => void;
 }
 
@@ -55,6 +57,7 @@ const commonFaults = [
   "unreadable files",
   "unreadable files",
   "unreadable files",
+  "unreadable files after a stop",
   "corrupt row",
 ] as const;
 const singleFaults = [...commonFaults, "disk image", "rollback"] as const;
@@ -74,7 +77,18 @@ const effects = [
   "meta",
   "meta and frame",
   "lost disk",
+  "stale page",
+  "stale page",
+  "stale block",
+  "stale page and block",
+  "meta and block",
+  "stale file",
 ] as const;
+
+/** The time of the check after a reboot. The longest exceeds every wait for a peer. */
+const checkMs = [0, 0, 300, 3_000, 15_000];
+/** A member exits within this time after SIGTERM, and is restarted only later. */
+const stopMs = 400;
 
 /** A start reads the first of these to compare the database with the WAL, and the others only afterwards. */
 const metaBuckets = [metaBucket, membershipBuckets.members, authBuckets.users];
@@ -105,15 +119,22 @@ export class HealingSimulation {
   readonly #client: ClusterClient;
   readonly #runner: Runner;
   readonly #marks = new Marks();
+  readonly #attempts = new AttemptsCheck();
   readonly #operator: HealingOperator;
   /** The entries that each member has saved, by index. */
   readonly #logs = new Map<SimMember, Map<number, Entry>>();
+  /** The ID with which each member has last started. */
+  readonly #ids = new Map<SimMember, SimMember["id"]>();
   /** The writes that had to be served when the disk image was taken. */
   #inImage: ReadonlySet<string> | undefined;
   /** A repair may have deleted these. */
   readonly #corruptKeys = new Set<string | undefined>();
   /** The members that were learners when a fault hit, since the cluster was last intact. */
   readonly #learners = new Set<SimMember>();
+  /** Each member's record of its uploads before the latest one. */
+  readonly #earlierPositions = new Map<SimMember, SimPosition | undefined>();
+  /** The end of the backup, if a rolled-back disk has never seen that upload. */
+  #foreignEnd: SimPosition | undefined;
   #lastKey = 0;
   /** When a read last succeeded, or an operator last acted. */
   #progressMs = 0;
@@ -133,20 +154,23 @@ export class HealingSimulation {
     this.#random = random;
     this.#kind = size === 1 ? "single" : "cluster";
 
+    const settings = ["automatic", "automatic", "default", "default", "default", "manual", "off"] as const;
+    const recovery = options.recovery ?? random.pick(size === 1 ? settings : settings.slice(1, -1));
+    const mayLackAuto = size !== 2 && recovery === "default";
+    const isAuto = options.isAuto ?? (!mayLackAuto || random.chance(0.4));
+
     this.cluster = new SimCluster({
       seed,
       size,
-      isAuto: true,
+      isAuto,
       hasWitness: size === 2,
       settings: { snapshotCount: random.pick([10, 100]), retainedBytesMax: random.pick([0, 1_000_000]) },
       ...(log && { log }),
       hooks: {
         patchHost: (host, member) => this.#patchHost(host, member),
         wrapWal: (wal, member) => this.#observe(wal, member),
-        onFatal: (_, error) => {
-          if (failedWith(error, false).kind === "other")
-            this.#runner.fail(new Violation("alive", `${error.stack}`));
-        },
+        onServer: (_, member) => this.#onStart(member),
+        onFatal: (member, error) => this.#guard(() => this.#onFailure(member, error)),
         onExit: (member) => this.cluster.events.after(500, () => member.start()),
       },
     });
@@ -155,8 +179,6 @@ export class HealingSimulation {
 
     const { cluster } = this;
     const backup = random.chance(0.8) ? new SimBackup(random) : undefined;
-    const settings = ["automatic", "automatic", "automatic", "default", "manual", "off"] as const;
-    const recovery = options.recovery ?? random.pick(size === 1 ? settings : settings.slice(2, -1));
     for (const member of cluster.members) Object.assign(member, { backup, recovery });
     this.#backup = backup;
 
@@ -231,6 +253,45 @@ export class HealingSimulation {
     void (async () => action())().catch((error: unknown) => this.#runner.fail(error));
   }
 
+  #onStart(member: SimMember): void {
+    this.#attempts.onStart(member);
+    this.check.hasKnownLoss = false;
+
+    const changesMembers = member.initialClusterState !== "auto" && this.#ids.get(member) !== member.id;
+    if (changesMembers && this.#ids.has(member) && this.#kind === "cluster")
+      this.#runner.fail(new Violation("membership", `${member.name} has changed its ID without auto`));
+    this.#ids.set(member, member.id);
+  }
+
+  #onFailure(member: SimMember, error: Error): void {
+    if (failedWith(error, false).kind === "other") throw new Violation("alive", `${error.stack}`);
+    if (!(error instanceof RepairWantedError) || !member.isUp) return;
+
+    const isOut = ({ isUp, failsReads }: SimMember) => !isUp || failsReads;
+    this.#attempts.onStop(member, this.cluster.members.some(isOut) || this.#hasBackupFault);
+  }
+
+  get #hasBackupFault(): boolean {
+    const backup = this.#backup;
+    if (backup === undefined) return false;
+
+    const lags = this.cluster.events.nowMs < this.#nextUploadMs;
+    return lags || !backup.isReachable || backup.points.some(({ isCorrupt }) => isCorrupt);
+  }
+
+  /** Checks a database that a single member has installed by itself. */
+  #onRepair({ name, recovery }: SimMember, takesBack: boolean): void {
+    const isForeign =
+      this.#foreignEnd !== undefined && isSameUpload(this.#foreignEnd, this.#backup!.position);
+    if (takesBack && isForeign)
+      this.#runner.fail(
+        new Violation("stale data", `the old image of ${name} has taken the backup's writes`),
+      );
+
+    if (this.check.hasKnownLoss && recovery !== "automatic" && this.#kind === "single")
+      this.#runner.fail(new Violation("lossless", `${name} has given up writes without a permission`));
+  }
+
   #observe(wal: Wal, member: SimMember): Wal {
     const log = this.#logs.get(member) ?? new Map<number, Entry>();
     this.#logs.set(member, log);
@@ -288,8 +349,16 @@ export class HealingSimulation {
       return askBackup(...args);
     };
 
+    const [repair, rebase] = [host.repair.bind(host), host.rebase.bind(host)];
+    const checked = <Failure>(failure: Failure, takesBack: boolean) => {
+      if (failure === undefined) this.#onRepair(member, takesBack);
+      return failure;
+    };
+    host.repair = async (...args) => checked(await repair(...args), false);
+    host.rebase = async (step, survey) => checked(await rebase(step, survey), step.takesBack !== undefined);
+
     this.#operator.attach(host, member);
-    this.#options.patchHost?.(host);
+    this.#options.patchHost?.(host, member);
   }
 
   /** Writes and reads. It pauses at times, because an idle member recovers differently. */
@@ -375,11 +444,16 @@ export class HealingSimulation {
         "unique revisions",
         `revision ${revision} is not above the backup's ${backup.revision}`,
       );
-    if (this.cluster.events.nowMs < this.#nextUploadMs) return;
+    if (this.cluster.events.nowMs >= this.#nextUploadMs) this.#uploadFrom(member, backup);
+  }
 
+  #uploadFrom(member: SimMember, backup: SimBackup): void {
+    const earlier = member.backupPosition;
     backup.upload(member, (index) => this.#logs.get(member)!.get(index));
-    for (const follower of this.cluster.members.filter(({ isUp }) => isUp))
-      follower.backupPosition = member.backupPosition;
+    if (member.backupPosition !== earlier) this.#earlierPositions.set(member, earlier);
+
+    for (const follower of this.cluster.members.filter((other) => other.isUp && other !== member))
+      follower.backupPosition = member.backupPosition && { ...member.backupPosition, isFromPeer: true };
   }
 
   async #compareBeforeUpload(member: SimMember, hooks: MemberHooks): Promise<void> {
@@ -424,10 +498,10 @@ export class HealingSimulation {
     }
 
     const { recovery, staleReason } = members[0]!;
-    const isAutomatic = recovery === "automatic" || (recovery === "default" && this.#kind === "cluster");
+    const isAutomatic = recovery === "automatic" || recovery === "default";
     const isStale = this.#operator.hasSeenRollback && staleReason !== undefined;
     if (isAutomatic && !isStale) {
-      const excuse = await this.check.excuseOperator();
+      const excuse = await this.check.excuseOperator(this.#attempts.hasSpentAttempt);
       if (excuse === undefined) return;
       this.#log(`an operator is needed: ${excuse}`);
     }
@@ -441,6 +515,7 @@ export class HealingSimulation {
     const [backup, random, { events, members }] = [this.#backup, this.#random, this.cluster];
     const member = random.pick(members);
     this.#log(`fault: ${kind}`);
+    this.#attempts.onFault();
 
     switch (kind) {
       case "power loss":
@@ -460,6 +535,8 @@ export class HealingSimulation {
         return this.check.around(() => this.#corruptBackup());
       case "unreadable files":
         return this.#failPower(random.chance(0.7) ? members : [member]);
+      case "unreadable files after a stop":
+        return this.#stopAndFailPower(random.chance(0.7) ? members : [member]);
       case "corrupt row":
         return this.check.around(() => this.#corruptRow(member));
       case "disk image":
@@ -475,12 +552,14 @@ export class HealingSimulation {
     for (const point of later.slice(-1 - this.#random.below(3))) point.isCorrupt = true;
   }
 
-  #failPower(victims: readonly SimMember[]): Promise<void> {
-    const isPossible = (effect: string) => !this.#options.hasEarlierFaults || !effect.startsWith("meta");
-    const possible = effects.filter(isPossible);
+  #stopAndFailPower(victims: readonly SimMember[]): undefined {
+    for (const member of victims) void member.stop();
+    this.cluster.events.after(stopMs, () => this.#guard(() => this.#isCalm || this.#failPower(victims)));
+  }
 
+  #failPower(victims: readonly SimMember[]): Promise<void> {
     return this.#whileDown(victims, async () => {
-      for (const member of victims) await this.#corruptFiles(member, this.#random.pick(possible));
+      for (const member of victims) await this.#corruptFiles(member, this.#random.pick(effects));
     });
   }
 
@@ -492,12 +571,44 @@ export class HealingSimulation {
       member.startError = new BackendCorruptError("store", "page", "corrupt");
     if (effect.startsWith("meta") && hasOneDatabase)
       member.images.stores[0]!.corruptBucket = this.#random.pick(metaBuckets);
+    if (effect.startsWith("stale page") && hasOneDatabase) this.#revertPage(member);
+    if (effect.endsWith("block")) await this.#revertBlock(member);
+    if (effect === "stale file") this.#revertFile(member);
     if (effect.endsWith("frame") || effect === "both") await this.#marks.corruptFrame(member, this.#random);
     if (effect === "row") this.#corruptRow(member);
-    if (!this.#options.hasEarlierFaults && this.#random.chance(0.4)) this.#planBurst(member);
+    if (this.#random.chance(0.4)) this.#planBurst(member);
+    if (effect === "lost disk") this.#loseDisk(member);
+  }
 
-    // With `--recovery off`, the member would start a new cluster beside the backup.
-    if (effect === "lost disk" && member.recovery !== "off") member.loseDisk();
+  #loseDisk(member: SimMember): void {
+    // The member would start a new cluster beside the backup. Without `auto`, its wait is not modeled.
+    const isAuto = member.initialClusterState === "auto";
+    if (member.recovery === "off" || (!isAuto && this.#kind === "single")) return;
+
+    member.loseDisk();
+    // As in etcd, it could otherwise vote again under its old ID.
+    member.staysDown = !isAuto;
+  }
+
+  #revertPage(member: SimMember): void {
+    const key = this.#pickStoredKey(member);
+    if (key !== undefined) member.images.stores[0]!.staleKey ??= key;
+  }
+
+  /** A cluster member whose loss nothing reveals breaks Raft's assumptions. `--lost-tails` covers that. */
+  #revertBlock(member: SimMember): Promise<void> {
+    const [image] = member.images.stores;
+    const confirmsNothing = image !== undefined && isUnloadable(member, image) && !image.isClosed;
+    return this.#marks.revertBlock(member, this.#random, this.#kind === "single" || confirmsNothing);
+  }
+
+  #revertFile(member: SimMember): void {
+    if (this.#random.chance(0.5)) {
+      member.images.stores[0]?.journal.pop();
+      this.#attempts.forget(member);
+    } else if (this.#earlierPositions.has(member) && member.backupPosition !== undefined) {
+      member.backupPosition = this.#earlierPositions.get(member);
+    }
   }
 
   /** The errors pass, so they excuse nothing. They may start at any read of a recovery's many scans. */
@@ -508,20 +619,27 @@ export class HealingSimulation {
 
     const start = () => {
       this.#log(`${member.name}: reads fail for ${durationMs} ms`);
+      this.#attempts.onFault();
       member.readsFailUntilMs = this.cluster.events.nowMs + durationMs;
     };
     member.plannedBurst = { readsBefore, start };
   }
 
-  #corruptRow(member: SimMember): void {
+  /** Returns an old key, if the member's database has it durably. */
+  #pickStoredKey(member: SimMember): string | undefined {
     const [image] = member.images.stores;
     const key = this.#pickOldKey();
     const hasRow = image?.written
       .slice(0, image.durableCount)
       .some((step) => "memtable" in step && step.memtable.versions.some((row) => row.key === key));
-    if (key === undefined || !hasRow || member.hasUnusableData) return;
+    return hasRow ? key : undefined;
+  }
 
-    image!.corruptKeys.add(key);
+  #corruptRow(member: SimMember): void {
+    const key = this.#pickStoredKey(member);
+    if (key === undefined || member.hasUnusableData) return;
+
+    member.images.stores[0]!.corruptKeys.add(key);
     this.#corruptKeys.add(key);
     member.server?.store.dropCaches();
   }
@@ -543,6 +661,9 @@ export class HealingSimulation {
     return this.#whileDown([member], () => {
       if (!member.rollBack()) return;
 
+      const end = this.#backup?.position;
+      this.#foreignEnd = isSameUpload(end, member.backupPosition) ? undefined : end;
+      this.#attempts.forget(member);
       this.#logs.get(member)!.clear();
       this.#operator.hasSeenRollback = true;
       this.check.keepOnly(this.#inImage!);
@@ -564,13 +685,18 @@ export class HealingSimulation {
     for (const member of this.cluster.members.filter(isLearner)) this.#learners.add(member);
 
     await this.check.around(() => {
-      for (const member of members) member.crash("power");
+      for (const member of members) member.reboot();
       return change();
     });
 
     const { events } = this.cluster;
     this.#operator.forget();
-    this.#downUntilMs = Math.max(this.#downUntilMs, events.nowMs + downMsMax + startMs);
-    for (const member of members) events.after(this.#random.below(downMsMax), () => member.start());
+    this.#attempts.onFault();
+    for (const member of members) {
+      member.check.durationMs = this.#random.pick(checkMs);
+      const upMs = events.nowMs + downMsMax + member.check.durationMs + startMs;
+      this.#downUntilMs = Math.max(this.#downUntilMs, upMs);
+      events.after(this.#random.below(downMsMax), () => member.start());
+    }
   }
 }

@@ -138,6 +138,8 @@ export class RecoveryFaults {
       victim.server!.store.dropCaches();
       this.#corrupted.set(victim, stored);
     }
+
+    victim.hasLostDatabase ||= kind !== "deleted directory";
     return true;
   }
 

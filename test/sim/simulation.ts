@@ -5,6 +5,7 @@
 
 import { isCorruption } from "../../src/codec/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
+import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { DirReplacedError } from "../../src/lib/runtime/disk/dir-claim.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
@@ -208,7 +209,8 @@ export class Simulation {
 
   /** Only a fault may make a member fail. Its recovery loop then decides what follows. */
   #checkFailure(member: SimMember, error: Error): void {
-    const isInjected = member.hasUnusableData && (error instanceof DirReplacedError || isCorruption(error));
+    const blamesData = error instanceof DirReplacedError || error instanceof RepairWantedError || isCorruption(error);
+    const isInjected = member.hasUnusableData && blamesData;
     // A joining member may start too early or too late, and is retried. A member that cannot write must exit.
     const mayEnd =
       error instanceof WalIoError ||

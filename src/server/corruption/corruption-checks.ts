@@ -328,8 +328,11 @@ export class CorruptionChecks {
     if (lastResort !== undefined || server.corruption.blocking) await stepDown(deps);
     if (!mayTakeBase && lastResort === undefined) return undefined;
 
+    // If reads fail on every member, their storage is more likely to be down than their databases corrupt.
+    const hasOwn = async () => !server.corruption.mayBeOutage && hasOwnBase(repair!);
+
     return decideLeaving(deps, {
-      base: mayTakeBase ? { hasOwn: () => hasOwnBase(repair!) } : undefined,
+      base: mayTakeBase ? { hasOwn } : undefined,
       lastResort,
       awaitsVoters: !mustLeave && this.#stayedMs < stayIntervalMaxMs,
       requireSpace: async () => repair?.requireSpace(machine.storage.backend.sizes().inUseBytes),

@@ -106,6 +106,12 @@ export class CorruptionPolicy implements EntryRejections {
     return this.#hasTriedRepair ? undefined : (this.lasting ?? this.#checkFinding);
   }
 
+  /** Whether only failed reads show the corruption, so that the disk may merely be unavailable. */
+  get mayBeOutage(): boolean {
+    const isFailedRead = ({ error }: Finding) => error instanceof BackendCorruptError && error.mayBeIoError;
+    return this.#checkFinding === undefined && [...this.#findings.values()].every(isFailedRead);
+  }
+
   /**
    * Durably uses up the one repair for which a serving member stops. That precedes the attempt, which may
    * get the process killed.

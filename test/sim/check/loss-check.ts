@@ -5,7 +5,7 @@
  */
 
 import { quorumOf } from "../../../src/lib/quorum.ts";
-import type { SimBackup } from "../world/sim-backup.ts";
+import { isSameUpload, type SimBackup } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import {
   type Base,
@@ -48,10 +48,14 @@ export const exceptions = [
   "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
   "no base",
-  /**
-   * An operator is needed if the quorum depends on a member with a corrupt row, which can also block a bump.
-   */
+  /** Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. */
   "corrupt rows",
+  /** Without a permission to lose writes, an operator is needed if a member's WAL may have lost entries. */
+  "possible loss",
+  /** Without `auto`, an operator is needed for a member that has lost its ID. */
+  "lost ID",
+  /** An operator is needed if another fault has hit the one attempt for which a serving member stops. */
+  "spent attempt",
   /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
   "corrupt backup",
 ] as const;
@@ -66,6 +70,8 @@ export class LossCheck {
   hasLostWrites = false;
   /** Whether the last copy of an entry has been in a corrupt file of the backup since then. */
   hasLostUpload = false;
+  /** Whether a readable entry shows such a loss, and no member has started since. */
+  hasKnownLoss = false;
   readonly used = new Set<Exception>();
   readonly #members: readonly SimMember[];
   readonly #backup: SimBackup | undefined;
@@ -122,7 +128,7 @@ export class LossCheck {
     if (this.#required.size < before) this.used.add(exception);
   }
 
-  /** Excuses the corrupt rows that no complete copy can replace, before an operator repairs them. */
+  /** Excuses the corrupt and stale rows that no complete copy can replace, before an operator repairs them. */
   async excuseRows(): Promise<void> {
     const copies = await this.#copies();
     const reaches = this.#reaches(copies);
@@ -135,7 +141,10 @@ export class LossCheck {
     const corrupt = copies.flatMap(({ databases }) =>
       databases.flatMap(({ corruptKeys }) => [...corruptKeys]),
     );
-    this.keepOnly(this.required.difference(new Set(corrupt)));
+    const stale = this.#members.flatMap(({ images }) =>
+      images.stores.flatMap(({ staleKey }) => staleKey ?? []),
+    );
+    this.keepOnly(this.required.difference(new Set([...corrupt, ...stale])));
   }
 
   keepOnly(keys: ReadonlySet<string>): void {
@@ -166,6 +175,7 @@ export class LossCheck {
     const bridged = unionOf(this.#reaches(copies, unreachable, true));
     if (!this.required.intersection(bridged).isSubsetOf(readable)) this.used.add("entries after a gap");
     const losesToOutage = unreachable.size > 0 && !this.required.isSubsetOf(readable);
+    const losesToFault = unreachable.size === 0 && !this.required.isSubsetOf(readable);
     this.keepOnly(readable);
 
     // The loss is known if a readable entry follows the last one that can be reached.
@@ -174,9 +184,10 @@ export class LossCheck {
       [...log.values()].some(({ index, isReadable }) => isReadable && index > reached);
     const isHidden = ({ endIndex, databases }: Copy) =>
       endIndex > reached || databases.some(({ index }) => index > reached);
-    const wasWiped = copies.some(({ endIndex }) => endIndex === 0);
+    const wasWiped = copies.some(isWiped);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
     if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
+    this.hasKnownLoss = (this.hasKnownLoss || losesToFault) && copies.some(shows);
 
     const latestPoint = this.#backup?.points.at(-1);
     if (latestPoint?.isCorrupt && latestPoint.position.appliedIndex > reached) this.hasLostUpload = true;
@@ -185,48 +196,69 @@ export class LossCheck {
     if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
   }
 
-  /** Returns why the cluster may need an operator although its settings allow an automatic recovery. */
-  async excuseOperator(): Promise<Exception | "lost writes" | undefined> {
+  /**
+   * Returns why the cluster may need an operator although its settings allow an automatic recovery.
+   * @param hasSpentAttempt Whether a fault has hit the attempt of a member that still has its corrupt database.
+   */
+  async excuseOperator(hasSpentAttempt: boolean): Promise<Exception | "lost writes" | undefined> {
     const copies = await this.#copies();
     if (this.hasLostWrites || !this.#isComplete(copies)) return "lost writes";
 
-    const exception = this.#exceptionFor(copies);
+    const exception = hasSpentAttempt ? "spent attempt" : this.#exceptionFor(copies);
     if (exception !== undefined) this.used.add(exception);
     return exception;
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
+    if (copies.some(isWiped) && !this.#isAuto) return "lost ID";
+
     // Nothing shows whose history a database is, before its first write.
     const hasHistory = ({ index, keys }: Base) => index === 0 || keys.size > 0;
-    const intactBases = this.#bases(copies).filter(isIntact).filter(hasHistory);
-    const lacksBase = (copy: Copy) =>
-      copy.endIndex === 0 || !intactBases.some((base) => isContinued(base, copy));
-    if (copies.length === 1) return this.#exceptionForSingle(lacksBase(copies[0]!));
+    const bases = this.#bases(copies).filter(isIntact).filter(hasHistory);
+    return copies.length === 1
+      ? this.#exceptionForSingle(copies[0]!, bases)
+      : this.#exceptionForCluster(copies, bases);
+  }
 
+  get #isAuto(): boolean {
+    return this.#members[0]!.initialClusterState === "auto";
+  }
+
+  #exceptionForCluster(copies: readonly Copy[], bases: readonly Base[]): Exception | undefined {
     const voters = copies.filter(({ member }) => this.#isVoter(member));
     const hasQuorum = voters.filter(isUnharmed).length >= quorumOf(voters.length);
     if (hasQuorum) return undefined;
-    if (copies.some(({ endIndex }) => endIndex === 0)) return "lost disk";
+    if (copies.some(isWiped)) return "lost disk";
     if (voters.length < copies.length) return "learner";
-    if (copies.some(hasCorruptRow)) return "corrupt rows";
 
-    const needsBase = ({ databases, log }: Copy) =>
-      databases.every(({ isTorn }) => isTorn) || [...log.values()].some(({ isReadable }) => !isReadable);
-    if (copies.filter(needsBase).some(lacksBase)) return "no base";
+    const harmed = copies.filter(needsBase);
+    if (harmed.some((copy) => lacksBase(copy, bases))) return "no base";
+    if (!this.#isAuto && harmed.some((copy) => lacksWholeWal(copy, bases))) return "possible loss";
 
-    const hasGap = (copy: Copy) => intactBases.every((base) => reachOf(base, copy).index < copy.endIndex);
+    const hasGap = (copy: Copy) => bases.every((base) => reachOf(base, copy).index < copy.endIndex);
     const backup = this.#backup;
     const isBackupInDoubt = backup?.isEmpty || backup?.points.some(({ isCorrupt }) => isCorrupt);
-    return isBackupInDoubt && copies.filter(needsBase).some(hasGap) ? "corrupt backup" : undefined;
+    return isBackupInDoubt && harmed.some(hasGap) ? "corrupt backup" : undefined;
   }
 
-  #exceptionForSingle(lacksBase: boolean): Exception | undefined {
+  #exceptionForSingle(copy: Copy, intact: readonly Base[]): Exception | undefined {
+    const bases = intact.filter((base) => !this.#isUnproven(base, copy));
     if (this.hasLostUpload) return "corrupt backup";
-    if (!lacksBase) return undefined;
+    if (!isWiped(copy) && this.#looksLikeOldImage(copy)) return "stale data";
+
+    const mayLose = copy.member.recovery === "automatic" || isWiped(copy);
+    if (!lacksBase(copy, bases)) return !mayLose && lacksWholeWal(copy, bases) ? "possible loss" : undefined;
 
     const latestPoint = this.#backup?.points.at(-1);
-    if (latestPoint === undefined) return "no base";
+    if (latestPoint === undefined || !mayLose) return "no base";
     return latestPoint.isCorrupt ? "corrupt backup" : undefined;
+  }
+
+  /** Whether both the WAL and the member's record of its uploads end before the backup. */
+  #looksLikeOldImage(copy: Copy): boolean {
+    const end = this.#backup?.position;
+    if (end === undefined || isSameUpload(end, copy.member.backupPosition)) return false;
+    return endsBefore(copy, end.index);
   }
 
   /** A member that rejoins is removed first, and is then a learner. */
@@ -257,8 +289,8 @@ export class LossCheck {
   }
 
   #isUnproven({ owner, index }: Base, { member, log }: Copy): boolean {
-    const [firstIndex] = log.keys();
-    const isAdjacentPoint = owner !== undefined && owner === this.#backup && firstIndex === index + 1;
+    const sharesNoEntry = log.has(index + 1) && log.get(index)?.isReadable !== true;
+    const isAdjacentPoint = owner !== undefined && owner === this.#backup && sharesNoEntry;
     const isUnproven = isAdjacentPoint && (member.backupPosition?.index ?? 0) < index;
     if (isUnproven && member.hasUnusableData) this.used.add("unproven history");
     return isUnproven;
@@ -297,6 +329,27 @@ const hasCorruptRow = ({ databases }: Copy): boolean =>
 
 const isContinued = (base: Base, copy: Copy): boolean =>
   base.index >= copy.endIndex || reachOf(base, copy).index > base.index;
+
+const isWiped = ({ endIndex }: Copy): boolean => endIndex === 0;
+
+const needsBase = ({ databases, log }: Copy): boolean =>
+  !databases.some(isIntact) || [...log.values()].some(({ isReadable }) => !isReadable);
+
+const lacksBase = (copy: Copy, bases: readonly Base[]): boolean =>
+  isWiped(copy) || !bases.some((base) => isContinued(base, copy));
+
+const lacksWholeWal = (copy: Copy, bases: readonly Base[]): boolean =>
+  !bases.some((base) => hasWholeWal(base, copy));
+
+/** Whether the WAL has no readable entry at or after `index`. */
+const endsBefore = ({ log }: Copy, index: number): boolean =>
+  index > 0 && [...log.values()].every((entry) => !entry.isReadable || entry.index < index);
+
+/** Whether `base` and the entries after it leave no room for a lost one. */
+function hasWholeWal(base: Base, copy: Copy): boolean {
+  const passesWal = base.index >= copy.endIndex && endsBefore(copy, base.index);
+  return passesWal || (reachOf(base, copy).index >= copy.endIndex && !copy.endsWithMark);
+}
 
 /** Whether a member has no mark, and is not recovering from one. */
 const isUnharmed = ({ member, databases, log, endIndex }: Copy): boolean =>

@@ -43,7 +43,8 @@ export class MembersCheck {
    */
   onReady(member: SimMember, node: RawNode, { softState }: Ready): void {
     if (node.isRecovering) {
-      if (!member.hasLostWrites && !this.#recovered.has(member))
+      const hasReason = member.hasLostWrites || member.hasLostDatabase || this.#recovered.has(member);
+      if (!hasReason)
         throw new Violation("log safety", `${member.name} reports a loss, but its disk had none`);
       this.#recovering.add(node);
     } else if (this.#recovering.delete(node)) {

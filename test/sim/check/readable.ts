@@ -1,6 +1,6 @@
 /**
  * Computes which writes can still be read, from the faults' marks alone: a database, a row, a WAL frame or a
- * backup file is unreadable. It knows the format of the WAL, and none of the product's rules of recovery.
+ * backup file is unreadable or stale. It knows the format of the WAL, and none of the product's rules of recovery.
  * Each write has a key of its own, so a state is a set of keys.
  */
 
@@ -53,6 +53,8 @@ export interface Copy {
   readonly log: ReadonlyMap<number, LogEntry>;
   /** The last entry in the WAL, readable or not. */
   readonly endIndex: number;
+  /** Whether an unreadable frame follows the last readable entry. */
+  readonly endsWithMark: boolean;
   /** Whether a readable frame has the member's ID. */
   readonly hasIdentity: boolean;
   /**
@@ -72,7 +74,15 @@ interface Frame {
   /** The index of its snapshot record, or 0. */
   readonly snapshotIndex: number;
   readonly hasMetadata: boolean;
+  /** The checksum of the header before it. */
+  readonly chain: number;
+  /** Set if the disk has zeros in its place. */
+  readonly isStale?: true;
 }
+
+const blockBytes = 4096;
+const placeOf = ({ path, position, chain }: Pick<Frame, "path" | "position" | "chain">) =>
+  `${path} ${position} ${chain}`;
 
 const none: ReadonlySet<string> = new Set();
 export const emptyDatabase: Base = {
@@ -86,11 +96,18 @@ export const emptyDatabase: Base = {
 export const isIntact = ({ isTorn, corruptKeys }: Base): boolean => !isTorn && corruptKeys.size === 0;
 
 export class Marks {
+  /** The corrupt frames, by checksum. */
   readonly #frames = new Map<number, Frame>();
+  /** The frames that a stale block lacks, by `placeOf`. */
+  readonly #staleFrames = new Map<string, Frame>();
+
+  #isReadable({ checksum, isStale }: Frame): boolean {
+    return !isStale && !this.#frames.has(checksum);
+  }
 
   /** Changes one bit in a frame of a member that is down. Resolves with false if it has none. */
   async corruptFrame({ disk }: SimMember, random: Prng): Promise<boolean> {
-    const frames = (await this.#framesOf(disk)).filter(({ checksum }) => !this.#frames.has(checksum));
+    const frames = (await this.#framesOf(disk)).filter((frame) => this.#isReadable(frame));
     if (frames.length === 0) return false;
 
     // The last frames matter most, because no database has their entries.
@@ -102,19 +119,42 @@ export class Marks {
     return true;
   }
 
+  /**
+   * Returns a block of the WAL of a member that is down to its state before one of its frames was written.
+   * @param mayHideEnd Whether that may leave a WAL that merely looks shorter.
+   */
+  async revertBlock({ disk }: SimMember, random: Prng, mayHideEnd: boolean): Promise<void> {
+    const frames = await this.#framesOf(disk);
+    if (frames.length === 0) return;
+
+    const first = random.pick(frames.slice(-random.pick([4, 20, frames.length])));
+    const { path, position } = first;
+    const end = position - (position % blockBytes) + blockBytes;
+    const rest = frames.slice(frames.indexOf(first));
+    const lost = rest.filter((frame) => frame.path === path && frame.position < end);
+
+    // The first frame after the block may have been written before the block was synced.
+    const later = rest
+      .slice(lost.length)
+      .filter((frame) => this.#isReadable(frame) && frame.entries.length > 0);
+    if (later.length < 2 && !mayHideEnd) return;
+
+    disk.put(path, disk.contentOf(path).fill(0, position, end));
+    for (const frame of lost) this.#staleFrames.set(placeOf(frame), { ...frame, isStale: true });
+  }
+
   async copyOf(member: SimMember): Promise<Copy> {
-    // Without its members or its users, a database is of no more use than without its header.
     const databases = member.images.stores.map((image) => {
-      const isTorn = member.startError !== undefined || image.corruptBucket !== undefined;
-      return { ...baseOf(image, member), isTorn };
+      return { ...baseOf(image, member), isTorn: isUnloadable(member, image) };
     });
 
     const log = new Map<number, LogEntry>();
     const frames = await this.#framesOf(member.disk);
     let endIndex = 0;
     let followsMark = false;
-    for (const { entries, snapshotIndex, checksum } of frames) {
-      const isReadable = !this.#frames.has(checksum);
+    for (const frame of frames) {
+      const { entries, snapshotIndex } = frame;
+      const isReadable = this.#isReadable(frame);
       followsMark ||= !isReadable;
 
       // A leader's snapshot replaces the log.
@@ -134,10 +174,8 @@ export class Marks {
     const [firstIndex = 0] = log.keys();
     const hasHole = databases.every(({ index }) => index + 1 < firstIndex);
     const history = hasHole ? undefined : new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
-    const hasIdentity = frames.some(
-      ({ hasMetadata, checksum }) => hasMetadata && !this.#frames.has(checksum),
-    );
-    return { member, databases, log, endIndex, hasIdentity, history };
+    const hasIdentity = frames.some((frame) => frame.hasMetadata && this.#isReadable(frame));
+    return { member, databases, log, endIndex, endsWithMark: followsMark, hasIdentity, history };
   }
 
   async #framesOf(live: FaultDisk): Promise<Frame[]> {
@@ -169,7 +207,8 @@ export class Marks {
     if (location.position + frameHeaderBytes > window.sizeBytes) return undefined;
 
     const read = await readFrame(window, location, systemClock);
-    if (typeof read.header === "string") return undefined;
+    if (typeof read.header === "string")
+      return this.#staleFrames.get(placeOf({ ...location, path: window.path }));
 
     const checksum = read.header.headerChecksum;
     if (!("payload" in read)) return this.#frames.get(checksum);
@@ -194,12 +233,17 @@ export class Marks {
       position: location.position,
       bytes,
       checksum,
+      chain: location.chain,
       entries,
       snapshotIndex,
       hasMetadata,
     };
   }
 }
+
+/** With a stale page, or without its members or its users, a database is of no more use than without its header. */
+export const isUnloadable = ({ startError }: SimMember, { corruptBucket, staleKey }: StoreImage): boolean =>
+  startError !== undefined || corruptBucket !== undefined || staleKey !== undefined;
 
 function keyIn(data: Uint8Array): string | undefined {
   if (data.length === 0) return undefined;

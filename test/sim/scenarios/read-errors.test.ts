@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CorruptionError, GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
+import { RepairWantedError } from "../../../src/lib/lost-data-error.ts";
 import { bytesOf } from "../clients/workload.ts";
 import type { DurableStore } from "../world/durable-store.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
@@ -15,7 +16,8 @@ import { ClusterClient } from "./cluster-client.ts";
 async function started(size: number, isAuto: boolean, hasWitness = false) {
   const left: SimMember[] = [];
   const onFatal = (member: SimMember, error: Error) => {
-    if (!(error instanceof CorruptionError)) cluster.fatal.push({ member, error });
+    const isExpected = error instanceof CorruptionError || error instanceof RepairWantedError;
+    if (!isExpected) cluster.fatal.push({ member, error });
     if (!member.isUp) return;
 
     if (cluster.servers.filter((server) => server.hasLeader && !server.isLearner).length < size)
@@ -115,20 +117,34 @@ describe("with auto, corruption of different rows", () => {
     await assertHealed();
     assert.equal(left.length, 2);
   });
+});
 
-  it("on all members takes none out, even if only one has noticed it", async () => {
-    const { cluster, client, left, corrupt, detect } = await started(3, true);
-    for (const [at, member] of cluster.members.entries()) corrupt(member, `k${at}`);
-    const at = cluster.members.findIndex((member) => member !== cluster.leader);
-    await detect(cluster.members[at]!, `k${at}`);
-    await cluster.run(60_000);
-    await client.put(cluster.leader!, "after", "1");
-    assert.deepEqual(left, []);
-  });
+describe("corruption of different rows on all members", () => {
+  for (const isAuto of [false, true]) {
+    it(`is healed in turn, even if only one has noticed it${isAuto ? ", with auto" : ""}`, async () => {
+      const { cluster, left, corrupt, detect, assertHealed } = await started(3, isAuto);
+      const ids = cluster.members.map(({ id }) => id);
+      for (const [at, member] of cluster.members.entries()) corrupt(member, `k${at}`);
+      const at = cluster.members.findIndex((member) => member !== cluster.leader);
+      await detect(cluster.members[at]!, `k${at}`);
+
+      await cluster.until(
+        "three repairs",
+        () => !cluster.members.some((one) => one.hasUnusableData),
+        120_000,
+      );
+      await assertHealed();
+      assert.equal(left.length, 3);
+      assert.deepEqual(
+        cluster.members.map(({ id }) => id),
+        ids,
+      );
+    });
+  }
 });
 
 describe("a corrupt member", () => {
-  it("stays while a peer is down, and is replaced afterwards", async () => {
+  it("stays while a peer is down, and is healed afterwards", async () => {
     const { cluster, client, left, detect, assertHealed } = await started(3, true);
     const [victim, down] = cluster.members as [SimMember, SimMember];
     down.crash("kill");
@@ -159,8 +175,8 @@ describe("a corrupt member", () => {
   });
 
   for (const size of [2, 3]) {
-    it(`without auto that cannot apply entries ${size === 2 ? "keeps voting" : "halts"} in a cluster of ${size}`, async () => {
-      const { cluster, client, left, corrupt, touch } = await started(size, false);
+    it(`without auto that cannot apply entries ${size === 2 ? "keeps voting" : "takes a base"} in a cluster of ${size}`, async () => {
+      const { cluster, client, left, corrupt, touch, assertHealed } = await started(size, false);
       const victim = cluster.leader!;
       const intact = cluster.members.find((member) => member !== victim)!;
       corrupt(victim, "k0");
@@ -169,6 +185,7 @@ describe("a corrupt member", () => {
       await client.put(intact, "after", "1");
       assert.deepEqual(left, size === 2 ? [] : [victim]);
       if (size === 2) await assert.rejects(client.get(victim, "k1"), /stops this member from applying/);
+      else await assertHealed();
     });
   }
 

@@ -33,6 +33,8 @@ type Written = { readonly memtable: SealedMemtable } | { readonly compact: Revis
 
 /** A store's state on disk. */
 export interface StoreImage {
+  /** Identifies the database. A crash keeps it, and a repair does not. */
+  readonly id: symbol;
   /** Memtables and compactions, in write order. */
   readonly written: Written[];
   /** How many elements of `written` are durable. */
@@ -43,11 +45,20 @@ export interface StoreImage {
   readonly corruptKeys: Set<BinaryKey>;
   /** A bucket of `meta` in which a row fails its checksum. */
   corruptBucket?: string | undefined;
+  /** The key whose page is from before its last write. Only a check notices that. */
+  staleKey?: BinaryKey | undefined;
   readonly journal: CorruptionRecord[];
+  /** Whether the host has lost its power since the database was created or last checked. */
+  hasRebooted?: boolean;
+  /** Whether the writer has closed it. */
+  isClosed?: boolean;
+  /** The applied index at which a writer has last found it not closed. */
+  crashIndex?: number;
 }
 
 export function emptyImage(): StoreImage {
   return {
+    id: Symbol(),
     written: [],
     durableCount: 0,
     durable: new MemoryBackend().position,
@@ -56,8 +67,27 @@ export function emptyImage(): StoreImage {
   };
 }
 
-export const isCorrupt = ({ corruptKeys, corruptBucket }: StoreImage): boolean =>
-  corruptKeys.size > 0 || corruptBucket !== undefined;
+export const isCorrupt = (image: StoreImage): boolean => checkImage(image).kind !== "intact";
+
+/** As `checkStore`. */
+export function checkImage({ corruptKeys, corruptBucket, staleKey }: StoreImage): CheckResult {
+  if (staleKey !== undefined) return { kind: "inconsistent", problem: "log: a row is absent" };
+
+  const isUnreadable = corruptKeys.size > 0 || corruptBucket !== undefined;
+  return isUnreadable ? { kind: "unreadable", problem: "a row is corrupt" } : { kind: "intact" };
+}
+
+/** The image's writes as a reader finds them: a stale page lacks the last version of its key. */
+function visibleWrites({ written, staleKey }: StoreImage): Written[] {
+  if (staleKey === undefined) return written;
+
+  const versions = written.flatMap((step) => ("memtable" in step ? step.memtable.versions : []));
+  const lost = versions.findLast(({ key }) => key === staleKey);
+  return written.map((step) => {
+    if (!("memtable" in step)) return step;
+    return { memtable: { ...step.memtable, versions: step.memtable.versions.filter((row) => row !== lost) } };
+  });
+}
 
 /** @throws BackendCorruptError if the row of `meta` that is marked as corrupt is in one of `buckets`. */
 export function requireIntactMeta({ corruptBucket }: StoreImage, buckets: readonly string[]): void {
@@ -70,6 +100,7 @@ export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
   const { written, durableCount } = image;
   return {
     ...image,
+    hasRebooted: true,
     written: written.slice(0, durableCount + random.below(written.length - durableCount + 1)),
   };
 }
@@ -84,10 +115,14 @@ export function imageAfterKill(image: StoreImage): StoreImage {
 export type Delay = (what: "write" | "sync" | "step") => Promise<void>;
 
 /** Opens a store from `image`, and records its writes there. */
-export async function openDurableStore(image: StoreImage, delay: Delay): Promise<DurableStore> {
+export async function openDurableStore(
+  image: StoreImage,
+  delay: Delay,
+  checkAtOpen?: CheckResult,
+): Promise<DurableStore> {
   let opening = true;
   const inner = new MemoryBackend({ pause: () => (opening ? Promise.resolve() : delay("step")) });
-  for (const step of image.written) {
+  for (const step of visibleWrites(image)) {
     if ("memtable" in step) await inner.write(step.memtable);
     else await inner.compact(step.compact);
   }
@@ -95,7 +130,9 @@ export async function openDurableStore(image: StoreImage, delay: Delay): Promise
   // Everything visible in a freshly opened database is durable.
   image.durableCount = image.written.length;
   image.durable = inner.position;
-  return new DurableStore(image, inner, delay);
+  if (!image.isClosed) image.crashIndex = inner.position.appliedIndex;
+  image.isClosed = false;
+  return new DurableStore(image, inner, delay, checkAtOpen);
 }
 
 export class DurableStore implements Backend {
@@ -104,7 +141,7 @@ export class DurableStore implements Backend {
   readonly #inner: MemoryBackend;
   readonly #delay: Delay;
   readonly corruptionJournal: CorruptionJournal;
-  readonly checkAtOpen: CheckResult;
+  readonly checkAtOpen: CheckResult | undefined;
   /** Whether the disk currently fails every read. */
   failsReads = () => false;
   /** Whether the disk has this many free bytes. */
@@ -114,13 +151,11 @@ export class DurableStore implements Backend {
   /** Serializes writes in call order. */
   #writes: Promise<void> = Promise.resolve();
 
-  constructor(image: StoreImage, inner: MemoryBackend, delay: Delay) {
+  constructor(image: StoreImage, inner: MemoryBackend, delay: Delay, checkAtOpen: CheckResult | undefined) {
     this.#image = image;
     this.#inner = inner;
     this.#delay = delay;
-    this.checkAtOpen = isCorrupt(image)
-      ? { kind: "unreadable", problem: "a row is corrupt" }
-      : { kind: "intact" };
+    this.checkAtOpen = checkAtOpen;
 
     const records = [...image.journal];
     this.corruptionJournal = {
@@ -147,6 +182,11 @@ export class DurableStore implements Backend {
     return this.#inner;
   }
 
+  async check(): Promise<CheckResult> {
+    await this.#delay("step");
+    return this.failsReads() ? { kind: "not run", problem: "a read has failed" } : checkImage(this.#image);
+  }
+
   onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
     this.#onCorruption = listener;
   }
@@ -164,8 +204,11 @@ export class DurableStore implements Backend {
       if (corruptKeys.size === 0) return result;
       const rows = [(result as Partial<ScanPart> | undefined)?.rows ?? result].flat() as Partial<Version>[];
       const bad = rows.find((row) => row?.value?.length && corruptKeys.has(row.key!));
-      if (bad) throw new BackendCorruptError("store", bad.key!, "a value fails its checksum");
-      return result;
+      if (bad === undefined) return result;
+
+      const error = new BackendCorruptError("store", bad.key!, "a value fails its checksum");
+      error.version = { key: bad.key!, modRevision: bad.modRevision! };
+      throw error;
     };
     try {
       return attempt();
@@ -187,7 +230,11 @@ export class DurableStore implements Backend {
     return this.#read(() => this.#inner.versionAt(key, atRevision));
   }
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
-    return this.#read(() => this.#inner.latestMetadata(key));
+    return this.#read(() => {
+      const version = this.#inner.latestMetadata(key);
+      // The real store does not read the value.
+      return version && { ...version, value: undefined };
+    });
   }
   scan(span: KeySpan, options: ScanOptions): Version[] {
     return this.#read(() => this.#inner.scan(span, options));
@@ -259,6 +306,8 @@ export class DurableStore implements Backend {
   }
   async close(): Promise<void> {
     this.#closed = true;
+    this.#image.isClosed = true;
+    this.#image.durableCount = this.#image.written.length;
     await this.#inner.close();
   }
 }

@@ -2,8 +2,10 @@
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { BackendPair } from "../../../src/state/snapshot/backend-pair.ts";
-import type { Backend } from "../../../src/storage/backend/backend.ts";
+import { type Backend, type CheckResult, storedAlarm } from "../../../src/storage/backend/backend.ts";
+import { inconsistencyError } from "../../../src/storage/backend/errors.ts";
 import {
+  checkImage,
   type Delay,
   type DurableStore,
   emptyImage,
@@ -41,6 +43,7 @@ interface OpenImage {
 /**
  * Opens the stores in `images`, creating an empty one if there is none. Calls `onStore` for each store opened
  * now or later.
+ * @throws BackendCorruptError if the check finds a stale page.
  */
 export async function openSimBackendPair(
   images: PairImages,
@@ -50,10 +53,23 @@ export async function openSimBackendPair(
   images.unfinished = undefined;
   if (images.stores.length === 0) images.stores.push(emptyImage());
   const opened: OpenImage[] = [];
-  for (const image of images.stores) opened.push({ image, store: await openDurableStore(image, delay) });
+  for (const image of images.stores)
+    opened.push({ image, store: await openDurableStore(image, delay, checkBeforeOpen(image)) });
   opened.sort((a, b) => a.store.position.appliedIndex - b.store.position.appliedIndex);
   for (const { store } of opened) onStore(store);
   return new SimBackendPair({ images, delay, onStore, current: opened[0]!, next: opened[1] });
+}
+
+/** As in sqlite/check/check-at-open.ts. */
+function checkBeforeOpen(image: StoreImage): CheckResult | undefined {
+  const isDue = image.hasRebooted || storedAlarm(image.journal) !== undefined;
+  if (!isDue) return undefined;
+
+  const result = checkImage(image);
+  if (result.kind === "inconsistent") throw inconsistencyError("store", result.problem);
+
+  image.hasRebooted = false;
+  return result;
 }
 
 interface SimBackendPairOptions {

@@ -48,7 +48,12 @@ export interface SimRestorer extends SupervisedTask<void> {
 export interface SimPosition {
   readonly history: number;
   readonly index: number;
+  /** Set if a peer has made that upload. */
+  readonly isFromPeer?: boolean;
 }
+
+export const isSameUpload = (a: SimPosition | undefined, b: SimPosition | undefined): boolean =>
+  a?.history === b?.history && a?.index === b?.index;
 
 /** A recovery point. It stands for a snapshot, or for the files that lead to it from the point before. */
 export interface SimPoint {
@@ -211,10 +216,14 @@ export class SimBackup {
     return this.revision < revisionMin ? "the backup lacks the last writes" : undefined;
   }
 
-  /** Never settles while the target is unreachable. */
+  /**
+   * Never settles while the target is unreachable.
+   * @param position The member's record of its uploads.
+   */
   compare(
     data: Pick<VoterData, "clusterId" | "index" | "revision">,
     { since, generation }: HistoryState,
+    position?: SimPosition,
   ): Promise<Comparison> {
     if (!this.isReachable) return new Promise(() => {});
 
@@ -234,7 +243,12 @@ export class SimBackup {
 
     const reason = `the backup reaches entry ${appliedIndex}`;
     const staleness = { reason, backupRevision: revision, requiredIndex: appliedIndex };
-    return Promise.resolve({ staleness, ofCluster });
+
+    // As in recovery/ask-backup.ts.
+    const isOwnRecord = position?.history === this.#history && !position.isFromPeer;
+    const lacksItsEnd = (since ?? data).index < appliedIndex;
+    const isOwnUpload = isOwnRecord && appliedIndex <= position.index && lacksItsEnd;
+    return Promise.resolve({ staleness, ofCluster, isOwnUpload });
   }
 
   /** Replaces the data of a member that has closed it with the latest readable point, in a new history. */

@@ -7,6 +7,7 @@ import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/replication/raft/auto/protocol.ts";
 import type { OutgoingSnapshot } from "../../../src/replication/raft/options.ts";
+import type { ClusterFinder } from "../../../src/replication/raft/start/join-cluster.ts";
 import type { WitnessStatus } from "../../../src/replication/raft/witness/store.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
 import type { LeaseTimes, PeerHash, Peers } from "../../../src/server/peers.ts";
@@ -14,7 +15,7 @@ import type { RaftServer } from "../../../src/server/raft-server.ts";
 import type { Member } from "../../../src/state/membership/member.ts";
 import type { MemberClock } from "./member-clock.ts";
 import type { Network, Station } from "./network.ts";
-import type { SimMember } from "./sim-member.ts";
+import type { MemberHooks, SimMember } from "./sim-member.ts";
 
 /** Snapshot throughput of a simulated connection. */
 const snapshotBytesPerMs = 20_000;
@@ -207,6 +208,24 @@ export class SimPeers implements Peers {
     // Even a lost connection would let a dead process continue, and append to its log.
     return this.#clock.whileAlive(() => this.#network.requestAt(this.#local, there, respond));
   }
+}
+
+/** What a member without data uses to find its cluster. */
+export function finderOf({ findByUrl }: Pick<MemberHooks, "findByUrl">): ClusterFinder {
+  return {
+    async cluster(urls) {
+      const views = urls.map((url) => findByUrl(url)?.server?.cluster);
+      const found = views.find((view) => view !== undefined && view.members().length > 0);
+      if (found === undefined) throw new Error("could not retrieve cluster information from the given URLs");
+      return { id: found.id, members: found.members() };
+    },
+    async versions(member) {
+      const server = findByUrl(member.peerUrls[0]!)?.server;
+      if (server === undefined) throw new Error("connection refused");
+      return server.status.versions;
+    },
+    difference: async (a, b) => (a.join() === b.join() ? undefined : "other URLs"),
+  };
 }
 
 type LiveMember = SimMember & { readonly server: NonNullable<SimMember["server"]> };

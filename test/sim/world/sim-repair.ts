@@ -16,6 +16,7 @@ import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { replaceWal, type WalFiles } from "../../../src/storage/wal/salvage.ts";
 import {
+  checkImage,
   emptyImage,
   imageAfterKill,
   openDurableStore,
@@ -90,7 +91,7 @@ export async function withSimSite<T>(
     rejected: old.journal.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
     openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
     openOld: () => openOld(old, member.startError),
-    wasClosedCleanly: async () => false,
+    wasClosedCleanly: async () => (await site.openOld()).wasClosed && checkImage(old).kind !== "inconsistent",
 
     async stage(build) {
       const result = await build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) });
@@ -102,6 +103,8 @@ export async function withSimSite<T>(
     async install({ bump, replacement }) {
       if (bump !== undefined) member.history = afterBump(member.history, bump, newGenerationId());
       await delay();
+      // No server has closed it.
+      staged.isClosed = false;
       images.stores = [staged];
       member.startError = undefined;
 
@@ -141,7 +144,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
 
   return {
     position,
-    wasClosed: false,
+    wasClosed: image.isClosed === true && image.crashIndex !== position.appliedIndex,
     close() {},
 
     async readMeta(buckets) {
@@ -167,7 +170,7 @@ async function openOld(image: StoreImage, startError: Error | undefined): Promis
         unidentified: [],
         gaps: [],
         incompleteBuckets: [],
-        doubts: [],
+        doubts: image.staleKey === undefined ? [] : ["keys"],
       };
     },
   };
