@@ -10,6 +10,7 @@ import { everything, rev } from "../../testing/contract-subject.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";
 import { fileName } from "../format/schema.ts";
+import { openSqliteBackend } from "../sqlite-backend.ts";
 import { Salvage } from "./salvage.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-salvage-seal-"));
@@ -113,6 +114,17 @@ describe("wasClosed", () => {
     writeFileSync(join(dir, `${fileName}-wal`), "");
     assert.equal(await wasClosed(dir), false);
     assert.ok(existsSync(join(dir, `${fileName}-wal`)));
+  });
+
+  it("stays false after a start that follows a crash without any transaction", async () => {
+    const dir = await storeAfter(adds);
+    const restart = async () => (await openSqliteBackend({ dir, boot: "the same", sync: false })).close();
+    await restart();
+    assert.equal(await wasClosed(dir), true);
+
+    writeFileSync(join(dir, `${fileName}-wal`), "");
+    await restart();
+    assert.equal(await wasClosed(dir), false);
   });
 
   it("is false if the seal is from an earlier close", async () => {

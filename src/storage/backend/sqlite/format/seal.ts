@@ -46,9 +46,18 @@ interface Seal extends Totals {
 /** Why a seal is written: as part of a regular transaction, before a checkpoint, or before closing. */
 export type SealOccasion = "transaction" | "checkpoint" | "close";
 
+interface Opening {
+  /** Default: the seal keeps the one that it has. */
+  readonly boot: string | undefined;
+  /** Whether a -wal file existed before the database was opened. */
+  readonly hadWal: boolean;
+}
+
 export class SealWriter {
   /** Whether the last seal is that of a closed database. */
   isClosed: boolean;
+  /** Whether only the -wal file, which a close removes, has shown a crash since that seal. */
+  readonly hidesCrash: boolean;
   readonly #file: string;
   readonly #put: SqliteStatement;
   readonly #boot: string | undefined;
@@ -57,14 +66,17 @@ export class SealWriter {
   #committed: Totals;
   #pending: Totals;
 
-  /** Without `boot`, the seal keeps the one that it has. */
-  constructor(db: SqliteDatabase, file: string, state: State, boot?: string) {
+  constructor(db: SqliteDatabase, file: string, state: State, { boot, hadWal }: Opening) {
     this.#file = file;
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
     this.#boot = boot ?? seal?.boot;
-    this.#crashIndex = seal?.isClosed ? seal.crashIndex : state.applied_index;
+
+    // The seal stays closed until the first transaction, and a member can vote without one.
+    this.hidesCrash = this.isClosed && hadWal;
+    this.#crashIndex = seal?.isClosed && !hadWal ? seal.crashIndex : state.applied_index;
+
     this.#closedState = seal?.isClosed ? seal.state : seal?.closedState;
     const { metaSum, removedRows } = seal ?? countTotals(db, state);
     this.#committed = { metaSum, removedRows };

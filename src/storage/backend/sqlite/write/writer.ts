@@ -2,6 +2,7 @@
 
 import { statSync } from "node:fs";
 import type { Priority } from "../../../../lib/runtime/disk/write-back.ts";
+import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../../backend.ts";
 import { BackendIoError, isStoreFull } from "../../errors.ts";
@@ -136,6 +137,7 @@ export class SqliteWriter {
     const { sync, writeBack } = options;
     let db: SqliteDatabase | undefined;
     try {
+      const hadWal = existsBlocking(`${file}-wal`);
       db = openWriter(driver, file, options);
       this.#db = db;
       this.#state = readState(db, file);
@@ -145,7 +147,7 @@ export class SqliteWriter {
       // A corrupt cell pointer could otherwise lead to a deleted row, which still passes its checksum. This
       // costs no I/O.
       pragmaValue(db, "secure_delete = FAST");
-      this.#seal = new SealWriter(db, file, this.#state, options.boot);
+      this.#seal = new SealWriter(db, file, this.#state, { boot: options.boot, hadWal });
       this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
       const reads = new ReadEpoch(options.readEpoch);
@@ -320,12 +322,13 @@ export class SqliteWriter {
   }
 
   /**
-   * Updates the seal's file and boot, as the first write would. Otherwise a start would repeat the check, or
+   * Updates the seal, as the first write would. Otherwise a start would repeat the check, forget a crash, or
    * take the database for an operator's copy beside the one that a leader's snapshot has created.
    */
   resealIfOutdated(): void {
     try {
-      if (isSealOutdated(this.#db, this.file, this.#options.boot)) this.#transaction(() => this.#state);
+      const isOutdated = this.#seal.hidesCrash || isSealOutdated(this.#db, this.file, this.#options.boot);
+      if (isOutdated) this.#transaction(() => this.#state);
     } catch (error) {
       if (!this.#canContinueAfter(error)) throw error;
     }
