@@ -6,6 +6,7 @@ import type { Fault } from "../lib/problems.ts";
 import { currentBoot, isSameBoot } from "../lib/runtime/boot.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { existsBlocking } from "../lib/runtime/files/exists.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
 import { policyOf } from "../recovery/policy.ts";
 import type { RepairEnvironment } from "../server/corruption/prospects.ts";
 import { dirsOf } from "../server/datadir/layout.ts";
@@ -24,7 +25,7 @@ export function repairEnvironmentOf(config: Config, { walDir }: DataDir): Repair
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
 
   return {
-    walFiles: { disk: nodeDisk, dir: walDir },
+    walFiles: { disk: nodeDisk, dir: walDir, clock: systemClock },
     mayLose,
     boot: { current: currentBoot, is: (id) => isSameBoot(id, currentBoot()) },
     requireSpace,

@@ -16,6 +16,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { sqliteDriver } from "../../src/lib/runtime/sqlite/sqlite-driver.ts";
+import { metaRowChecksum } from "../../src/storage/backend/sqlite/format/checksums.ts";
+import type { MetaRow } from "../../src/storage/backend/sqlite/format/schema.ts";
+import { sealBucket } from "../../src/storage/backend/sqlite/format/seal.ts";
 import { frameStarts } from "../../src/storage/wal/testing/small-log.ts";
 
 /** The size of a page in a member's database. */
@@ -115,12 +118,73 @@ async function rootPageOf(database: string, table: string): Promise<number> {
 
 /** Zeroes the leaf pages of `table` that contain `key`. No other table may have the key. */
 export function zeroLeaf(database: string, table: keyof typeof leafTypes, key: string): void {
-  const content = readFileSync(database);
-  const isInLeaf = (offset: number) => content[pageStartOf(offset)] === leafTypes[table];
-  const offsets = offsetsOf(content, key).filter(isInLeaf);
+  for (const offset of leavesWith(readFileSync(database), table, key)) zeroPageAt(database, offset);
+}
 
-  assert.ok(offsets.length > 0, `"${key}" is in no leaf of ${table} in ${database}`);
-  for (const offset of offsets) zeroPageAt(database, offset);
+/** Returns the offsets of the leaf pages of `table` that contain `key`. */
+function leavesWith(content: Buffer, table: keyof typeof leafTypes, key: string): number[] {
+  const pages = offsetsOf(content, key).map(pageStartOf);
+  const leaves = pages.filter((offset) => content[offset] === leafTypes[table]);
+
+  assert.ok(leaves.length > 0, `"${key}" is in no leaf of ${table}`);
+  return leaves;
+}
+
+/**
+ * Makes the next start take the host for rebooted, by changing the boot in the seal. The database must have
+ * been closed, and `meta` must be intact.
+ */
+export async function simulateReboot(database: string): Promise<void> {
+  const connection = (await sqliteDriver()).open(database, { readOnly: false });
+  try {
+    const query = "SELECT key, value FROM meta WHERE bucket = ? AND key = CAST('seal' AS BLOB)";
+    const { key, value } = connection.prepare<MetaRow>(query).get(sealBucket)!;
+    const seal = { ...JSON.parse(Buffer.from(value).toString()), boot: "an earlier boot" };
+
+    const changed = Buffer.from(JSON.stringify(seal));
+    const update = connection.prepare(
+      "UPDATE meta SET value = ?, row_check = ? WHERE bucket = ? AND key = ?",
+    );
+    update.run(changed, metaRowChecksum(sealBucket, key, changed), sealBucket, key);
+  } finally {
+    connection.close();
+  }
+}
+
+/** Returns the block at `offset`. A block that the file did not have yet reads as zeros. */
+function blockOf(content: Buffer, offset: number): Buffer {
+  return Buffer.concat([content.subarray(offset, offset + pageBytes)], pageBytes);
+}
+
+/** Returns the offsets of the blocks that differ from `earlier`, a former content of the file. */
+export function changedBlocks(file: string, earlier: Buffer): number[] {
+  const content = readFileSync(file);
+  const offsets = Array.from({ length: Math.ceil(content.length / pageBytes) }, (_, at) => at * pageBytes);
+  return offsets.filter((offset) => !blockOf(content, offset).equals(blockOf(earlier, offset)));
+}
+
+/**
+ * Puts the earlier version of a block back, as a disk does that loses a synced write with its power. Call
+ * `simulateReboot` first, and also before reading `earlier` if that block may hold the seal.
+ */
+export function revertBlock(file: string, earlier: Buffer, offset: number): void {
+  const lengthBytes = Math.min(pageBytes, statSync(file).size - offset);
+  overwriteBytes(file, offset, blockOf(earlier, offset).subarray(0, lengthBytes));
+}
+
+/** Reverts the leaf of `table` that contained `key` in `earlier`, and simulates a reboot. */
+export async function revertLeaf(
+  database: string,
+  earlier: Buffer,
+  table: keyof typeof leafTypes,
+  key: string,
+): Promise<void> {
+  await simulateReboot(database);
+
+  const changed = changedBlocks(database, earlier);
+  const offset = leavesWith(earlier, table, key).find((leaf) => changed.includes(leaf));
+  assert.ok(offset !== undefined, `the leaf with "${key}" has not changed in ${database}`);
+  revertBlock(database, earlier, offset);
 }
 
 /** Replaces the database with a file of another format, and removes SQLite's WAL, which could restore it. */

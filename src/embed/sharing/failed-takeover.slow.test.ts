@@ -6,15 +6,16 @@ import { describe, it } from "node:test";
 import { databaseOf, replaceWithGarbage } from "../../../test/framework/corrupt-files.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
+import type { EtcdOptions } from "../index.ts";
 import { newDataDir, type ProcessOptions, StoreProcess } from "../testing/store-process.ts";
 
 const posix = { timeout: 120_000, skip: process.platform === "win32" && "needs POSIX" };
 const read = 'return (await kv.get("k", { timeoutMs: 100_000 })).value';
 
-async function setUp(guestOptions?: ProcessOptions) {
+async function setUp(guestOptions?: ProcessOptions, options: EtcdOptions = {}) {
   const dataDir = newDataDir();
-  const holder = await StoreProcess.start({ dataDir });
-  const guest = await StoreProcess.start({ dataDir }, guestOptions);
+  const holder = await StoreProcess.start({ dataDir, ...options });
+  const guest = await StoreProcess.start({ dataDir, ...options }, guestOptions);
   await guest.run('await kv.put("k", "v")');
 
   /** Runs `prepare` between the end of the holder and the guest's first attempt. */
@@ -87,8 +88,15 @@ describe("a takeover that fails", () => {
     });
   }
 
-  it("ends the store if the data cannot be used", posix, async () => {
+  it("repairs a torn database", posix, async () => {
     await using test = await setUp();
+    await test.killHolder(() => replaceWithGarbage(databaseOf(test.dataDir)));
+
+    assert.equal(await test.guest.run(read), "v");
+  });
+
+  it("ends the store if the data cannot be used", posix, async () => {
+    await using test = await setUp(undefined, { recovery: "manual" });
     await test.killHolder(() => replaceWithGarbage(databaseOf(test.dataDir)));
 
     await assert.rejects(test.guest.run(read), /server stopped/);

@@ -125,7 +125,8 @@ export async function buildFromOwnFiles(
     const source = ownSource(applied, termInWal);
     const origin = { source, revisionBefore: old?.position.revision };
 
-    if (needsCompleteWal && applied !== undefined && !wal?.isIntact) {
+    const seemsComplete = wal?.isIntact === true && wal.end.index >= (applied?.index ?? 0);
+    if (needsCompleteWal && applied !== undefined && !seemsComplete) {
       const log = await salvageWal(files, applied);
       if (!log.isComplete) throw new IncompleteWalError(log, files.dir);
     }

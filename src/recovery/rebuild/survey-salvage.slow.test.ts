@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
-import type { ClusterId, MemberId } from "../../lib/ids.ts";
+import type { ClusterId, MemberId, RaftIndex } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { trialsOf } from "../../lib/testing/share.ts";
 import { frameHeaderBytes } from "../../storage/wal/format.ts";
-import { salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
+import { salvageTerm, salvageWal, type WalFiles } from "../../storage/wal/salvage.ts";
 import {
   entries,
   frameStarts,
@@ -180,5 +180,38 @@ it("the survey and the salvage agree on random WALs with up to three corrupt fra
 
     const files = await walOf(member, corrupt, random.pick([4096, 65_536]));
     await assertAgreement(member, files, `SEED=${seed}`);
+  }
+});
+
+it("the survey finds a WAL intact unless a frame is corrupt", async () => {
+  const isIntact = async (member: Member, frames: number[]) =>
+    (await surveyWal(await walOf(member, () => frames, 4096)))!.isIntact;
+
+  const long = new Member().followNewLeader(0);
+  while (long.lastIndex < 200) long.append(1).commitTo(long.lastIndex);
+  const { disk } = await walOf(long, () => [], 4096);
+  assert.ok((await disk.list(logDir)).length > 1, "the WAL has several segments");
+  assert.equal(await isIntact(long, []), true);
+
+  // An odd frame has only a hard state, so no entry is missing without it.
+  for (const frame of [0, 2, 3]) assert.equal(await isIntact(long, [frame]), false, `frame ${frame}`);
+});
+
+it("`salvageTerm` agrees with the salvage on random WALs", async () => {
+  const start = snapshotAt(0, 0);
+  const firstSeed = randomSeed();
+  for (let seed = firstSeed; seed < firstSeed + trialsOf(200); seed++) {
+    const random = new Prng(seed);
+    const member = randomMember(random);
+    // A leader's snapshot discards entries that `salvageTerm` has already seen as committed.
+    if (member.installed > 0) continue;
+
+    const files = await walOf(member, (count) => (random.chance(0.5) ? [random.below(count)] : []));
+
+    const log = await salvageWal(files, start);
+    for (let index = 1; index <= member.lastIndex + 1; index++) {
+      const term = await salvageTerm(files, start, index as RaftIndex);
+      assert.equal(term, log.entries[index - 1]?.term, `SEED=${seed}, entry ${index}`);
+    }
   }
 });

@@ -92,3 +92,58 @@ it("names a corrupt key in the server log, but not in the alarm, which clients s
   assert.deepEqual(logged, [{ error: `${error.message}, key "/private"` }]);
   assert.equal(policy.alarm, error.message);
 });
+
+describe("the one repair for which a serving member stops", () => {
+  const unreadable = { kind: "unreadable", problem: "a row is corrupt" };
+
+  /** Starts a member during `boot`. Its journal is `records`, which it extends. */
+  function start(records: CorruptionRecord[], boot: string, checkAtOpen: object = unreadable) {
+    const policy = new CorruptionPolicy({
+      cluster: { localId: 1n as MemberId, members: () => [] },
+      clock: new FakeClock(),
+      logger: silentLogger,
+      replayedIndex: 0 as RaftIndex,
+      boot: { current: () => boot, is: (id) => id === boot },
+      halt: assert.fail,
+    });
+    const append = async (record: CorruptionRecord) => void records.push(record);
+    const backend = { checkAtOpen, corruptionJournal: { records: [...records], append } };
+    policy.attach(backend as unknown as Backend, { dropCaches() {} });
+    return policy;
+  }
+
+  async function afterAttempt(): Promise<CorruptionRecord[]> {
+    const records: CorruptionRecord[] = [];
+    const policy = start(records, "first");
+    assert.match(policy.repairable!.message, /a row is corrupt/);
+
+    await policy.recordAttempt();
+    assert.equal(policy.repairable, undefined);
+    return records;
+  }
+
+  it("is not repeated after a restart, nor after a later reboot", async () => {
+    const records = await afterAttempt();
+    for (const boot of ["first", "first", "second"])
+      assert.equal(start(records, boot).repairable, undefined, boot);
+  });
+
+  it("is repeated if a power failure has interrupted it", async () => {
+    assert.ok(start(await afterAttempt(), "second").repairable);
+  });
+
+  it("is repeated once the alarm is disarmed, also after a restart", async () => {
+    const records = await afterAttempt();
+    const policy = start(records, "first");
+    policy.disarm();
+
+    assert.ok(policy.repairable);
+    assert.ok(start(records, "first").repairable);
+  });
+
+  it("is available for a new finding once a check has passed", async () => {
+    const records = await afterAttempt();
+    start(records, "first", { kind: "intact" });
+    assert.ok(start(records, "first").repairable);
+  });
+});

@@ -1,18 +1,18 @@
 /**
- * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads no entry and
+ * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads one entry and
  * no row, so it rules out only what is certain to fail.
  */
 
 import { messageOf } from "../../lib/caught.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import type { WalFiles } from "../../storage/wal/salvage.ts";
+import { firstIndexIn, type WalFiles } from "../../storage/wal/salvage.ts";
 import { listSegments } from "../../storage/wal/segment-list.ts";
 import { isReplacedSegment } from "../../storage/wal/segment-name.ts";
 
 /** The disks and the backup of a member whose settings permit a repair. */
 export interface RepairEnvironment {
-  readonly walFiles: Omit<WalFiles, "clock">;
+  readonly walFiles: WalFiles;
   /** Whether a single member may take a recovery point that its WAL does not continue. */
   readonly mayLose: boolean;
   readonly boot: Boot;
@@ -40,15 +40,17 @@ interface WalExtent {
   readonly hasReplacedSegments: boolean;
 }
 
-async function extentOf({ walFiles: { disk, dir } }: RepairEnvironment): Promise<WalExtent> {
-  const { segments, broken } = await listSegments(disk, dir);
+async function extentOf({ walFiles }: RepairEnvironment): Promise<WalExtent> {
+  const { segments, broken } = await listSegments(walFiles.disk, walFiles.dir);
   const hasReplacedSegments = broken.some(isReplacedSegment);
-  return { afterIndex: Math.max(0, segments[0]!.firstIndex - 1), hasReplacedSegments };
+
+  const firstIndex = (await firstIndexIn(walFiles, segments[0]!)) ?? segments[0]!.firstIndex;
+  return { afterIndex: Math.max(0, firstIndex - 1), hasReplacedSegments };
 }
 
 /**
  * Whether the WAL continues a base that needs no peer: an empty database, or a recovery point.
- * @throws if the WAL cannot be listed, or the backup does not respond.
+ * @throws if the WAL cannot be read, or the backup does not respond.
  */
 export async function hasOwnBase(environment: RepairEnvironment): Promise<boolean> {
   const { afterIndex } = await extentOf(environment);

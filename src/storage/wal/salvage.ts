@@ -190,8 +190,28 @@ export async function salvageTerm(
   return sink.found.term ?? termIn(sink.result().entries);
 }
 
+/**
+ * Returns the index of the first readable entry in `segment`, or undefined if it has none. That is above the
+ * index in its name if the log starts with a snapshot. It reads no further, and confirms no read.
+ */
+export async function firstIndexIn(files: WalFiles, segment: SegmentName): Promise<RaftIndex | undefined> {
+  let first: RaftIndex | undefined;
+  const sink: SalvageSink = {
+    ...ignoringSink,
+    entry(_type, _term, index) {
+      first ??= index;
+    },
+    isDone: () => first !== undefined,
+  };
+
+  await readSegment(files, `${files.dir}/${segment.name}`, sink, true);
+  return first;
+}
+
 export interface SalvageSink extends RecordSink {
   unreadable(error: WalCorruptError): void;
+  /** Whether the rest of the segment may be skipped. */
+  isDone?(): boolean;
   /** Called after the records of each valid frame. The next read waits for it. */
   endFrame?(): Promise<void>;
 }
@@ -271,7 +291,7 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
   let isSearching = true;
   let position = segmentHeaderBytes;
 
-  while (position + frameHeaderBytes <= window.sizeBytes) {
+  while (position + frameHeaderBytes <= window.sizeBytes && !sink.isDone?.()) {
     const headerView = viewOf(await window.bytes(position, frameHeaderBytes));
     const location = claimedLocation(headerView, position, known?.salt);
     const frame = await readFrame(window, location, clock);

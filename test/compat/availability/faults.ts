@@ -202,7 +202,8 @@ async function corruptDatabase({ cluster, victim }: Site, hold: () => Promise<vo
 
   const logLength = victim.log().length;
   const hasHalted = () => victim.log().includes("member halted", logLength);
-  await cluster.startMember(victim);
+  // etcd ignores this key.
+  await cluster.startMember(victim, "new", { recovery: "manual" });
   await eventually("the member exits or halts", () => !victim.isUp || hasHalted(), despiteErrors);
   await hold();
 

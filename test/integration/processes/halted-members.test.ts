@@ -31,7 +31,12 @@ async function reportsHalt({ clientPort }: ClusterMember): Promise<boolean> {
 it("a halted member is absent while a peer serves, and open once all have halted", {
   timeout: 240_000,
 }, async () => {
-  const settings = { "heartbeat-interval": 50, "election-timeout": 500, "unsafe-no-fsync": true };
+  const settings = {
+    "heartbeat-interval": 50,
+    "election-timeout": 500,
+    "unsafe-no-fsync": true,
+    recovery: "manual",
+  };
   const cluster = await Cluster.start({ dir, size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   const squatter = createServer((socket) => socket.destroy());

@@ -2,12 +2,12 @@
  * A single member whose WAL does not start at the first entry, and the keys that it has after each way to
  * recover it.
  */
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Etcd, type EtcdOptions, StartError } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { SkippingClock } from "./injected-host.ts";
-import { MemberWithBackup, utl } from "./member-with-backup.ts";
+import { attemptMessage, MemberWithBackup, stayMessage, utl } from "./member-with-backup.ts";
 
 /**
  * Each batch is one transaction, and so one frame of the WAL. The WAL lacks the first batch. A lagging backup
@@ -31,10 +31,9 @@ export const allKeys: readonly string[] = batches.flatMap(keysIn);
 export const backupStates = ["none", "lagging", "current"] as const;
 export type BackupState = (typeof backupStates)[number];
 
-/** A member logs this when it has stopped to heal itself. */
-const healingMessage = "tries to repair or restore it";
-
 export class AgedMember {
+  /** The content of the database after the batch "uploaded". */
+  earlierDatabase = Buffer.alloc(0);
   readonly #site: MemberWithBackup;
   readonly #resets = new Map<BackupState, () => void>();
   #backupTo = "";
@@ -51,6 +50,7 @@ export class AgedMember {
     await member.#write(["oldest"], "uploaded");
     rmSync(site.dataDir, { recursive: true });
     await member.#write(["early", "uploaded"], "uploaded");
+    member.earlierDatabase = readFileSync(site.database);
 
     const remount = site.unmountBackup();
     await member.#write(["recent", "late", "later", "last"], "local");
@@ -100,13 +100,13 @@ export class AgedMember {
 
   /**
    * Starts the member with `recovery: automatic`, and resolves with the keys that a client can read once it
-   * has tried to heal itself. There are none if it does not start.
+   * has tried to heal itself, or has found that hopeless. There are none if it does not start.
    */
   async keysAfterLoop(): Promise<string[]> {
     using clock = new SkippingClock();
     let hasTriedHealing = false;
     const onLog = (line: string) => {
-      hasTriedHealing ||= line.includes(healingMessage);
+      hasTriedHealing ||= line.includes(attemptMessage) || line.includes(stayMessage);
     };
 
     await using etcd = await this.#start({ backupTo: this.#backupTo, onLog, onFatal() {} });

@@ -18,15 +18,6 @@ const root = mkdtempSync(join(tmpdir(), "etclite-base-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
-/** The WAL of a restored member starts after the key "a". The backup also has "b". */
-async function restored(): Promise<MemberWithBackup> {
-  const site = new MemberWithBackup(root);
-  await site.write(["a"]);
-  rmSync(site.dataDir, { recursive: true });
-  await site.write(["b"]);
-  return site;
-}
-
 /** Resolves with the revision. */
 async function writeOffline(site: MemberWithBackup, key: string): Promise<number> {
   const remount = site.unmountBackup();
@@ -51,7 +42,7 @@ const filesIn = (dir: string): string[] =>
 
 describe("a member with `recovery: automatic`", () => {
   it("keeps the writes that only its WAL has, and repeats no revision", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     const revision = await writeOffline(site, "c");
     site.zeroDatabaseHeader();
 
@@ -66,7 +57,7 @@ describe("a member with `recovery: automatic`", () => {
     ["directory", dirname],
   ] as const) {
     it(`does so if the ${what} of its database is gone`, slow, async () => {
-      const site = await restored();
+      const site = await MemberWithBackup.restored(root);
       await writeOffline(site, "c");
       rmSync(pathOf(site.database), { recursive: true });
       assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
@@ -74,7 +65,7 @@ describe("a member with `recovery: automatic`", () => {
   }
 
   it("starts from an earlier point if the last file of the backup is corrupt", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     const known = new Set(filesIn(site.backupTo));
     await site.write(["c"]);
     await writeOffline(site, "d");
@@ -87,7 +78,7 @@ describe("a member with `recovery: automatic`", () => {
   });
 
   it("does not mix its WAL with what the backup has from before a rollback", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     const rollBack = site.saveImage();
     await site.write(["other"]);
     rollBack();
@@ -98,7 +89,7 @@ describe("a member with `recovery: automatic`", () => {
   });
 
   it("keeps the entries of a WAL whose first frame is corrupt", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     await writeOffline(site, "c");
     const [segment] = segmentsOf(site.dataDir);
     flipBit(segment!, 100);
@@ -108,7 +99,7 @@ describe("a member with `recovery: automatic`", () => {
   });
 
   it("changes nothing while the backup is unreachable", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     await writeOffline(site, "c");
     site.zeroDatabaseHeader();
 
@@ -119,7 +110,7 @@ describe("a member with `recovery: automatic`", () => {
   });
 
   it("takes the writes that only its backup has", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     const rollBack = site.saveImage();
     await site.write(["c"]);
     rollBack();
@@ -171,7 +162,14 @@ describe("the base of a single member", () => {
         const files = { ...site.files, disk: { ...disk, open } };
 
         const wal = (await surveyWal(files))!;
-        const options = { wal, sources: [source], indexMin: 0, old: undefined, accept() {} };
+        const options = {
+          wal,
+          sources: [source],
+          indexMin: 0,
+          old: undefined,
+          isEndConfirmed: false,
+          accept() {},
+        };
         await buildFromBase({ ...site, files, rejected: [wal.lastWriteIndex] }, options);
       });
       assert.equal(revisionAtLastRead, 3);
@@ -181,7 +179,7 @@ describe("the base of a single member", () => {
 
 describe("`utl repair --config-file`", () => {
   it("does the same for a member that may not heal itself", slow, async () => {
-    const site = await restored();
+    const site = await MemberWithBackup.restored(root);
     await writeOffline(site, "c");
     site.zeroDatabaseHeader();
     const manual = { recovery: "manual" } as const;

@@ -13,6 +13,7 @@ import {
   corruptText,
   databaseOf,
   removeSegments,
+  revertLeaf,
   segmentsOf,
   truncateWalAt,
   zeroHeader,
@@ -25,6 +26,7 @@ import { ReadErrorBurst } from "./injected-host.ts";
 
 /** In the order in which they are injected: a later fault may destroy what an earlier one searches for. */
 const faults = {
+  stale: (dir: string, earlier: Buffer) => revertLeaf(databaseOf(dir), earlier, "cur", keyOf("uploaded", 11)),
   meta: (dir: string) => zeroTable(databaseOf(dir), "meta"),
   "old value": (dir: string) => corruptText(databaseOf(dir), valueOfKey(keyOf("oldest"))),
   "new value": (dir: string) => corruptText(databaseOf(dir), valueOfKey(keyOf("later"))),
@@ -51,10 +53,11 @@ const ofDatabase: Corruptions = {
   // That page holds the old value.
   "log page": ["old value", "log"],
   "cur page": ["cur"],
+  "stale page": ["stale"],
   header: ["header"],
   "log + cur pages": ["old value", "log", "cur"],
   "meta + header": ["meta", "header"],
-  missing: ["meta", "old value", "new value", "log", "cur", "header", "no database"],
+  missing: ["stale", "meta", "old value", "new value", "log", "cur", "header", "no database"],
 };
 
 const ofWal: Corruptions = {
@@ -115,7 +118,7 @@ describe("a single member with `recovery: automatic`", () => {
   async function corrupt(backup: BackupState, pair: Pair): Promise<void> {
     member.reset(backup);
     for (const [name, inject] of Object.entries(faults)) {
-      if (pair.faults.includes(name as Fault)) await inject(member.dataDir);
+      if (pair.faults.includes(name as Fault)) await inject(member.dataDir, member.earlierDatabase);
     }
   }
 

@@ -10,6 +10,11 @@ import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { corruptText, databaseOf, removeSegments, zeroHeader } from "../../framework/corrupt-files.ts";
 
+/** A member logs this when it has stopped to heal itself. */
+export const attemptMessage = "tries to repair or restore it";
+/** A corrupt member logs this, with the reason, when it does not stop. */
+export const stayMessage = "this member is corrupt, but";
+
 export class MemberWithBackup {
   readonly dir: string;
   readonly dataDir: string;
@@ -22,6 +27,15 @@ export class MemberWithBackup {
     this.backupTo = join(this.dir, "backup");
     this.database = databaseOf(this.dataDir);
     mkdirSync(this.backupTo);
+  }
+
+  /** The WAL of a restored member starts after the key "a". The backup also has "b". */
+  static async restored(root: string): Promise<MemberWithBackup> {
+    const site = new MemberWithBackup(root);
+    await site.write(["a"]);
+    rmSync(site.dataDir, { recursive: true });
+    await site.write(["b"]);
+    return site;
   }
 
   /** The member restores and heals itself. */

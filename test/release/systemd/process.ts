@@ -126,6 +126,7 @@ export const processChecks: Record<string, (host: Host) => Promise<void>> = {
     await host.must(
       "systemctl stop etclite; yes | head -c 65536 > /var/lib/etclite/data/member/snap/etclite/store/store.db",
     );
+    await host.must("echo 'recovery: manual' >> /etc/etclite/etclite.yml");
     await host.override(...shortTimeouts, "Environment=ETCLITE_READY_TIMEOUT=");
     await host.must("systemctl start etclite");
 

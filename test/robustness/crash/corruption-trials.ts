@@ -1,7 +1,8 @@
 /** Corrupts copies of a data directory, starts the server on each and checks its behaviour. */
-import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { basename, join } from "node:path";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { basename, join, relative } from "node:path";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { changedBlocks, databaseOf, revertBlock, simulateReboot } from "../../framework/corrupt-files.ts";
 import {
   type Corruption,
   changeBytes,
@@ -32,6 +33,8 @@ interface Prepared {
   readonly quietRevision: number;
   /** End offset of the data in the last WAL segment while the server was idle. */
   readonly quietBytes: number;
+  /** The contents of the files at an earlier shutdown, by their paths in `dir`. */
+  readonly earlier?: ReadonlyMap<string, Buffer>;
 }
 
 /** How the server handled corrupt data. */
@@ -92,6 +95,12 @@ const kinds: readonly Kind[] = [
     violation: corruptionViolation,
   },
   {
+    title: "an earlier version of a block after a reboot",
+    prepare: (options) => prepareRebooted(options),
+    corrupt: revertRandomBlock,
+    violation: corruptionViolation,
+  },
+  {
     title: "WAL truncated at a random offset",
     prepare: (options) => prepareKilled(options, "cut", killSoon),
     corrupt: (_, copy, random) => {
@@ -102,6 +111,24 @@ const kinds: readonly Kind[] = [
       outcome.kind === "rejected" ? checkLogNamesFile(outcome.log, corruption) : undefined,
   },
 ];
+
+function revertRandomBlock({ earlier }: Prepared, copy: string, random: Random): Corruption {
+  const versions = filesWithData(copy).map((file) => {
+    const content = earlier!.get(relative(copy, file)) ?? Buffer.alloc(0);
+    return { file, content, offsets: changedBlocks(file, content) };
+  });
+
+  const { file, content, offsets } = random.pick(versions.filter((one) => one.offsets.length > 0));
+  const offset = random.pick(offsets);
+  revertBlock(file, content, offset);
+  return { file, what: `${basename(file)}, an earlier version of the block at ${offset}` };
+}
+
+/** Whether the WAL is intact and starts at the first entry, so that the server must repair its database. */
+function hasWholeWal(copy: string, { file }: Corruption): boolean {
+  const isFirstSegment = (path: string) => /^0+-0+1\.wal$/.test(basename(path));
+  return !file.endsWith(".wal") && filesIn(copy).some(isFirstSegment);
+}
 
 function corruptionViolation(outcome: Outcome, corruption: Corruption): string | undefined {
   if (outcome.kind === "older") return `silently rolled back to revision ${outcome.revision}`;
@@ -116,6 +143,8 @@ function checkLogNamesFile(log: string, { file }: Corruption): string | undefine
   const stem = basename(file).replace(/-(wal|shm|journal)$/, "");
   return log.includes(stem) ? undefined : `server log does not name ${basename(file)}:\n${log}`;
 }
+
+const noRepairs = /^--recovery=(manual|off)$/;
 
 /** Number of trials after which a fresh data directory is prepared. */
 const trialsPerDir = 20;
@@ -142,8 +171,40 @@ const newCounts = (): Counts => ({ right: 0, older: 0, rejected: 0, wrong: 0 });
 const cells = ({ right, older, rejected, wrong }: Counts): number[] => [right, older, rejected, wrong];
 
 /** Starts the server on a corrupted copy and reads all of its data. */
-async function runOnCopy(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
+async function runOnCopy(
+  options: Options,
+  prepared: Prepared,
+  copy: string,
+  mustRepair: boolean,
+): Promise<Outcome> {
   const server = await ServerProcess.start({ binary: options.binary, dir: copy, flags: options.flags });
+  try {
+    let outcome = await outcomeOf(server, prepared.model);
+
+    // A read that fails has met the corruption, or the stop for its repair.
+    const hasFailed = outcome.kind === "rejected" || outcome.kind === "failed";
+    const mayRepair = mustRepair || server.log().includes(attemptMessage);
+    if (hasFailed && mayRepair && server.exit === undefined) {
+      await server.logged(attemptEnd, 60_000).catch(() => {});
+      outcome = await outcomeOf(server, prepared.model);
+    }
+
+    if (outcome.kind === "failed") return { kind: "wrong", why: outcome.why };
+    if (outcome.kind !== "rejected" || !mustRepair) return outcome;
+    return { kind: "wrong", why: `not repaired, although the WAL has every entry:\n${outcome.log}` };
+  } finally {
+    await server.kill();
+  }
+}
+
+const attemptMessage = "tries to repair or restore it";
+const attemptEnd = /repaired the database|the repair has failed|member halted by corruption/;
+
+/** "failed" is a failure without a report of corruption. */
+async function outcomeOf(
+  server: ServerProcess,
+  model: Model,
+): Promise<Outcome | { kind: "failed"; why: string }> {
   const halted = server
     .logged(/member halted by corruption/, 20_000)
     .then(() => Promise.reject(new Error("halted")));
@@ -153,25 +214,24 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
     const log = server.logTail(30);
     const ended = server.exit !== undefined && server.exit.status !== 0;
     const isReported = ended || (await reportsCorruption(server));
-    await server.kill();
     return isReported
       ? { kind: "rejected", log }
-      : { kind: "wrong", why: `server neither serves nor reports corruption: ${error}` };
+      : { kind: "failed", why: `server neither serves nor reports corruption: ${error}` };
   }
   const api = new Api(server.url);
   try {
-    if ((await api.revision()) < jumpRevisions) return await compare(api, prepared.model);
+    if ((await api.revision()) < jumpRevisions) return await compare(api, model);
     // The server has continued from its database, and must have reported where its history ends.
     const warning = /any writes after revision (\d+) are lost/;
     await server.logged(warning);
-    return await compare(api, prepared.model, Number(warning.exec(server.log())![1]));
+    return await compare(api, model, Number(warning.exec(server.log())![1]));
   } catch (error) {
     if (error instanceof WrongDataError) return { kind: "wrong", why: error.message };
     // A read has detected the corruption. The server must stay up and report it, and its log must name the
     // file.
     if (!(await reportsCorruption(server))) {
       return {
-        kind: "wrong",
+        kind: "failed",
         why: `server does not report corruption after ${error}:\n${server.logTail(30)}`,
       };
     }
@@ -180,7 +240,6 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
     return { kind: "rejected", log: server.logTail(30) };
   } finally {
     api.close();
-    await server.kill();
   }
 }
 
@@ -294,6 +353,33 @@ async function prepareStopped(options: Options): Promise<Prepared> {
   };
 }
 
+/** Runs load between two shutdowns, each of which is followed by a reboot. */
+async function prepareRebooted(options: Options): Promise<Prepared> {
+  const name = "rebooted";
+  const { trial, dir } = await loaded(options, name);
+  const database = databaseOf(trial.server!.dataDir);
+
+  const journal = await trial.load(100, (server) => server.stop());
+  await simulateReboot(database);
+  const earlier = new Map(filesWithData(dir).map((file) => [relative(dir, file), readFileSync(file)]));
+
+  await trial.start(false);
+  await trial.check(journal);
+  await trial.checkWithoutRestart(await trial.load(300));
+  await trial.server!.stop();
+  await simulateReboot(database);
+
+  const { model } = trial;
+  return {
+    name,
+    dir,
+    model,
+    quietRevision: model.revision,
+    quietBytes: endOfData(lastSegment(dir)),
+    earlier,
+  };
+}
+
 /** Starts a server in its own directory, runs load, restarts it and verifies its data. */
 async function loaded(options: Options, name: string): Promise<{ trial: Trial; dir: string }> {
   // An attempt that had to be repeated leaves its directories behind, so no name is used twice.
@@ -346,7 +432,8 @@ async function trialsOfKind(kind: Kind, options: Options, byFile: Map<string, Co
     cpSync(prepared.dir, copy, { recursive: true });
     rmSync(join(copy, "log"), { force: true });
     const corruption = kind.corrupt(prepared, copy, options.random.fork());
-    const outcome = await runOnCopy(options, prepared, copy);
+    const mustRepair = hasWholeWal(copy, corruption) && !options.flags.some((flag) => noRepairs.test(flag));
+    const outcome = await runOnCopy(options, prepared, copy, mustRepair);
 
     counts[outcome.kind]++;
     const fileKind = basename(corruption.file).endsWith(".wal") ? "WAL segments" : basename(corruption.file);

@@ -8,7 +8,7 @@ import { readdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import type { ClusterMember } from "../../framework/cluster/member.ts";
+import type { ClusterMember, Settings } from "../../framework/cluster/member.ts";
 import { segmentsOf } from "../../framework/corrupt-files.ts";
 import type { Report } from "../../framework/report.ts";
 import {
@@ -26,7 +26,8 @@ import {
 
 /**
  * The way out, and the keys that a single member has afterwards. `continue`: it starts with a warning.
- * `repair, loss`: the repair must report a loss. `restore`: start and repair both fail, and name the backup.
+ * `repair`: it repairs itself, unless `recovery` is `manual`. `repair, loss`: the repair must report a loss.
+ * `restore`: start and repair both fail, and name the backup.
  */
 type SingleOutcome = readonly [
   way: "start" | "continue" | "repair" | "repair, loss" | "restore",
@@ -156,11 +157,15 @@ async function checkRepair(member: ClusterMember, way: SingleOutcome[0]): Promis
   else assert.match(text, /restore a snapshot or a backup/i);
 }
 
+const manual = { recovery: "manual" };
+
 async function singleCells(check: Check, table: Table<SingleOutcome>): Promise<void> {
   for (const [wal, database, [way, keys]] of cellsOf(table)) {
-    await check(`WAL ${wal}, database ${database}: ${way}, ${keys} keys`, async (copies, member) => {
+    const cell = `WAL ${wal}, database ${database}`;
+    const settings = way === "repair" ? manual : {};
+    await check(`${cell}: ${way}, ${keys} keys`, async (copies, member) => {
       applyFaults(member, wal, database);
-      const found = await tryStart(copies, member);
+      const found = await tryStart(copies, member, settings);
       if (way === "start" || way === "continue") {
         assert.equal(found, keys, member.server!.logTail());
         assert.equal(await metric(member, "etclite_wal_losses_total"), way === "start" ? 0 : 1);
@@ -170,15 +175,28 @@ async function singleCells(check: Check, table: Table<SingleOutcome>): Promise<v
         if (way === "restore") return;
         assert.equal(await tryStart(copies, member), keys);
       }
+      await checkIntact(copies, member, keys);
+    });
+    if (way !== "repair") continue;
 
-      await put(member, "later");
-      await member.kill();
-      assert.equal(await tryStart(copies, member), keys);
-      await member.server!.stop();
-      const { isOk, text } = utl(member, "check", "--data-dir", member.dataDir);
-      assert.ok(isOk, text);
+    await check(`${cell}: repairs itself, ${keys} keys`, async (copies, member) => {
+      applyFaults(member, wal, database);
+      await copies.startAll();
+      await assertHealed(copies, keys);
+      await checkIntact(copies, member, keys);
     });
   }
+}
+
+/** Checks that a running single member survives a write and a kill, and then passes `utl check`. */
+async function checkIntact(copies: Copies, member: ClusterMember, keys: number): Promise<void> {
+  await put(member, "later");
+  await member.kill();
+  assert.equal(await tryStart(copies, member), keys);
+
+  await member.server!.stop();
+  const { isOk, text } = utl(member, "check", "--data-dir", member.dataDir);
+  assert.ok(isOk, text);
 }
 
 /** Returns the first response after the creation of a watcher. */
@@ -278,7 +296,7 @@ async function continuesAfterLoss(copies: Copies, member: ClusterMember): Promis
   const lostRevision = await writeAndStop("lost");
   replace(member, "member/snap/etclite/store", all);
   applyFaults(member, "short", "intact");
-  await copies.cluster.startMember(member, "new", settings);
+  await copies.cluster.startMember(member, "new", { ...settings, ...manual });
   await member.server!.logged(/any writes after revision 21 are lost/);
   await member.server!.logged(/the backup has writes that .* lacks.*utl keep-data/);
   await member.kill();
@@ -331,32 +349,55 @@ async function clusterCells(
   for (const [wal, database] of cellsOf(single)) {
     const hasGap = isTrimmed && (database === "behind" || database === "missing");
     if (isTrimmed && (!hasGap || wal === "missing")) continue;
-    const isReplaced = hasGap || wal === "missing" || database === "corrupt";
-    await check(
-      `WAL ${wal}, database ${database}: ${isReplaced ? "replaced" : "catches up"}`,
-      async (copies, member) => {
-        const { cluster } = copies;
-        const [, peer] = cluster.members;
-        const idOf = async () =>
-          (await peer!.client.memberList()).find(({ name }) => name === member.name)!.id;
-        applyFaults(member, wal, database);
-        await copies.startAll(cluster.members.slice(1));
-        await cluster.ready();
-        const id = await idOf();
-        if (isReplaced && !isAuto) {
-          assert.equal(await tryStart(copies, member), undefined);
-          await member.kill();
-          await cluster.ready();
-          await peer!.client.memberRemove(id);
-          await peer!.client.memberAdd(member.peerUrl, false);
-          rmSync(member.dataDir, { recursive: true });
-        }
-        await cluster.startMember(member, "existing");
-        await assertHealed(copies, all);
-        assert.equal((await idOf()) !== id, isReplaced);
-      },
-    );
+
+    const cell = { wal, database, isAuto, isReplaced: wal === "missing", settings: {} };
+    await checkClusterCell(check, cell, hasGap || database === "corrupt");
   }
+}
+
+/** Without a WAL, no base fits. With `manual`, an operator replaces a member that needs one. */
+async function checkClusterCell(check: Check, cell: ClusterCell, needsBase: boolean): Promise<void> {
+  const name = `WAL ${cell.wal}, database ${cell.database}`;
+  if (cell.isReplaced) return check(`${name}: replaced`, (copies) => clusterCell(copies, cell));
+
+  await check(`${name}: ${needsBase ? "takes a base" : "catches up"}`, (copies) => clusterCell(copies, cell));
+  if (!needsBase || cell.isAuto) return;
+
+  const byOperator = { ...cell, isReplaced: true, settings: manual };
+  await check(`${name}, manual: replaced`, (copies) => clusterCell(copies, byOperator));
+}
+
+interface ClusterCell {
+  readonly wal: WalState;
+  readonly database: DatabaseState;
+  readonly isAuto: boolean;
+  /** Whether the member gets a new ID: by itself with `auto`, and otherwise from an operator. */
+  readonly isReplaced: boolean;
+  readonly settings: Settings;
+}
+
+async function clusterCell(copies: Copies, cell: ClusterCell): Promise<void> {
+  const { cluster } = copies;
+  const [member, peer] = [cluster.members[0]!, cluster.members[1]!];
+  const idOf = async () => (await peer.client.memberList()).find(({ name }) => name === member.name)!.id;
+
+  applyFaults(member, cell.wal, cell.database);
+  await copies.startAll(cluster.members.slice(1));
+  await cluster.ready();
+  const id = await idOf();
+
+  if (cell.isReplaced && !cell.isAuto) {
+    assert.equal(await tryStart(copies, member, cell.settings), undefined);
+    await member.kill();
+    await cluster.ready();
+    await peer.client.memberRemove(id);
+    await peer.client.memberAdd(member.peerUrl, false);
+    rmSync(member.dataDir, { recursive: true });
+  }
+
+  await cluster.startMember(member, "existing");
+  await assertHealed(copies, all);
+  assert.equal((await idOf()) !== id, cell.isReplaced);
 }
 
 const statusOf = async ({ url }: ClusterMember) => (await ctl([`--endpoints=${url}`, "status"])).out;

@@ -10,10 +10,11 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { parseName } from "../../../src/backup/names.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { names } from "../../../src/server/datadir/layout.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
@@ -86,6 +87,7 @@ export class Member {
   readonly #site: ObservedCluster;
   readonly #ports: { clientPort: number; peerPort: number };
   #logOffset = 0;
+  #earlierRepairs: readonly string[] = [];
   /** Paths by the digest of their contents. */
   #precious = new Map<string, string>();
 
@@ -191,6 +193,14 @@ export class Member {
     if (existsSync(this.path()))
       writeFileSync(this.path("notes.old"), `written after revision ${this.#site.issued}`);
     this.#precious = new Map(this.#setAside().map((file) => [digestOf(file), file]));
+    this.#earlierRepairs = this.#losslessRepairs();
+  }
+
+  /** The directories with the old files of lossless repairs. The next such repair deletes them. */
+  #losslessRepairs(): string[] {
+    const records = this.#setAside().filter((file) => basename(file) === names.repairRecord);
+    const lossless = records.filter((file) => /"lostNothing":\s*true/.test(readFileSync(file, "utf8")));
+    return lossless.map((file) => `${dirname(file)}/`);
   }
 
   #setAside(): string[] {
@@ -204,8 +214,14 @@ export class Member {
     const digests = await eventually("no file moves", async () => new Set(this.#setAside().map(digestOf)), {
       retryOnError: true,
     });
-    for (const [digest, file] of this.#precious)
-      if (!digests.has(digest)) throw new Violation("nothing is deleted", `${file} is gone`);
+    const hasRepaired = this.#losslessRepairs().some((dir) => !this.#earlierRepairs.includes(dir));
+    const isSuperseded = (file: string) =>
+      hasRepaired && this.#earlierRepairs.some((dir) => file.startsWith(dir));
+
+    for (const [digest, file] of this.#precious) {
+      const isKept = digests.has(digest) || isSuperseded(file);
+      if (!isKept) throw new Violation("nothing is deleted", `${file} is gone`);
+    }
     this.#precious.clear();
   }
 }

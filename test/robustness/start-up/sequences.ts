@@ -64,8 +64,11 @@ const steps = {
    */
   async "removed-image"(context: Context): Promise<void> {
     const { site, images } = context;
+    if (site.peers.length === 0) return steps.corrupt(context);
+
+    // With its WAL, the member would take a base and keep its ID.
+    for (const file of filesIn(site.first.path("wal"))) if (file.endsWith(".wal")) faults.zeroed(file);
     await steps.corrupt(context);
-    if (site.peers.length === 0) return;
     await rebuilt(site);
     await site.stop();
     copy(images.at(-1)!.dir, site.first.dataDir);

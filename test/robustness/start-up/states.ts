@@ -98,13 +98,18 @@ export async function stateTrials(site: ObservedCluster, origin: Origin): Promis
           copy(image, site.disks);
           Object.assign(site, { keys, issued });
           for (const name of names) inject(first.path(name));
-          return checkStart(site, random, names);
+          return checkStart(site, random, names, origin);
         },
       })),
   );
 }
 
-async function checkStart(site: ObservedCluster, random: Random, names: readonly string[]): Promise<string> {
+async function checkStart(
+  site: ObservedCluster,
+  random: Random,
+  names: readonly string[],
+  origin: Origin,
+): Promise<string> {
   const { first, shape } = site;
   first.notePrecious();
   first.configure();
@@ -135,15 +140,28 @@ async function checkStart(site: ObservedCluster, random: Random, names: readonly
   const [line = stderr, action = ""] = /^start: ([^:]+):.*/m.exec(stdout) ?? [];
   const did = typeof outcome === "string" ? outcome : "served";
 
+  checkHealed(did, shape, origin, names);
   assert(
-    hasTriedToHeal(action, log, names) || agrees(action, typeof outcome !== "string", log, shape),
+    hasTriedToHeal(action, log, names, shape) || agrees(action, typeof outcome !== "string", log, shape),
     `utl check printed "${line}", but the server: ${did}`,
   );
   return [action, ...operator.followed].join(", ");
 }
 
-/** Without its position in the backup, a member tries to heal, but must not choose a history. */
-function hasTriedToHeal(action: string, log: string, names: readonly string[]): boolean {
+/** A member whose WAL is intact and has a base must serve. A converted WAL may start after a snapshot. */
+function checkHealed(did: string, { size, backup }: Shape, origin: Origin, names: readonly string[]): void {
+  const hasBase = size > 1 || backup !== "none" || origin !== "converted";
+  const hitsOnlyDatabase = names.every((name) => /\/store(\.2)?(\/store\.(db|values).*)?$/.test(name));
+  if (hasBase && hitsOnlyDatabase) assert.equal(did, "served", `a repair would lose nothing, but: ${did}`);
+}
+
+/**
+ * Without its position in the backup, a member tries to heal, but must not choose a history. Without
+ * `automatic`, it must not install a loss.
+ */
+function hasTriedToHeal(action: string, log: string, names: readonly string[], { backup }: Shape): boolean {
+  if (action === "heal" && backup !== "restore") return log.includes("tries to repair or restore");
+
   const lacksPosition = names.some((name) => /^snap(\/etclite)?$/.test(name));
   return action === "heal" && lacksPosition && log.includes("failed to repair or restore");
 }

@@ -49,7 +49,7 @@ export function repairEnvironmentOf(
     return backup!.position.index;
   };
   return {
-    walFiles: { disk, dir: walDir },
+    walFiles: { disk, dir: walDir, clock: member.clock! },
     mayLose,
     boot: { current, is: (id) => id === current() },
     requireSpace: async () => {},

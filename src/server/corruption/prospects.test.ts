@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Backend } from "../../storage/backend/backend.ts";
+import { BackendCorruptError } from "../../storage/backend/errors.ts";
+import { replaceWal, type WalFiles } from "../../storage/wal/salvage.ts";
+import {
+  entries,
+  hardState,
+  logDir,
+  logMetadata,
+  SmallLog,
+  snapshotAt,
+} from "../../storage/wal/testing/small-log.ts";
+import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
+
+/** As after a restore, the entries after `index` are in a segment that is named for entry 1. */
+async function walAfter(index: number): Promise<WalFiles> {
+  const log = new SmallLog();
+  await log.open();
+  if (index > 0) await log.save({ snapshot: snapshotAt(index, 1), hardState: hardState(1, 0n, index) });
+  await log.save({ entries: entries(index + 1, 110) });
+  await log.close();
+  return { disk: log.disk, clock: log.clock, dir: logDir };
+}
+
+const wholeWal = { walFiles: await walAfter(0) };
+const trimmedWal = { walFiles: await walAfter(100) };
+
+/** By default, the WAL has the entries after 100, and there is no backup. */
+const environmentWith = (changes: Partial<RepairEnvironment>) =>
+  ({ ...trimmedWal, mayLose: false, requireSpace: async () => {}, ...changes }) as RepairEnvironment;
+
+const backupUpTo = (index: number) => ({ backupEnd: async () => index });
+const silentBackup = { backupEnd: () => Promise.reject(new Error("timed out")) };
+
+describe("a base that needs no peer", () => {
+  it("is an empty database if the WAL starts at the first entry", async () => {
+    assert.equal(await hasOwnBase(environmentWith({ ...silentBackup, ...wholeWal })), true);
+    assert.equal(await hasOwnBase(environmentWith({})), false);
+  });
+
+  it("is a backup that reaches the WAL", async () => {
+    assert.equal(await hasOwnBase(environmentWith(backupUpTo(100))), true);
+    assert.equal(await hasOwnBase(environmentWith(backupUpTo(99))), false);
+  });
+});
+
+describe("a single member whose WAL has its last 10 entries, up to revision 50", () => {
+  const hopeless = /neither its WAL nor a backup has the corrupt value/;
+
+  /** The value at `modRevision` is corrupt, and the key was last written at `latestRevision`. */
+  function obstacleOf(environment: RepairEnvironment, modRevision?: number, latestRevision = modRevision) {
+    const error = new BackendCorruptError("db", "row 3", "a value fails its checksum");
+    if (modRevision !== undefined) error.version = { key: "k", modRevision };
+
+    const backend = {
+      position: { appliedIndex: 110, revision: 50 },
+      latestMetadata: () => ({ modRevision: latestRevision }),
+      sizes: () => ({ inUseBytes: 1 }),
+    };
+    return obstacleToRepair(environment, backend as unknown as Backend, error);
+  }
+
+  it("stops for a value only if the WAL may have it", async () => {
+    assert.equal(await obstacleOf(environmentWith({}), 41), undefined);
+    assert.match((await obstacleOf(environmentWith({}), 40))!, hopeless);
+    assert.equal(await obstacleOf(environmentWith(wholeWal), 2), undefined);
+  });
+
+  it("stops for an earlier version, for an unknown row, and if a replaced WAL is left", async () => {
+    assert.equal(await obstacleOf(environmentWith({}), 2, 3), undefined);
+    assert.equal(await obstacleOf(environmentWith({})), undefined);
+
+    const walFiles = await walAfter(0);
+    await replaceWal(walFiles, {
+      metadata: logMetadata,
+      hardState: undefined,
+      snapshot: snapshotAt(100, 1),
+      entries: entries(101, 110),
+    });
+    assert.equal(await obstacleOf(environmentWith({ walFiles }), 2), undefined);
+  });
+
+  it("counts on a backup that the WAL does not continue only if it may lose writes", async () => {
+    assert.equal(await obstacleOf(environmentWith(backupUpTo(100)), 2), undefined);
+    assert.match((await obstacleOf(environmentWith(backupUpTo(99)), 2))!, hopeless);
+    assert.equal(await obstacleOf(environmentWith({ ...backupUpTo(99), mayLose: true }), 2), undefined);
+    assert.match((await obstacleOf(environmentWith({ ...backupUpTo(0), mayLose: true }), 2))!, hopeless);
+  });
+
+  it("waits for a silent backup only if it may need it", async () => {
+    for (const modRevision of [2, undefined])
+      await assert.rejects(obstacleOf(environmentWith(silentBackup), modRevision), /may need the backup/);
+    assert.equal(await obstacleOf(environmentWith(silentBackup), 41), undefined);
+  });
+
+  it("does not stop without disk space for a copy", async () => {
+    const requireSpace = () => Promise.reject(new Error("it lacks disk space"));
+    await assert.rejects(obstacleOf(environmentWith({ requireSpace }), 41), /disk space/);
+  });
+});

@@ -1,0 +1,272 @@
+/** With the default settings, a single member makes every repair that loses nothing, and no other. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import {
+  corruptText,
+  revertLeaf,
+  segmentsOf,
+  simulateReboot,
+  truncateWalAt,
+} from "../../framework/corrupt-files.ts";
+import { corruptRow, quarantinesOf } from "../../framework/corrupt-rows.ts";
+import { SkippingClock } from "./injected-host.ts";
+import { attemptMessage, keysOf, MemberWithBackup, stayMessage } from "./member-with-backup.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-defaults-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const slow = { timeout: 120_000 };
+
+const withBackup = { recovery: "default" } as const;
+const defaults = { recovery: "default", backupTo: "" } as const;
+
+/** Starts the member, and resolves with the revision of the key that it writes. */
+async function put(site: MemberWithBackup, key: string, options: EtcdOptions = defaults): Promise<number> {
+  await using etcd = await site.start(options);
+  return await etcd.client.kv.put(key, `value of ${key}`);
+}
+
+async function keysAfterStart(site: MemberWithBackup, options: EtcdOptions = defaults): Promise<string[]> {
+  await using etcd = await site.start(options);
+  return await keysOf(etcd);
+}
+
+const isListedAsRepaired = async (etcd: Etcd): Promise<boolean> =>
+  /^etclite_problems\{kind="repaired".* 1$/m.test(await (await fetch(`${etcd.endpoint}/metrics`)).text());
+
+describe("a torn database", () => {
+  it("heals twice in a row, keeps the WAL, and does not bump", slow, async () => {
+    const site = new MemberWithBackup(root);
+    const revision = await put(site, "a");
+    const segments = segmentsOf(site.dataDir);
+
+    for (const [at, key] of ["b", "c"].entries()) {
+      site.zeroDatabaseHeader();
+      assert.equal(await put(site, key), revision + at + 1);
+    }
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
+    assert.deepEqual(segmentsOf(site.dataDir), segments);
+  });
+
+  it(
+    "is listed as repaired until the old files, which only the latest repair has, are deleted",
+    slow,
+    async () => {
+      const site = new MemberWithBackup(root);
+      for (const key of ["a", "b"]) {
+        await put(site, key);
+        site.zeroDatabaseHeader();
+      }
+      await put(site, "c");
+      const [quarantine, ...others] = quarantinesOf(site);
+      assert.deepEqual(others, []);
+
+      using clock = new SkippingClock();
+      await using etcd = await site.start(defaults);
+      await eventually("the problem is listed", () => isListedAsRepaired(etcd));
+
+      rmSync(quarantine!, { recursive: true });
+      await eventually("the problem ends", async () => {
+        clock.skip(2_000);
+        return !(await isListedAsRepaired(etcd));
+      });
+    },
+  );
+
+  it("stays as it is with `manual` and `off`", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await put(site, "a");
+    site.zeroDatabaseHeader();
+
+    for (const recovery of ["manual", "off"] as const)
+      await assert.rejects(site.start({ ...defaults, recovery }), /store\.db/);
+    assert.deepEqual(quarantinesOf(site), []);
+  });
+
+  it("stays as it is if a repair would lose writes, which only `automatic` permits", slow, async () => {
+    const site = new MemberWithBackup(root);
+    for (const key of ["a", "b", "c"]) await put(site, key, { ...defaults, unsafeNoFsync: false });
+    corruptText(segmentsOf(site.dataDir), "value of b");
+    site.zeroDatabaseHeader();
+
+    await assert.rejects(site.start(defaults), /store\.db/);
+    assert.deepEqual(quarantinesOf(site), []);
+    assert.deepEqual(await keysAfterStart(site, { ...defaults, recovery: "automatic" }), ["a"]);
+  });
+});
+
+it("a stale page is replaced at the first start after a reboot", slow, async () => {
+  const site = new MemberWithBackup(root);
+  await put(site, "first key");
+  const earlier = readFileSync(site.database);
+  await put(site, "second key");
+  await revertLeaf(site.database, earlier, "cur", "first key");
+
+  assert.deepEqual(await keysAfterStart(site), ["first key", "second key"]);
+});
+
+/** Collects a member's log. */
+class Log {
+  readonly #lines: string[] = [];
+  readonly onLog = (line: string) => void this.#lines.push(line);
+
+  count(text: string): number {
+    return this.#lines.filter((line) => line.includes(text)).length;
+  }
+
+  /** Advances `clock` until `count` lines have `text`. */
+  async until(clock: SkippingClock, text: string, count = 1): Promise<void> {
+    await eventually(`the log has "${text}"`, () => {
+      const isLogged = this.count(text) >= count;
+      if (!isLogged) clock.skip(2_000);
+      return isLogged;
+    });
+  }
+}
+
+/** Uses the gateway, because `etcd.client` would retry a request that fails. */
+async function call(etcd: Etcd, path: string, body: object): Promise<string> {
+  const request = new Request(`http://localhost/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
+  return (await etcd.fetch(request)).text();
+}
+
+const read = (etcd: Etcd, key: string) => call(etcd, "kv/range", { key: btoa(key) });
+
+describe("a serving member with a corrupt value that is older than its WAL", () => {
+  async function withCorruptValue(): Promise<MemberWithBackup> {
+    const site = await MemberWithBackup.restored(root);
+    site.corruptValue("a");
+    return site;
+  }
+
+  it("does not stop without a backup", slow, async () => {
+    const site = await withCorruptValue();
+    const log = new Log();
+    using clock = new SkippingClock();
+    await using etcd = await site.start({ ...defaults, onLog: log.onLog });
+
+    assert.match(await read(etcd, "a"), /corrupt data/);
+    await log.until(clock, stayMessage);
+    assert.equal(log.count("neither its WAL nor a backup has the corrupt value"), 1);
+    assert.equal(log.count(attemptMessage), 0);
+  });
+
+  it("stops only when its backup responds, and does not bump", slow, async () => {
+    const site = await withCorruptValue();
+    const remount = site.unmountBackup();
+    const log = new Log();
+    using clock = new SkippingClock();
+    await using etcd = await site.start({ ...withBackup, onLog: log.onLog });
+    const revision = await etcd.client.kv.put("c", "");
+
+    assert.match(await read(etcd, "a"), /corrupt data/);
+    await log.until(clock, "the repair may need the backup");
+    assert.equal(log.count(attemptMessage), 0);
+
+    remount();
+    await log.until(clock, attemptMessage);
+    assert.match(await read(etcd, "a"), /"count":"1"/);
+    assert.equal(await etcd.client.kv.put("d", ""), revision + 1);
+  });
+
+  it("tries once after its check has found the row, and again only after `alarm disarm`", slow, async () => {
+    const site = await withCorruptValue();
+    await simulateReboot(site.database);
+    const log = new Log();
+    const options = { ...defaults, onLog: log.onLog };
+    using clock = new SkippingClock();
+    {
+      await using etcd = await site.start(options);
+      await log.until(clock, "the repair has failed, so this member serves its old data");
+      assert.match(await read(etcd, "b"), /"count":"1"/);
+    }
+
+    await simulateReboot(site.database);
+    await using etcd = await site.start(options);
+    assert.match(await read(etcd, "a"), /corrupt data/);
+    await log.until(clock, "detected corruption in the backend", 2);
+    const [alarm] = JSON.parse(await call(etcd, "maintenance/alarm", { action: "GET" })).alarms;
+    assert.equal(log.count(attemptMessage), 1);
+
+    await call(etcd, "maintenance/alarm", { ...alarm, action: "DEACTIVATE" });
+    await log.until(clock, attemptMessage, 2);
+    assert.deepEqual(quarantinesOf(site), []);
+  });
+});
+
+it("a member whose WAL is known to be short does not copy its database", slow, async () => {
+  const site = await MemberWithBackup.restored(root);
+  await corruptRow(site.dataDir, "member");
+  truncateWalAt(site.dataDir, "value of b");
+
+  // This row fails a copy, so the reason shows which came first.
+  const log = new Log();
+  await assert.rejects(site.start({ ...defaults, onLog: log.onLog }), /store\.db/);
+  assert.ok(log.count("a repair may lose the last writes") > 0);
+  assert.deepEqual(quarantinesOf(site), []);
+});
+
+describe("a base from the backup", () => {
+  async function withKeys() {
+    const site = await MemberWithBackup.restored(root);
+    await site.write(["first key"]);
+    const earlier = readFileSync(site.database);
+    return { site, earlier, revision: await site.write(["second key"]) };
+  }
+
+  /** No repair from the member's own files can replace a row of the membership. */
+  const requireBase = (site: MemberWithBackup) => corruptRow(site.dataDir, "member");
+
+  async function hasBumped(site: MemberWithBackup, revision: number): Promise<boolean> {
+    await using etcd = await site.start(withBackup);
+    assert.deepEqual(await keysOf(etcd), ["a", "b", "first key", "second key"]);
+    return (await etcd.client.kv.put("next", "")) > revision + jumpRevisions / 2;
+  }
+
+  it("causes no bump after a clean stop", slow, async () => {
+    const { site, revision } = await withKeys();
+    await requireBase(site);
+    assert.equal(await hasBumped(site, revision), false);
+  });
+
+  it("causes a bump after a clean stop if a page is stale", slow, async () => {
+    const { site, earlier, revision } = await withKeys();
+    await requireBase(site);
+    await revertLeaf(site.database, earlier, "cur", "first key");
+    assert.equal(await hasBumped(site, revision), true);
+  });
+
+  it("causes a bump after a kill, although a failed start has closed the database since", slow, async () => {
+    const { site, revision } = await withKeys();
+    await killWithOpenDatabase(site);
+    await failAfterOpeningDatabase(site);
+    await requireBase(site);
+    assert.equal(await hasBumped(site, revision), true);
+  });
+});
+
+/** Leaves the files as they are after a transaction of a running member. */
+async function killWithOpenDatabase(site: MemberWithBackup): Promise<void> {
+  const etcd = await site.start(withBackup);
+  await call(etcd, "maintenance/defragment", {});
+  const returnToImage = site.saveImage();
+  await etcd.close();
+  returnToImage();
+}
+
+async function failAfterOpeningDatabase(site: MemberWithBackup): Promise<void> {
+  const { open } = nodeDisk;
+  const failure = new Error("the WAL cannot be opened");
+  nodeDisk.open = (path, mode) => (path.endsWith(".wal") ? Promise.reject(failure) : open(path, mode));
+  try {
+    await assert.rejects(site.start(withBackup), /the WAL cannot be opened/);
+  } finally {
+    nodeDisk.open = open;
+  }
+}
