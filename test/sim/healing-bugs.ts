@@ -10,6 +10,8 @@ import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
 export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "size" | "patchHost">> {
   readonly name: string;
+  /** Set for a bug that a mix of all faults rarely triggers. */
+  readonly faults?: HealingOptions["faults"];
   /** Matches the expected failure message. */
   readonly found: RegExp;
   /** The first seed to try, chosen to trigger the bug quickly. */
@@ -26,7 +28,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 3,
+    firstSeed: 4,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -46,7 +48,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 2,
     found: /unique revisions/,
-    firstSeed: 422,
+    firstSeed: 36,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -54,7 +56,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 92,
+    firstSeed: 104,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step, surveyWal) => repair({ ...step, lossMax: "last writes" }, surveyWal);
@@ -65,7 +67,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 166,
+    firstSeed: 203,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const oldRevision = () => host.withSite(async (site) => (await site.openOld()).position.revision);
@@ -80,7 +82,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 215,
+    firstSeed: 272,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const isReadable = () => host.withSite(({ files }) => canReadFirstSegment(files)).catch(() => false);
@@ -92,15 +94,16 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "off",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 16,
+    firstSeed: 34,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
     name: "a member forgets that it has started without a comparison",
+    faults: ["disk image", "rollback", "target outage", "power loss"],
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 1023,
+    firstSeed: 30,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {
@@ -113,7 +116,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /durable: the cluster serves/,
-    firstSeed: 1,
+    firstSeed: 11,
     patchHost(host, member) {
       const { open } = host;
       host.open = (step) => {
@@ -124,10 +127,11 @@ export const healingBugs: readonly HealingBug[] = [
   },
   {
     name: "any database confirms the end of the WAL",
+    faults: ["unreadable files"],
     recovery: "default",
-    size: 1,
-    found: /unique revisions/,
-    firstSeed: 1,
+    size: 3,
+    found: /log safety/,
+    firstSeed: 12,
     patchHost: trustAnyDatabase,
   },
   {
@@ -135,7 +139,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /stale data: /,
-    firstSeed: 1,
+    firstSeed: 15,
     patchHost(host) {
       const askBackup = host.askBackup.bind(host);
       host.askBackup = async (...args) => ({ ...(await askBackup(...args)), isOwnUpload: true });
@@ -146,7 +150,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /one attempt: /,
-    firstSeed: 1,
+    firstSeed: 43,
     patchHost(host, member) {
       const { open } = host;
       host.open = (step) => {
@@ -161,7 +165,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /lossless: /,
-    firstSeed: 1,
+    firstSeed: 44,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       host.rebase = ({ mustBeLossless: _, ...step }, surveyWal) => rebase(step, surveyWal);

@@ -42,6 +42,8 @@ export interface HealingOptions {
   readonly recovery?: Config["recovery"];
   /** By default, this depends on the seed too. A pair always has `auto`. */
   readonly isAuto?: boolean | undefined;
+  /** By default, all that suit the size. */
+  readonly faults?: readonly FaultKind[] | undefined;
   /** Injects a bug into the steps of the recovery loop. */
   readonly patchHost?: ((host: SimRecoveryHost, member: SimMember) => void) | undefined;
   readonly log?: (line: string) => void;
@@ -125,6 +127,8 @@ export class HealingSimulation {
   readonly #logs = new Map<SimMember, Map<number, Entry>>();
   /** The ID with which each member has last started. */
   readonly #ids = new Map<SimMember, SimMember["id"]>();
+  /** The members that have lost the end of their WAL and their database, and have not started since. */
+  readonly #withLostEnd = new Set<SimMember>();
   /** The writes that had to be served when the disk image was taken. */
   #inImage: ReadonlySet<string> | undefined;
   /** A repair may have deleted these. */
@@ -201,7 +205,7 @@ export class HealingSimulation {
   async run(): Promise<void> {
     const { events } = this.cluster;
     const endMs = faultyMs[this.#kind];
-    const faults = this.#kind === "single" ? singleFaults : commonFaults;
+    const { faults = this.#kind === "single" ? singleFaults : commonFaults } = this.#options;
     try {
       this.cluster.startAll();
       void this.#runClient();
@@ -255,41 +259,42 @@ export class HealingSimulation {
 
   #onStart(member: SimMember): void {
     this.#attempts.onStart(member);
-    this.check.hasKnownLoss = false;
+    this.check.knownLosses = new Set();
 
-    const changesMembers = member.initialClusterState !== "auto" && this.#ids.get(member) !== member.id;
-    if (changesMembers && this.#ids.has(member) && this.#kind === "cluster")
-      this.#runner.fail(new Violation("membership", `${member.name} has changed its ID without auto`));
-    this.#ids.set(member, member.id);
+    const { name, id, initialClusterState, node, server } = member;
+    const keepsId = (this.#ids.get(member) ?? id) === id;
+    this.#ids.set(member, id);
+    if (!keepsId && initialClusterState !== "auto" && this.#kind === "cluster")
+      this.#runner.fail(new Violation("membership", `${name} has changed its ID without auto`));
+
+    const hasLostEnd = this.#withLostEnd.delete(member);
+    const votesWithPeers = keepsId && server!.cluster.voters().length > 1;
+    if (hasLostEnd && votesWithPeers && !node!.isRecovering)
+      this.#runner.fail(new Violation("log safety", `${name} counts in a quorum without the end of its WAL`));
   }
 
-  #onFailure(member: SimMember, error: Error): void {
+  async #onFailure(member: SimMember, error: Error): Promise<void> {
     if (failedWith(error, false).kind === "other") throw new Violation("alive", `${error.stack}`);
     if (!(error instanceof RepairWantedError) || !member.isUp) return;
 
     const isOut = ({ isUp, failsReads }: SimMember) => !isUp || failsReads;
-    this.#attempts.onStop(member, this.cluster.members.some(isOut) || this.#hasBackupFault);
-  }
+    this.#attempts.onStop(member, this.cluster.members.some(isOut) || this.#backup?.isReachable === false);
 
-  get #hasBackupFault(): boolean {
-    const backup = this.#backup;
-    if (backup === undefined) return false;
-
-    const lags = this.cluster.events.nowMs < this.#nextUploadMs;
-    return lags || !backup.isReachable || backup.points.some(({ isCorrupt }) => isCorrupt);
+    // An earlier fault may have left no base until the backup has caught up.
+    if (!(await this.check.hasCompleteCopy())) this.#attempts.onFault();
   }
 
   /** Checks a database that a single member has installed by itself. */
-  #onRepair({ name, recovery }: SimMember, takesBack: boolean): void {
+  async #onRepair(member: SimMember, takesBack: boolean): Promise<void> {
+    const { name, recovery } = member;
     const isForeign =
       this.#foreignEnd !== undefined && isSameUpload(this.#foreignEnd, this.#backup!.position);
     if (takesBack && isForeign)
-      this.#runner.fail(
-        new Violation("stale data", `the old image of ${name} has taken the backup's writes`),
-      );
+      throw new Violation("stale data", `the old image of ${name} has taken the backup's writes`);
+    if (recovery === "automatic" || this.#kind === "cluster") return;
 
-    if (this.check.hasKnownLoss && recovery !== "automatic" && this.#kind === "single")
-      this.#runner.fail(new Violation("lossless", `${name} has given up writes without a permission`));
+    const lost = await this.check.knownLossOf(member);
+    if (lost !== undefined) throw new Violation("lossless", `${name} has given up write ${lost} by itself`);
   }
 
   #observe(wal: Wal, member: SimMember): Wal {
@@ -351,7 +356,7 @@ export class HealingSimulation {
 
     const [repair, rebase] = [host.repair.bind(host), host.rebase.bind(host)];
     const checked = <Failure>(failure: Failure, takesBack: boolean) => {
-      if (failure === undefined) this.#onRepair(member, takesBack);
+      if (failure === undefined) this.#guard(() => this.#onRepair(member, takesBack));
       return failure;
     };
     host.repair = async (...args) => checked(await repair(...args), false);
@@ -596,10 +601,13 @@ export class HealingSimulation {
   }
 
   /** A cluster member whose loss nothing reveals breaks Raft's assumptions. `--lost-tails` covers that. */
-  #revertBlock(member: SimMember): Promise<void> {
+  async #revertBlock(member: SimMember): Promise<void> {
     const [image] = member.images.stores;
     const confirmsNothing = image !== undefined && isUnloadable(member, image) && !image.isClosed;
-    return this.#marks.revertBlock(member, this.#random, this.#kind === "single" || confirmsNothing);
+    await this.#marks.revertBlock(member, this.#random, this.#kind === "single" || confirmsNothing);
+
+    const { endsWithMark } = await this.#marks.copyOf(member);
+    if (endsWithMark && confirmsNothing) this.#withLostEnd.add(member);
   }
 
   #revertFile(member: SimMember): void {

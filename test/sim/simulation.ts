@@ -209,7 +209,8 @@ export class Simulation {
 
   /** Only a fault may make a member fail. Its recovery loop then decides what follows. */
   #checkFailure(member: SimMember, error: Error): void {
-    const blamesData = error instanceof DirReplacedError || error instanceof RepairWantedError || isCorruption(error);
+    const blamesData =
+      error instanceof DirReplacedError || error instanceof RepairWantedError || isCorruption(error);
     const isInjected = member.hasUnusableData && blamesData;
     // A joining member may start too early or too late, and is retried. A member that cannot write must exit.
     const mayEnd =

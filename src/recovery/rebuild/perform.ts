@@ -173,7 +173,7 @@ export async function tryRebase(
   let peers: PeerView | undefined;
 
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
-    old = await inspectOld(site);
+    old = await inspectOld(site, await rebuilder.surveyWal());
     const options = await baseOptionsOf(step, rebuilder, site, old);
 
     return withSources(options.wal, async (sources, view) => {

@@ -23,7 +23,7 @@ import {
 import { Replay } from "../../replication/raft/start/replay.ts";
 import type { RepairRecord } from "../../server/datadir/repair-records.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
-import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
+import type { Backend, BackendPosition, CheckResult } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { OpenedWal } from "../../storage/wal/open.ts";
 import {
@@ -59,6 +59,8 @@ export interface RepairSite {
   openWal(from: RaftIndex): Promise<OpenedWal>;
   /** @throws BackendCorruptError if not even its position is readable. */
   openOld(): Promise<OldDatabase>;
+  /** Reads all of the old database. */
+  checkOld(): Promise<CheckResult>;
   /** Whether the old database was closed by a server, and has no page that is known to be stale. */
   wasClosedCleanly(): Promise<boolean>;
   /** Runs `build`, which closes its backend, and makes the new database durable. */
@@ -350,7 +352,10 @@ function whenUsed(staging: Staging, onUse: () => void): Staging {
 }
 
 /** @throws if the old database may be intact, but cannot be read now. */
-export async function inspectOld({ openOld }: RepairSite): Promise<OldState> {
+export async function inspectOld(
+  { openOld, checkOld }: RepairSite,
+  wal: WalSurvey | undefined,
+): Promise<OldState> {
   const old = await openOld().catch((error: unknown) => {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
@@ -358,7 +363,14 @@ export async function inspectOld({ openOld }: RepairSite): Promise<OldState> {
   if (old === undefined)
     return { position: undefined, isLoadable: false, auth: { isEnabled: false, revision: 0 } };
 
-  return stateOf(old).finally(() => old.close());
+  const state = await stateOf(old).finally(() => old.close());
+
+  // Only rows that the WAL does not reach can rule out a base, so no others are worth a check.
+  const isWithinWal = wal?.isIntact === true && wal.end.index >= old.position.appliedIndex;
+  if (!state.isLoadable || isWithinWal) return state;
+
+  const { kind } = await checkOld();
+  return { ...state, isLoadable: kind !== "inconsistent" };
 }
 
 /** @throws UnfitBaseError, or the error of the source. */

@@ -14,6 +14,7 @@ import type { Inventory } from "../../server/datadir/inventory.ts";
 import { names } from "../../server/datadir/layout.ts";
 import type { LockedDataDir } from "../../server/datadir/offline/open-stopped.ts";
 import { recordRepair } from "../../server/datadir/repair-records.ts";
+import type { CheckResult } from "../../storage/backend/backend.ts";
 import { BackendCorruptError, fromNewDatabase } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import type { CopyLimits } from "../../storage/backend/space.ts";
@@ -37,6 +38,7 @@ export async function withRepairSite<T>(
   const files = { disk: nodeDisk, dir: found.log, clock: systemClock };
   const dir = join(found.stores, names.repairing);
   const { records } = await openCorruptionJournal(store);
+  let check: Promise<CheckResult> | undefined;
 
   const site: RepairSite = {
     files,
@@ -47,13 +49,14 @@ export async function withRepairSite<T>(
         throw new BackendCorruptError(store, "header", "the database is missing");
       return confirmRead(() => Salvage.open(store));
     },
+    checkOld: () => (check ??= checkClosedStore(store)),
     async wasClosedCleanly() {
       const old = await site.openOld();
       const { wasClosed } = old;
       old.close();
       if (!wasClosed) return false;
 
-      const { kind } = await checkClosedStore(store);
+      const { kind } = await site.checkOld();
       return kind === "intact" || kind === "unreadable";
     },
     stage: (build) => stage(found, dir, build),

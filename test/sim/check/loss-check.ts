@@ -32,7 +32,10 @@ export const exceptions = [
   "entries after a gap",
   /** A cluster member whose WAL does not show its ID any more counts as one that has lost its disk. */
   "lost identity",
-  /** An operator is needed, and chooses between the writes of a rolled-back disk and those of the backup. */
+  /**
+   * An operator is needed, and chooses between the writes of a rolled-back disk and those of the backup. A
+   * disk that has lost both its last entries and its record of their upload looks the same.
+   */
   "stale data",
   /**
    * Revisions may repeat after an operator has started an empty cluster, or forced data from before a bump.
@@ -70,8 +73,8 @@ export class LossCheck {
   hasLostWrites = false;
   /** Whether the last copy of an entry has been in a corrupt file of the backup since then. */
   hasLostUpload = false;
-  /** Whether a readable entry shows such a loss, and no member has started since. */
-  hasKnownLoss = false;
+  /** The writes whose loss a readable entry shows, until a member starts. */
+  knownLosses: ReadonlySet<string> = new Set();
   readonly used = new Set<Exception>();
   readonly #members: readonly SimMember[];
   readonly #backup: SimBackup | undefined;
@@ -175,7 +178,7 @@ export class LossCheck {
     const bridged = unionOf(this.#reaches(copies, unreachable, true));
     if (!this.required.intersection(bridged).isSubsetOf(readable)) this.used.add("entries after a gap");
     const losesToOutage = unreachable.size > 0 && !this.required.isSubsetOf(readable);
-    const losesToFault = unreachable.size === 0 && !this.required.isSubsetOf(readable);
+    const lost = this.knownLosses.union(this.required.difference(readable));
     this.keepOnly(readable);
 
     // The loss is known if a readable entry follows the last one that can be reached.
@@ -187,7 +190,7 @@ export class LossCheck {
     const wasWiped = copies.some(isWiped);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
     if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
-    this.hasKnownLoss = (this.hasKnownLoss || losesToFault) && copies.some(shows);
+    this.knownLosses = copies.some(shows) ? lost : new Set();
 
     const latestPoint = this.#backup?.points.at(-1);
     if (latestPoint?.isCorrupt && latestPoint.position.appliedIndex > reached) this.hasLostUpload = true;
@@ -230,6 +233,7 @@ export class LossCheck {
     if (hasQuorum) return undefined;
     if (copies.some(isWiped)) return "lost disk";
     if (voters.length < copies.length) return "learner";
+    if (copies.every((copy) => this.#looksLikeOldImage(copy))) return "stale data";
 
     const harmed = copies.filter(needsBase);
     if (harmed.some((copy) => lacksBase(copy, bases))) return "no base";
@@ -254,17 +258,31 @@ export class LossCheck {
     return latestPoint.isCorrupt ? "corrupt backup" : undefined;
   }
 
-  /** Whether both the WAL and the member's record of its uploads end before the backup. */
+  /** Whether the WAL, the database and the member's record of its uploads all end before the backup. */
   #looksLikeOldImage(copy: Copy): boolean {
     const end = this.#backup?.position;
     if (end === undefined || isSameUpload(end, copy.member.backupPosition)) return false;
-    return endsBefore(copy, end.index);
+
+    const hasEnd = copy.databases.some(({ index, isTorn }) => !isTorn && index >= end.index);
+    return !hasEnd && endsBefore(copy, end.index);
   }
 
   /** A member that rejoins is removed first, and is then a learner. */
   #isVoter({ peerUrl }: SimMember): boolean {
     const views = this.#members.flatMap(({ server }) => (server ? [server.cluster.voters()] : []));
     return views.every((voters) => voters.some(({ peerUrls }) => peerUrls.includes(peerUrl)));
+  }
+
+  /** Returns one of `knownLosses` that the member's own files lack. */
+  async knownLossOf(member: SimMember): Promise<string | undefined> {
+    const { knownLosses } = this;
+    const { history = new Set() } = await this.#marks.copyOf(member);
+    const [lost] = knownLosses.difference(history);
+    return lost;
+  }
+
+  async hasCompleteCopy(): Promise<boolean> {
+    return this.#isComplete(await this.#copies());
   }
 
   /** Whether one intact base and one log have every write that must be served. */
@@ -347,8 +365,12 @@ const endsBefore = ({ log }: Copy, index: number): boolean =>
 
 /** Whether `base` and the entries after it leave no room for a lost one. */
 function hasWholeWal(base: Base, copy: Copy): boolean {
-  const passesWal = base.index >= copy.endIndex && endsBefore(copy, base.index);
-  return passesWal || (reachOf(base, copy).index >= copy.endIndex && !copy.endsWithMark);
+  const { endIndex, databases, endsWithMark, hasIdentity } = copy;
+  const passesDatabase = databases.every(({ index }) => index < base.index);
+  const passesOwnFiles = base.index >= endIndex && endsBefore(copy, base.index) && passesDatabase;
+
+  const isEndShown = hasIdentity && !endsWithMark;
+  return passesOwnFiles || (isEndShown && reachOf(base, copy).index >= endIndex);
 }
 
 /** Whether a member has no mark, and is not recovering from one. */

@@ -53,7 +53,7 @@ export interface Copy {
   readonly log: ReadonlyMap<number, LogEntry>;
   /** The last entry in the WAL, readable or not. */
   readonly endIndex: number;
-  /** Whether an unreadable frame follows the last readable entry. */
+  /** Whether an unreadable frame follows the last readable entry, or the last readable hard state. */
   readonly endsWithMark: boolean;
   /** Whether a readable frame has the member's ID. */
   readonly hasIdentity: boolean;
@@ -74,6 +74,7 @@ interface Frame {
   /** The index of its snapshot record, or 0. */
   readonly snapshotIndex: number;
   readonly hasMetadata: boolean;
+  readonly hasHardState: boolean;
   /** The checksum of the header before it. */
   readonly chain: number;
   /** Set if the disk has zeros in its place. */
@@ -175,7 +176,12 @@ export class Marks {
     const hasHole = databases.every(({ index }) => index + 1 < firstIndex);
     const history = hasHole ? undefined : new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
     const hasIdentity = frames.some((frame) => frame.hasMetadata && this.#isReadable(frame));
-    return { member, databases, log, endIndex, endsWithMark: followsMark, hasIdentity, history };
+
+    const lastMark = frames.findLastIndex((frame) => !this.#isReadable(frame));
+    const hidesHardState =
+      lastMark > frames.findLastIndex((frame) => frame.hasHardState && this.#isReadable(frame));
+    const endsWithMark = followsMark || hidesHardState;
+    return { member, databases, log, endIndex, endsWithMark, hasIdentity, history };
   }
 
   async #framesOf(live: FaultDisk): Promise<Frame[]> {
@@ -216,9 +222,11 @@ export class Marks {
     const entries: Frame["entries"][number][] = [];
     let snapshotIndex = 0;
     let hasMetadata = false;
+    let hasHardState = false;
     readRecords(read.payload, {
       ...ignoringSink,
       metadata: () => (hasMetadata = true),
+      hardState: () => (hasHardState = true),
       snapshot: ({ index }) => (snapshotIndex = index),
       entry: (type, term, index, payload, from, to) =>
         entries.push({
@@ -237,6 +245,7 @@ export class Marks {
       entries,
       snapshotIndex,
       hasMetadata,
+      hasHardState,
     };
   }
 }

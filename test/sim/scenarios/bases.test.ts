@@ -6,6 +6,7 @@ import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { membershipBuckets } from "../../../src/state/membership/cluster.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
+import type { StoreImage } from "../world/durable-store.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { type ClusterClient, startedCluster } from "./cluster-client.ts";
@@ -77,22 +78,28 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     );
   });
 
-  it("takes a base that ends before its old database, if no start could load that", async () => {
-    const { cluster, client, leader } = await startedCluster({ isAuto: true });
-    await write(client, leader, "early", 5);
-    await write(client, leader, "late", 20);
-    await cluster.run(1_000);
-    for (const member of cluster.members) member.crash("kill");
+  const damages: [string, Partial<StoreImage>][] = [
+    ["has lost its members", { corruptBucket: membershipBuckets.members }],
+    ["has a stale page", { staleKey: "early", hasRebooted: true }],
+  ];
+  for (const [name, damage] of damages) {
+    it(`takes a base that ends before its old database, if that ${name}`, async () => {
+      const { cluster, client, leader } = await startedCluster({ isAuto: true });
+      await write(client, leader, "early", 5);
+      await write(client, leader, "late", 20);
+      await cluster.run(1_000);
+      for (const member of cluster.members) member.crash("kill");
 
-    for (const member of cluster.members) {
-      member.images.stores[0]!.corruptBucket = membershipBuckets.members;
-      for (let count = 0; count < 10; count++) cutLastFrame(member);
-    }
-    cluster.startAll();
+      for (const member of cluster.members) {
+        Object.assign(member.images.stores[0]!, damage);
+        for (let count = 0; count < 10; count++) cutLastFrame(member);
+      }
+      cluster.startAll();
 
-    await untilRecovered(cluster);
-    assert.ok(await hasLastWrite(client, leader, "early"));
-  });
+      await untilRecovered(cluster);
+      assert.ok(await hasLastWrite(client, leader, "early"));
+    });
+  }
 
   it("prefers a peer's database to an empty one, which needs the whole WAL in memory", async () => {
     const { cluster, client, leader, followers } = await startedCluster({ isAuto: true });
@@ -218,6 +225,64 @@ describe("a member without a database", { timeout: 120_000 }, () => {
     // As after a restore.
     cluster.members = () => [];
     assert.match(refusalOf({}), /has never been served/);
+  });
+});
+
+describe("an operator who follows the log's advice", { timeout: 120_000 }, () => {
+  function untilAdvice(cluster: SimCluster, advice: string): Promise<void> {
+    let isAdvised = false;
+    cluster.onMessage = (_member, _message, fields) => {
+      isAdvised ||= String(fields?.["why"]).includes(advice);
+    };
+    return cluster.until(`the advice "${advice}"`, () => isAdvised, 120_000);
+  }
+
+  it("lets a member rejoin whose WAL has writes that the cluster has continued without", async () => {
+    const { cluster, client, leader, lagging } = await withLaggingFollower();
+    tearDatabase(leader);
+    lagging.forcesNewCluster = true;
+    lagging.start();
+    await cluster.until("a leader", () => cluster.leader === lagging);
+
+    leader.start();
+    await untilAdvice(cluster, "this member's WAL has later writes");
+    await cluster.run(60_000);
+    assert.ok(leader.hasUnusableData);
+
+    leader.crash("kill");
+    leader.loseDisk();
+    leader.start();
+    await cluster.until("two voters", () => lagging.server!.cluster.voters().length === 2, 60_000);
+    await cluster.run(1_000);
+    assert.ok(await hasLastWrite(client, leader, "early"));
+  });
+
+  it("keeps the last readable copy, although its member was removed", async () => {
+    const { cluster, client, leader, followers } = await startedCluster({ isAuto: true, settings });
+    await write(client, leader, "early", 150);
+    await cluster.run(10_000);
+    const [removed, other] = followers;
+    removed.crash("kill");
+    await client.call(leader, "memberRemove", { ID: removed.id! });
+
+    let hasLearned = false;
+    cluster.onMessage = (_member, _message, fields) => {
+      if (!String(fields?.["error"]).startsWith("the cluster has removed member")) return;
+
+      hasLearned = true;
+      for (const member of [leader, other]) tearDatabase(member);
+    };
+    removed.start();
+    await cluster.until("the news of its removal", () => hasLearned);
+
+    cluster.startAll();
+    await untilAdvice(cluster, "that the cluster has removed it");
+
+    for (const member of cluster.members) member.crash("kill");
+    removed.forcesNewCluster = true;
+    removed.start();
+    await cluster.until("a leader", () => cluster.leader === removed, 60_000);
+    assert.ok(await hasLastWrite(client, removed, "early"));
   });
 });
 

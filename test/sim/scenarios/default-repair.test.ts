@@ -42,7 +42,8 @@ const counts = ({ isUp, node, server }: SimMember): boolean =>
   isUp && !node!.isRecovering && server!.cluster.voters().some(({ id }) => id === server!.cluster.localId);
 
 function untilHealed(cluster: SimCluster, members: readonly SimMember[]): Promise<void> {
-  const isHealed = (member: SimMember) => counts(member) && !member.hasUnusableData && member.server!.hasLeader;
+  const isHealed = (member: SimMember) =>
+    counts(member) && !member.hasUnusableData && member.server!.hasLeader;
   return cluster.until("a recovery", () => members.every(isHealed), 180_000);
 }
 
@@ -81,8 +82,14 @@ describe("five members", { timeout: 120_000 }, () => {
       await corruptRow(followers[1], "k1");
 
       await untilHealed(cluster, cluster.members);
-      assert.deepEqual(stops.map(({ countingPeers }) => countingPeers), [4, 4]);
-      assert.deepEqual(cluster.members.map(({ id }) => id), ids);
+      assert.deepEqual(
+        stops.map(({ countingPeers }) => countingPeers),
+        [4, 4],
+      );
+      assert.deepEqual(
+        cluster.members.map(({ id }) => id),
+        ids,
+      );
     });
   }
 });

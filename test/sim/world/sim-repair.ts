@@ -91,6 +91,7 @@ export async function withSimSite<T>(
     rejected: old.journal.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
     openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
     openOld: () => openOld(old, member.startError),
+    checkOld: async () => checkImage(old),
     wasClosedCleanly: async () => (await site.openOld()).wasClosed && checkImage(old).kind !== "inconsistent",
 
     async stage(build) {
