@@ -41,7 +41,7 @@ export function baseSourcesOf(
     if (!hasPeers) return use(singleSources(backup));
 
     return withoutDatabase(networkHostOf(environment), wal, async (network) => {
-      const { sources, view } = await peerBases({ ...network, createNonce });
+      const { sources, view } = await peerBases({ ...network, createNonce }, wal.end);
       return use(clusterSources(sources, backup), view);
     });
   };

@@ -12,6 +12,7 @@ import type { RepairEnvironment } from "../server/corruption/prospects.ts";
 import { dirsOf } from "../server/datadir/layout.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import { listRepairs } from "../server/datadir/repair-records.ts";
+import { walExtentOf } from "../server/datadir/wal-extent.ts";
 
 /** Undefined if the settings permit no repair. */
 export function repairEnvironmentOf(config: Config, { walDir }: DataDir): RepairEnvironment | undefined {
@@ -25,7 +26,7 @@ export function repairEnvironmentOf(config: Config, { walDir }: DataDir): Repair
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
 
   return {
-    walFiles: { disk: nodeDisk, dir: walDir, clock: systemClock },
+    walExtent: () => walExtentOf({ disk: nodeDisk, dir: walDir, clock: systemClock }),
     mayLose,
     boot: { current: currentBoot, is: (id) => isSameBoot(id, currentBoot()) },
     requireSpace,

@@ -33,7 +33,8 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
 
   // 1. Its own files, if they lose nothing.
   const first: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone: terms.isListedAlone };
-  if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true };
+  const canServe = tried.servedRevision !== undefined && { canServe: true as const };
+  if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true, ...canServe };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
 
   // 2. A base, with as much of the WAL as continues it.
@@ -82,7 +83,9 @@ export function baseInCluster(indexMin = 0): RebaseStep {
   return { action: "rebase", isSingle: false, indexMin, revisionMin: 0 };
 }
 
-/** The base for a single member that has uploaded the entries up to `index`, and has lost the last of them. */
+/**
+ * The base for a single member that has uploaded the entries up to `index`, and has lost the last of them.
+ */
 export function ownUploads(index: number, { since }: HistoryState): RebaseStep {
   return {
     action: "rebase",
@@ -131,10 +134,14 @@ export function lossOf(report: RepairReport): Loss {
 
 /** Returns why a repair loses too much for its step, or undefined if its result may be installed. */
 export function shortfallOf(
-  { lossMax }: RepairStep,
-  { report, auth, lostWrites }: Candidate,
+  { lossMax, canServe }: RepairStep,
+  { report, auth, lostWrites, onlyDropsHistory }: Candidate,
 ): RepairFailure | undefined {
   const loss = lossOf(report);
+  if (loss === "nothing" && canServe && onlyDropsHistory) {
+    const reason = "a repair would discard the entire history, of which only single values are corrupt";
+    return { kind: "no result", reason };
+  }
   if (isWithin(loss, lossMax)) return undefined;
 
   const revisionMin = Math.min(report.recoveredRevision, breakEvenOf(lostWrites));

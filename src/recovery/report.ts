@@ -68,6 +68,8 @@ export interface Candidate {
   readonly report: RepairReport;
   readonly auth: AuthVersion;
   readonly lostWrites: LostWrites;
+  /** Whether it is rid of corrupt values only because it has no history, and has mended nothing else. */
+  readonly onlyDropsHistory?: boolean;
 }
 
 /** What the old database shows without a repair. */

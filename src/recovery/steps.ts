@@ -73,6 +73,8 @@ export interface RepairStep {
   readonly isListedAlone: boolean;
   /** Set if no repair with a loss can follow. A WAL that lacks its end then fails the step without a copy. */
   readonly isOnlyRepair?: true;
+  /** Set if the member can serve without the repair, so that it gives up its history only for a gain. */
+  readonly canServe?: true;
 }
 
 /** Replaces the database with a base that the member's own WAL continues: a recovery point, or a peer's. */

@@ -59,7 +59,7 @@ describe("a member that checks its database", () => {
     await eventually("it is noted again", () => peer.transport.checkingSeenMs(id)! > firstMs);
     await eventually(
       "the prober names it",
-      () => peer.logged(/prober.*is checking its database/) !== undefined,
+      () => peer.logged(/prober.*is checking or repairing its database/) !== undefined,
     );
     assert.equal(peer.transport.activeSinceMs(id), undefined);
 
@@ -83,7 +83,7 @@ describe("a member that checks its database", () => {
     const states = new MemberStates({ cluster, peers: peer.transport, own: () => ({ problem: "" }) });
 
     const [problem] = withAllProblems(await states.all())[0]!.problems;
-    assert.equal(problem?.text, "is checking its database after a reboot");
+    assert.equal(problem?.text, "is checking or repairing its database");
     assert.doesNotMatch(problem.remedy, /restart/);
   });
 

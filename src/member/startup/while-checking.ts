@@ -12,8 +12,9 @@ export interface CheckingMember {
 }
 
 /**
- * Runs a check of the database with the probes open, and tells the peers. It is called only if a check is due, with the data
- * directory locked and none of the member's ports open. A member on a shared log does not call it.
+ * Runs a check of the database with the probes open, and tells the peers. It is called only if a check is
+ * due, with the data directory locked and none of the member's ports open. A member on a shared log does not
+ * call it.
  * @throws the error of the check, or the system's error if a port cannot be bound.
  */
 export async function whileChecking(

@@ -1,5 +1,6 @@
 /** A peer's database as a base. send-base.ts is the peer's side. */
 
+import { isNewer, type LogPosition } from "../../codec/raftpb/entry.ts";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { sleep } from "../../lib/sleep.ts";
 import type { Listening } from "../../replication/raft/auto/auto-bootstrap.ts";
@@ -9,6 +10,7 @@ import {
   type BaseRefusal,
   type BootstrapStatus,
   isSilent,
+  joinedPeers,
   type PolledPeer,
   PollPacer,
   pollPeers,
@@ -38,9 +40,14 @@ export interface PeerBases {
 /**
  * Waits for the peers, and returns a source for each other member of `--initial-cluster`. That may be out of
  * date, so the members that have dialed this one follow.
+ * @param walEnd Unless a running peer has this entry, the peers are told to wait for the repair. One that
+ * went on alone would overwrite writes that it has acknowledged and lost.
  */
-export async function peerBases(options: PeerBaseOptions): Promise<PeerBases> {
+export async function peerBases(options: PeerBaseOptions, walEnd: LogPosition): Promise<PeerBases> {
+  options.listener.announceRepair(true);
   const peers = await awaitPeers(options);
+  options.listener.announceRepair(joinedPeers(peers).every(({ status }) => isNewer(walEnd, status.last)));
+
   const listedUrls = new Set(peers.flatMap(({ urls }) => urls));
   const callers = options.listener.callers().filter((url) => !listedUrls.has(url));
 

@@ -173,11 +173,19 @@ export async function tryRebase(
   let peers: PeerView | undefined;
 
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
-    old = await inspectOld(site, await rebuilder.surveyWal());
-    const options = await baseOptionsOf(step, rebuilder, site, old);
+    const survey = await rebuilder.surveyWal();
+    const wal = survey ?? (step.own && noWal);
+    if (wal === undefined) {
+      old = await inspectOld(site, survey);
+      throw new UnfitBaseError("the WAL is missing or unreadable");
+    }
 
-    return withSources(options.wal, async (sources, view) => {
+    // A check of the old database can take minutes, in which the peers must see this member.
+    return withSources(wal, async (sources, view) => {
       peers = view;
+      old = await inspectOld(site, survey);
+      const options = await baseOptionsOf(step, rebuilder, site, { old, wal });
+
       const wouldWait = view?.hasSilentVoter && !options.isEndConfirmed;
       if (step.mayRejoin && wouldWait)
         return failureOf("blocked", "with a base, it would count in no quorum until every voter responds");
@@ -199,12 +207,10 @@ export async function tryRebase(
 /** @throws UnfitBaseError if no base can fit. */
 async function baseOptionsOf(
   step: RebaseStep,
-  { surveyWal, operator, maxLearners }: Rebuilder,
+  { operator, maxLearners }: Rebuilder,
   site: RepairSite,
-  old: OldState,
+  { old, wal: survey }: { readonly old: OldState; readonly wal: WalSurvey },
 ): Promise<Omit<BaseOptions, "sources">> {
-  const survey = (await surveyWal()) ?? (step.own && noWal);
-  if (survey === undefined) throw new UnfitBaseError("the WAL is missing or unreadable");
   if (step.takesBack && survey.hasPeers) throw new UnfitBaseError("it has other members");
 
   const accept: BaseOptions["accept"] = (candidate, source) => {

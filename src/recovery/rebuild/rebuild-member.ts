@@ -194,7 +194,7 @@ async function replayInto(
   replayed: Replayed,
 ): Promise<Rebuilt> {
   const { log, salvage, origin } = replayed;
-  const { losses, lostWrites } = await rebuildStore(target, {
+  const { losses, ...outcome } = await rebuildStore(target, {
     salvage,
     entries: log.entries,
     walFiles: files,
@@ -219,7 +219,7 @@ async function replayInto(
     walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
     quarantine: undefined,
   };
-  const candidate = { report, auth: authVersionOf(target), lostWrites };
+  const candidate = { report, auth: authVersionOf(target), ...outcome };
 
   const mayLackEnd = !log.isComplete || (origin.source === "base" && !replayed.isEndConfirmed);
   const mayLackWrites = mayLackEnd || losses.doubts.length > 0;

@@ -97,7 +97,7 @@ function authVersionIn(rows: readonly Pick<MetaChange, "key" | "value">[]): Auth
 export async function rebuildStore(
   target: Backend,
   source: RebuildSource,
-): Promise<{ losses: Losses; lostWrites: LostWrites }> {
+): Promise<{ losses: Losses; lostWrites: LostWrites; onlyDropsHistory: boolean }> {
   const { salvage, entries } = source;
   const salvaged =
     (await salvage?.copyTo(target, {
@@ -150,7 +150,8 @@ export async function rebuildStore(
     historyBefore,
     recoveredRevision: position.revision,
   };
-  return { losses, lostWrites };
+  const onlyDropsHistory = historyBefore !== undefined && salvaged.mendsNothing === true;
+  return { losses, lostWrites, onlyDropsHistory };
 }
 
 /** Call it before `backend` is compacted. `keys` are those whose latest value is lost. */

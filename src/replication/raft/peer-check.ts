@@ -11,7 +11,7 @@ import { electionTimeoutMs, requestTimeoutMs, type Timing } from "../log.ts";
 export const startWaitMs = (settings: Timing): number => 10 * electionTimeoutMs(settings);
 
 /** Follows a member's name in messages. */
-export const checkingText = "is checking its database after a reboot";
+export const checkingText = "is checking or repairing its database";
 
 /** The member has rejected a request, and has announced that its check is advancing. */
 export class PeerCheckingError extends Error {

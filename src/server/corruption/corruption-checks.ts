@@ -184,7 +184,9 @@ export class CorruptionChecks {
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
   }
 
-  /** Until this is called, and for `delayMs` afterwards, a member that can serve does not stop for a repair. */
+  /**
+   * Until this is called, and for `delayMs` afterwards, a member that can serve does not stop for a repair.
+   */
   allowRepairAfter(delayMs: number): void {
     this.#repairDueMs = this.#options.clock.monotonicMs() + delayMs;
   }

@@ -71,7 +71,9 @@ export class CorruptionPolicy implements EntryRejections {
   readonly #findings = new Map<string, Finding>();
   /** Whether the journal holds an alarm. */
   #isStored = false;
-  /** What the check at the start has found. It raises no alarm, because no request may ever need those rows. */
+  /**
+   * What the check at the start has found. It raises no alarm, because no request may ever need those rows.
+   */
   #checkFinding: CorruptionError | undefined;
   #hasTriedRepair = false;
   /** The finding for which an entry waits, and the function that applies the entry again. */
@@ -149,7 +151,10 @@ export class CorruptionPolicy implements EntryRejections {
     this.#loadAttempt(journal?.records ?? []);
 
     const check = backend.checkAtOpen;
-    this.#checkFinding = check?.kind === "unreadable" ? new CorruptionError(check.problem) : undefined;
+    this.#checkFinding =
+      check?.kind === "unreadable"
+        ? Object.assign(new CorruptionError(check.problem), { version: check.version })
+        : undefined;
     if (check?.kind === "intact" && stored === undefined) this.#recordDisarmed();
     if (stored !== undefined) {
       const finding: Finding = { error: new CorruptionError(stored), state: "new" };

@@ -1,6 +1,6 @@
 /**
- * Decides when a corrupt member leaves its cluster: to take a base, to rejoin, or to halt. It stays, and keeps
- * voting, for as long as the quorum depends on it.
+ * Decides when a corrupt member leaves its cluster: to take a base, to rejoin, or to halt. It stays, and
+ * keeps voting, for as long as the quorum depends on it.
  *
  * A member announces that it leaves, and then polls its peers once more. Of two that do so together, at
  * least one sees the other, and stays.

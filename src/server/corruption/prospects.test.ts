@@ -11,6 +11,7 @@ import {
   SmallLog,
   snapshotAt,
 } from "../../storage/wal/testing/small-log.ts";
+import { walExtentOf } from "../datadir/wal-extent.ts";
 import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
 
 /** As after a restore, the entries after `index` are in a segment that is named for entry 1. */
@@ -23,8 +24,9 @@ async function walAfter(index: number): Promise<WalFiles> {
   return { disk: log.disk, clock: log.clock, dir: logDir };
 }
 
-const wholeWal = { walFiles: await walAfter(0) };
-const trimmedWal = { walFiles: await walAfter(100) };
+const withWal = (files: WalFiles) => ({ walExtent: () => walExtentOf(files) });
+const wholeWal = withWal(await walAfter(0));
+const trimmedWal = withWal(await walAfter(100));
 
 /** By default, the WAL has the entries after 100, and there is no backup. */
 const environmentWith = (changes: Partial<RepairEnvironment>) =>
@@ -67,8 +69,12 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
     assert.equal(await obstacleOf(environmentWith(wholeWal), 2), undefined);
   });
 
-  it("stops for an earlier version, for an unknown row, and if a replaced WAL is left", async () => {
-    assert.equal(await obstacleOf(environmentWith({}), 2, 3), undefined);
+  it("gives up its history for an earlier version only if it may lose writes", async () => {
+    assert.match((await obstacleOf(environmentWith({}), 2, 3))!, hopeless);
+    assert.equal(await obstacleOf(environmentWith({ mayLose: true }), 2, 3), undefined);
+  });
+
+  it("stops for an unknown row, and if a replaced WAL is left", async () => {
     assert.equal(await obstacleOf(environmentWith({})), undefined);
 
     const walFiles = await walAfter(0);
@@ -78,7 +84,7 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
       snapshot: snapshotAt(100, 1),
       entries: entries(101, 110),
     });
-    assert.equal(await obstacleOf(environmentWith({ walFiles }), 2), undefined);
+    assert.equal(await obstacleOf(environmentWith(withWal(walFiles)), 2), undefined);
   });
 
   it("counts on a backup that the WAL does not continue only if it may lose writes", async () => {

@@ -1,18 +1,16 @@
 /**
- * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads one entry and
- * no row, so it rules out only what is certain to fail.
+ * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads one entry
+ * and no row, so it rules out only what is certain to fail.
  */
 
 import { messageOf } from "../../lib/caught.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import { firstIndexIn, type WalFiles } from "../../storage/wal/salvage.ts";
-import { listSegments } from "../../storage/wal/segment-list.ts";
-import { isReplacedSegment } from "../../storage/wal/segment-name.ts";
+import type { VersionId } from "../../storage/backend/errors.ts";
+import type { WalExtent } from "../datadir/wal-extent.ts";
 
 /** The disks and the backup of a member whose settings permit a repair. */
 export interface RepairEnvironment {
-  readonly walFiles: WalFiles;
+  walExtent(): Promise<WalExtent>;
   /** Whether a single member may take a recovery point that its WAL does not continue. */
   readonly mayLose: boolean;
   readonly boot: Boot;
@@ -33,43 +31,31 @@ export interface Boot {
   is(id: string): boolean;
 }
 
-interface WalExtent {
-  /** The entry before the first one. */
-  readonly afterIndex: number;
-  /** Whether segments of a replaced WAL are left, in which a repair looks for values too. */
-  readonly hasReplacedSegments: boolean;
-}
-
-async function extentOf({ walFiles }: RepairEnvironment): Promise<WalExtent> {
-  const { segments, broken } = await listSegments(walFiles.disk, walFiles.dir);
-  const hasReplacedSegments = broken.some(isReplacedSegment);
-
-  const firstIndex = (await firstIndexIn(walFiles, segments[0]!)) ?? segments[0]!.firstIndex;
-  return { afterIndex: Math.max(0, firstIndex - 1), hasReplacedSegments };
-}
-
 /**
  * Whether the WAL continues a base that needs no peer: an empty database, or a recovery point.
  * @throws if the WAL cannot be read, or the backup does not respond.
  */
 export async function hasOwnBase(environment: RepairEnvironment): Promise<boolean> {
-  const { afterIndex } = await extentOf(environment);
+  const { afterIndex } = await environment.walExtent();
   if (afterIndex === 0) return true;
 
   const backupEnd = (await environment.backupEnd?.()) ?? 0;
   return backupEnd >= afterIndex;
 }
 
+/** The error of a read or a check. */
+type Finding = Error & { readonly version?: VersionId | undefined };
+
 /** Resolves with the reason why a single member cannot repair `error` now, or with undefined if it may. */
 export async function obstacleToRepair(
   environment: RepairEnvironment,
   backend: Pick<Backend, "position" | "latestMetadata" | "sizes">,
-  error: Error,
+  error: Finding,
 ): Promise<string | undefined> {
   await environment.requireSpace(backend.sizes().inUseBytes);
 
-  const extent = await extentOf(environment);
-  const outlook = outlookOf(error, backend, extent);
+  const extent = await environment.walExtent();
+  const outlook = outlookOf(error, backend, extent, environment.mayLose);
   if (extent.afterIndex === 0 || outlook === "good") return undefined;
 
   // There is only one attempt, and the rows may not suffice for it.
@@ -80,21 +66,24 @@ export async function obstacleToRepair(
   const indexMin = environment.mayLose ? 1 : extent.afterIndex;
   const hasBase = (backupEnd ?? 0) >= indexMin;
   if (hasBase || outlook === "unknown") return undefined;
-  return "neither its WAL nor a backup has the corrupt value: write that key again, or run `etclite utl repair`";
+  return (
+    "neither its WAL nor a backup has the corrupt value: write that key again unless it has a later version, " +
+    "and compact; or run `etclite utl repair`"
+  );
 }
 
 /** Whether the member's own files can replace the row that `error` names. */
 function outlookOf(
-  error: Error,
+  { version }: Finding,
   backend: Pick<Backend, "position" | "latestMetadata">,
   { afterIndex, hasReplacedSegments }: WalExtent,
+  mayDropHistory: boolean,
 ): "good" | "unknown" | "none" {
-  const version = error instanceof BackendCorruptError ? error.version : undefined;
   if (version === undefined) return "unknown";
 
-  // A repair can do without an earlier version.
+  // Without an earlier version, a repair must discard all history.
   const isLatest = backend.latestMetadata(version.key)?.modRevision === version.modRevision;
-  if (!isLatest) return "good";
+  if (!isLatest && mayDropHistory) return "good";
 
   // Each entry adds at most one revision.
   const { appliedIndex, revision } = backend.position;

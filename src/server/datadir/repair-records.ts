@@ -1,4 +1,6 @@
-/** What a repair notes beside the files that it has replaced, for the list of problems and for later repairs. */
+/**
+ * What a repair notes beside the files that it has replaced, for the list of problems and for later repairs.
+ */
 
 import { join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";

@@ -22,7 +22,7 @@
 import type { WireForm } from "../../codec/key-value.ts";
 import type { Arena } from "../../lib/arena.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import type { BackendCorruptError } from "./errors.ts";
+import type { BackendCorruptError, VersionId } from "./errors.ts";
 
 /** A key as a binary string. */
 export type BinaryKey = string;
@@ -260,7 +260,9 @@ export interface CorruptVersion extends Version {
 export type CorruptionRecord =
   | { readonly event: "detected"; readonly error: string }
   | { readonly event: "disarmed" }
-  /** The member has stopped for a repair, during the host's boot `boot`. Without that, the repair has failed. */
+  /**
+   * The member has stopped for a repair, during the host's boot `boot`. Without that, the repair has failed.
+   */
   | { readonly event: "attempt"; readonly boot?: string }
   /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
   | { readonly event: "rejected"; readonly index: number; readonly location: string };
@@ -290,8 +292,11 @@ export interface CorruptionJournal {
 /** The outcome of a check of an entire store. `problem` describes the first one, and may name a key. */
 export type CheckResult =
   | { readonly kind: "intact" }
-  /** Rows or pages fail their checksums. A read detects that by itself, so the other rows can be served. */
-  | { readonly kind: "unreadable"; readonly problem: string }
+  /**
+   * Rows or pages fail their checksums. A read detects that by itself, so the other rows can be served.
+   * `version` is set if its value is the only problem.
+   */
+  | { readonly kind: "unreadable"; readonly problem: string; readonly version?: VersionId }
   /** Intact rows contradict each other or the seal, so a read could return old data without an error. */
   | { readonly kind: "inconsistent"; readonly problem: string }
   /** The check could not be completed, for example on a full disk. That says nothing about the data. */

@@ -1,5 +1,11 @@
 import { CorruptionError } from "../../codec/errors/etcd-error.ts";
 
+/** Identifies a version. A long key is in its stored form. */
+export interface VersionId {
+  readonly key: string;
+  readonly modRevision: number;
+}
+
 /**
  * The database is corrupt. `message` names the file and the row or page. docs/operations/disaster-recovery.md
  * describes what the server does.
@@ -13,8 +19,8 @@ export class BackendCorruptError extends CorruptionError {
    * clients that may not read that key.
    */
   key: string | undefined;
-  /** Set if only the value of this version is corrupt. A long key is in its stored form. */
-  version: { readonly key: string; readonly modRevision: number } | undefined;
+  /** Set if only the value of this version is corrupt. */
+  version: VersionId | undefined;
 
   constructor(file: string, location: string, what: string, cause?: unknown) {
     super(`backend: ${what} (${location}) in ${file}`, cause === undefined ? undefined : { cause });

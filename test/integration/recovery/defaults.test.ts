@@ -175,8 +175,45 @@ describe("a serving member with a corrupt value that is older than its WAL", () 
     assert.equal(await etcd.client.kv.put("d", ""), revision + 1);
   });
 
-  it("tries once after its check has found the row, and again only after `alarm disarm`", slow, async () => {
+  it("does not stop if its check has found that value", slow, async () => {
     const site = await withCorruptValue();
+    await simulateReboot(site.database);
+    const log = new Log();
+    using clock = new SkippingClock();
+    await using _etcd = await site.start({ ...defaults, onLog: log.onLog });
+
+    await log.until(clock, stayMessage);
+    assert.equal(log.count(attemptMessage), 0);
+  });
+
+  for (const options of [defaults, withBackup]) {
+    const outcome = options === defaults ? "keeps its history" : "takes the history from its backup";
+    it(`${outcome} if that value is an earlier version`, slow, async () => {
+      const site = new MemberWithBackup(root);
+      const revision = await site.write(["a", "b", "c"]);
+      rmSync(site.dataDir, { recursive: true });
+      {
+        await using etcd = await site.start();
+        for (const key of ["a", "b"]) await etcd.client.kv.put(key, "later");
+      }
+      for (const key of ["a", "b"]) site.corruptValue(key);
+      await simulateReboot(site.database);
+
+      const log = new Log();
+      using clock = new SkippingClock();
+      await using etcd = await site.start({ ...options, onLog: log.onLog });
+      await log.until(clock, options === defaults ? "the repair has failed" : "repaired the database");
+
+      const { header } = JSON.parse(await read(etcd, "c"));
+      const earlier = { key: btoa("c"), revision: Number(header.revision) - 2 };
+      assert.ok(earlier.revision >= revision);
+      assert.match(await call(etcd, "kv/range", earlier), /"count":"1"/);
+    });
+  }
+
+  it("tries once after its check has found two rows, and again only after `alarm disarm`", slow, async () => {
+    const site = await withCorruptValue();
+    site.corruptValue("b");
     await simulateReboot(site.database);
     const log = new Log();
     const options = { ...defaults, onLog: log.onLog };
@@ -184,7 +221,7 @@ describe("a serving member with a corrupt value that is older than its WAL", () 
     {
       await using etcd = await site.start(options);
       await log.until(clock, "the repair has failed, so this member serves its old data");
-      assert.match(await read(etcd, "b"), /"count":"1"/);
+      assert.doesNotMatch(await read(etcd, "c"), /corrupt data/);
     }
 
     await simulateReboot(site.database);

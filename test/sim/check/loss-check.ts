@@ -131,7 +131,7 @@ export class LossCheck {
     if (this.#required.size < before) this.used.add(exception);
   }
 
-  /** Excuses the corrupt and stale rows that no complete copy can replace, before an operator repairs them. */
+  /** Excuses the corrupt and stale rows that no complete copy can replace, before an operator's repair. */
   async excuseRows(): Promise<void> {
     const copies = await this.#copies();
     const reaches = this.#reaches(copies);
@@ -201,7 +201,7 @@ export class LossCheck {
 
   /**
    * Returns why the cluster may need an operator although its settings allow an automatic recovery.
-   * @param hasSpentAttempt Whether a fault has hit the attempt of a member that still has its corrupt database.
+   * @param hasSpentAttempt Whether a fault has hit the attempt of a member that is still corrupt.
    */
   async excuseOperator(hasSpentAttempt: boolean): Promise<Exception | "lost writes" | undefined> {
     const copies = await this.#copies();
@@ -253,8 +253,10 @@ export class LossCheck {
     const mayLose = copy.member.recovery === "automatic" || isWiped(copy);
     if (!lacksBase(copy, bases)) return !mayLose && lacksWholeWal(copy, bases) ? "possible loss" : undefined;
 
+    // The rows beside a stale page may have later writes, which only an operator gives up for a restore.
+    const hasStalePage = copy.member.images.stores.some(({ staleKey }) => staleKey !== undefined);
     const latestPoint = this.#backup?.points.at(-1);
-    if (latestPoint === undefined || !mayLose) return "no base";
+    if (latestPoint === undefined || !mayLose || hasStalePage) return "no base";
     return latestPoint.isCorrupt ? "corrupt backup" : undefined;
   }
 
@@ -370,7 +372,9 @@ function hasWholeWal(base: Base, copy: Copy): boolean {
   const passesOwnFiles = base.index >= endIndex && endsBefore(copy, base.index) && passesDatabase;
 
   const isEndShown = hasIdentity && !endsWithMark;
-  return passesOwnFiles || (isEndShown && reachOf(base, copy).index >= endIndex);
+  const startsAtGap = copy.log.get(base.index + 1)?.followsGap === true;
+  const isContinuedToEnd = !startsAtGap && reachOf(base, copy).index >= endIndex;
+  return passesOwnFiles || (isEndShown && isContinuedToEnd);
 }
 
 /** Whether a member has no mark, and is not recovering from one. */

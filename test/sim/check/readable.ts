@@ -1,7 +1,7 @@
 /**
  * Computes which writes can still be read, from the faults' marks alone: a database, a row, a WAL frame or a
- * backup file is unreadable or stale. It knows the format of the WAL, and none of the product's rules of recovery.
- * Each write has a key of its own, so a state is a set of keys.
+ * backup file is unreadable or stale. It knows the format of the WAL, and none of the product's rules of
+ * recovery. Each write has a key of its own, so a state is a set of keys.
  */
 
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
@@ -250,7 +250,7 @@ export class Marks {
   }
 }
 
-/** With a stale page, or without its members or its users, a database is of no more use than without its header. */
+/** A database with a stale page, or without its members or users, is as useless as one without a header. */
 export const isUnloadable = ({ startError }: SimMember, { corruptBucket, staleKey }: StoreImage): boolean =>
   startError !== undefined || corruptBucket !== undefined || staleKey !== undefined;
 

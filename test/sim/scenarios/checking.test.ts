@@ -1,6 +1,9 @@
 /** Members beside a peer that checks its database after a reboot, with default timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { toBinaryKey } from "../../../src/lib/binary-key.ts";
+import { sleep } from "../../../src/lib/sleep.ts";
+import { bytesOf } from "../clients/workload.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { startedCluster } from "./cluster-client.ts";
@@ -12,6 +15,11 @@ function reboot(member: SimMember, durationMs = 0): void {
   member.crash("power");
   member.check.durationMs = durationMs;
   member.start();
+}
+
+function slowDownBase(member: SimMember, delayMs: number): void {
+  const receive = member.auto.receiveBase.bind(member.auto);
+  member.auto.receiveBase = (...upload) => sleep(member.clock!, delayMs).then(() => receive(...upload));
 }
 
 const untilLeader = (cluster: SimCluster, limitMs: number) =>
@@ -35,10 +43,32 @@ describe("a pair whose checks take different times", () => {
       await pair.redundant();
       assert.equal(await client.get(follower, "a"), "2");
 
-      const reason = new RegExp(`waits for ${leader.name}, which is checking its database`);
+      const reason = new RegExp(`waits for ${leader.name}, which is checking or repairing its database`);
       assert.match(problem ?? "", reason);
       pair.assertLogged(reason);
       assert.equal(logOf(follower).problem, undefined);
+    });
+  }
+
+  for (const hasLostWrites of [true, false]) {
+    const outcome = hasLostWrites ? "waits" : "does not wait";
+    it(`${outcome} for the repair of a peer with ${hasLostWrites ? "a longer" : "the same"} WAL`, async () => {
+      const { pair, cluster, client, leader, follower } = await started(1, true);
+      follower.keepImage();
+      await client.put(leader, "a", "2");
+      await cluster.run(6_000);
+      for (const member of [leader, follower]) member.crash("power");
+      if (hasLostWrites) assert.ok(follower.rollBack());
+
+      leader.images.stores[0]!.staleKey = toBinaryKey(bytesOf("a"));
+      slowDownBase(leader, checkMs);
+      reboot(leader, 2_000);
+      reboot(follower, 2_000);
+      await cluster.run(checkMs - 1_000);
+      assert.equal(cluster.leader, hasLostWrites ? undefined : follower);
+
+      await pair.redundant();
+      assert.equal(await client.get(follower, "a"), "2");
     });
   }
 
@@ -137,7 +167,7 @@ describe("three members", () => {
 
     await cluster.run(checkMs / 2);
     const waits = logs.filter((line) => line.includes("waiting to join a cluster"));
-    assert.match(waits.at(-1)!, new RegExp(`"why":"${leader.name} is checking its database`));
+    assert.match(waits.at(-1)!, new RegExp(`"why":"${leader.name} is checking or repairing its database`));
     assert.doesNotMatch(waits.join(), /force-new-cluster/);
   });
 });
@@ -156,7 +186,7 @@ describe("the advice about a peer that does not respond", () => {
     member.start();
 
     await cluster.run(checkMs / 2);
-    assert.match(logOf(member).problem!, /waits for .*which is checking its database/);
+    assert.match(logOf(member).problem!, /waits for .*which is checking or repairing its database/);
     assert.doesNotMatch(logs.join(), /force-new-cluster/);
   });
 
@@ -173,7 +203,7 @@ describe("the advice about a peer that does not respond", () => {
 
     await cluster.run(checkMs / 2);
     const waits = logs.filter((line) => line.includes("waiting to join a cluster"));
-    assert.match(waits.at(-1)!, /"why":"m\d is checking its database/);
+    assert.match(waits.at(-1)!, /"why":"m\d is checking or repairing its database/);
   });
 
   it("is withheld by a leader that cannot admit a member yet", async () => {

@@ -12,6 +12,7 @@ import type { OldDatabase } from "../../../src/recovery/rebuild/rebuild-store.ts
 import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-wal.ts";
 import type { RepairEnvironment } from "../../../src/server/corruption/prospects.ts";
 import { afterBump } from "../../../src/server/datadir/history-state.ts";
+import { walExtentOf } from "../../../src/server/datadir/wal-extent.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { replaceWal, type WalFiles } from "../../../src/storage/wal/salvage.ts";
@@ -49,7 +50,7 @@ export function repairEnvironmentOf(
     return backup!.position.index;
   };
   return {
-    walFiles: { disk, dir: walDir, clock: member.clock! },
+    walExtent: () => walExtentOf({ ...walFilesOf(member), disk }),
     mayLose,
     boot: { current, is: (id) => id === current() },
     requireSpace: async () => {},

@@ -54,6 +54,8 @@ export interface BootstrapListener {
    * progress.
    */
   expectBase(nonce: string, receive: (base: IncomingSnapshot) => Promise<void>): () => void;
+  /** Sets whether the running peers are told to wait for this member, as for one that checks its database. */
+  announceRepair(isAnnounced: boolean): void;
   /** Resolves when the port is free. */
   close(): Promise<void>;
 }

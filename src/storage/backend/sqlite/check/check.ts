@@ -123,10 +123,11 @@ export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer:
 }
 
 function resultOf(
-  { contradiction, problems: [problem] }: Findings,
+  { contradiction, onlyVersion: version, problems: [problem] }: Findings,
   obstacle: string | undefined,
 ): CheckResult {
   if (contradiction !== undefined) return { kind: "inconsistent", problem: contradiction };
   if (obstacle !== undefined) return { kind: "not run", problem: obstacle };
-  return problem === undefined ? { kind: "intact" } : { kind: "unreadable", problem };
+  if (problem === undefined) return { kind: "intact" };
+  return { kind: "unreadable", problem, ...(version && { version }) };
 }

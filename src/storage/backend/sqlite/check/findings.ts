@@ -1,4 +1,5 @@
 /** Collects the problems that a check finds, and decides whether reads would detect them. See DESIGN.md. */
+import type { VersionId } from "../../errors.ts";
 import type { Row } from "../format/record.ts";
 import { keyName } from "../format/verify-row.ts";
 import type { TreeFindings } from "./pages/table-reader.ts";
@@ -21,6 +22,7 @@ export class Findings implements TreeFindings {
   #count = 0;
   #hasCorruptPages = false;
   #corruptValues = 0;
+  #corruptVersion: VersionId | undefined;
   /** Rows with a corrupt key or link. They also break the checks between tables. */
   #corruptMetadataRows = 0;
   /** The tables with rows that the check could not read. */
@@ -31,6 +33,11 @@ export class Findings implements TreeFindings {
   /** True also if there is no problem. */
   get hasOnlyCorruptValues(): boolean {
     return this.#corruptValues === this.#count;
+  }
+
+  /** The version whose value is corrupt, if that is the only problem. */
+  get onlyVersion(): VersionId | undefined {
+    return this.#count === 1 ? this.#corruptVersion : undefined;
   }
 
   get hasOnlyCorruptRows(): boolean {
@@ -84,6 +91,7 @@ export class Findings implements TreeFindings {
 
   corruptValue(row: Row): void {
     this.#corruptValues++;
+    this.#corruptVersion = { key: row.key, modRevision: row.modRevision };
     this.report(`log row ${row.seq}: the value fails its checksum, ${describeVersion(row)}`);
   }
 

@@ -16,6 +16,8 @@ export interface Census {
   readonly traceless: readonly number[];
   /** Whether the history lacks a version that has no replacement. */
   readonly hasLostRows: boolean;
+  /** Whether `log` and the index tables have every row, and no other. A value may still be corrupt. */
+  readonly hasIntactRows: boolean;
   /**
    * "proven": the latest version of every key is known. "incomplete": torn pages account for the `traceless`
    * rows. "doubtful": a deleted key may be back, or a write may be missing without a trace.
@@ -187,11 +189,16 @@ export class RowCensus {
     const mayHaveHadRow = (seq: number) => resolution === undefined || seq > this.#lastRemovable;
     const traceless = unreplaced.filter((seq) => mayHaveHadRow(seq) && !this.#superseded.has(seq));
 
+    const hasLostRows =
+      unreplaced.some(mayHaveHadRow) || this.#lostPredecessors.size > 0 || this.#hasBrokenLink;
+    const hasIntactIndex = !this.#hasCorruptIndexRows && !this.#hasStaleIndexRows;
+
     return {
       replacements,
       obsolete: this.#obsolete,
       traceless,
-      hasLostRows: unreplaced.some(mayHaveHadRow) || this.#lostPredecessors.size > 0 || this.#hasBrokenLink,
+      hasLostRows,
+      hasIntactRows: hasIntactIndex && !hasLostRows && this.#lost.size === 0 && this.#obsolete.size === 0,
       verdict: this.#verdictOn(dispute, resolution, traceless),
     };
   }

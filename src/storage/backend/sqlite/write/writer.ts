@@ -66,10 +66,7 @@ const compactionBacklogs = 2;
 
 type CheckpointMode = "RESTART" | "TRUNCATE";
 
-/**
- * The number of failed rebuilds that are remembered. It far exceeds the failed operations that the server
- * keeps repeating.
- */
+/** How many failed rebuilds are remembered: far more than the operations that the server keeps repeating. */
 const lostRowsMax = 1024;
 
 export class SqliteWriter {
