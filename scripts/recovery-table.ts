@@ -197,6 +197,7 @@ export function recoveryPage(): string {
 
 These tables show what a member with \`--backup-to\` does for each value of \`recovery\`. Bold outcomes need an operator: see
 [Disaster recovery](../operations/disaster-recovery.md). \`etclite utl check --config-file FILE\` prints the decision for a stopped member.
+Its \`heal\` means an attempt, which may fail.
 
 By default, a member recovers as far as that loses nothing. \`automatic\` also permits a restore and the loss of a single member's last writes.
 With \`initial-cluster-state: auto\`, the default permits a restore into an empty directory, and a rejoin.

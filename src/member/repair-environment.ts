@@ -1,4 +1,4 @@
-/** What a running member needs to judge a repair, and to report those that it has made. */
+/** What a running member needs to decide on a repair, and to report those that it has made. */
 
 import { basename } from "node:path";
 import type { Config } from "../config/config.ts";

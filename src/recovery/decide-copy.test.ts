@@ -86,10 +86,8 @@ describe("nextCopy", () => {
     assert.deepEqual(nextCopy({}, terms), { ...nextCopy({}, inLoop), isOnlyRepair: true });
 
     for (const repair of [losesKeys, hasNoResult, losesWrites]) {
-      assert.deepEqual(nextCopy({ repair }, terms), {
-        ...nextCopy({ repair }, inLoop),
-        mustBeLossless: true,
-      });
+      const { precedesLoss: _, ...base } = nextCopy({ repair }, inLoop) as RebaseStep;
+      assert.deepEqual(nextCopy({ repair }, terms), { ...base, mustBeLossless: true });
       assert.equal(nextCopy({ repair, rebase: unfit }, terms), undefined);
     }
   });

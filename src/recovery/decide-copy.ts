@@ -40,9 +40,10 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
   // 2. A base, with as much of the WAL as continues it.
   if (!mayLose)
     return rebase ? undefined : { ...baseInsteadOf(repair, tried.servedRevision), mustBeLossless: true };
-  if (rebase === undefined) return baseInsteadOf(repair, tried.servedRevision);
+  if (rebase !== undefined) return lastResortAfter({ ...tried, repair, rebase }, terms);
 
-  return lastResortAfter({ ...tried, repair, rebase }, terms);
+  const base = baseInsteadOf(repair, tried.servedRevision);
+  return repair.kind === "loses last writes" ? { ...base, precedesLoss: true } : base;
 }
 
 function lastResortAfter(

@@ -68,7 +68,7 @@ export interface Candidate {
   readonly report: RepairReport;
   readonly auth: AuthVersion;
   readonly lostWrites: LostWrites;
-  /** Whether it is rid of corrupt values only because it has no history, and has mended nothing else. */
+  /** Whether it is rid of corrupt values only because it has no history, and has fixed nothing else. */
   readonly onlyDropsHistory?: boolean;
 }
 

@@ -82,6 +82,8 @@ export interface RebaseStep {
   readonly action: "rebase";
   /** The step changes nothing if the stored membership contradicts this. */
   readonly isSingle: boolean;
+  /** Set if a failure leads to a repair that loses more, so that no source is worth waiting for. */
+  readonly precedesLoss?: true;
   /** The base must reach this entry. */
   readonly indexMin: number;
   /** The base and the WAL together must reach this revision. */

@@ -442,7 +442,8 @@ export class HealingSimulation {
     }
 
     // A cluster cannot bump after its start. `LossCheck` covers the revisions that its clients have seen.
-    const isComparable = this.#kind === "single" && !backup.isEmpty && !this.#corruptKeys.has(backup.lastKey);
+    const mayDiffer = this.#corruptKeys.has(backup.lastKey) || this.check.used.has("lost rejection");
+    const isComparable = this.#kind === "single" && !backup.isEmpty && !mayDiffer;
     const hasOtherWrites = isComparable && !backup.isPartOf(member);
     if (hasOtherWrites && !isFarAbove(revision, backup.revision))
       throw new Violation(
@@ -612,7 +613,8 @@ export class HealingSimulation {
 
   #revertFile(member: SimMember): void {
     if (this.#random.chance(0.5)) {
-      member.images.stores[0]?.journal.pop();
+      const lost = member.images.stores[0]?.journal.pop();
+      if (lost?.event === "rejected") this.check.used.add("lost rejection");
       this.#attempts.forget(member);
     } else if (this.#earlierPositions.has(member) && member.backupPosition !== undefined) {
       member.backupPosition = this.#earlierPositions.get(member);

@@ -107,10 +107,9 @@ async function fetchFrom(
   });
 
   // A peer refuses until it has noticed the end of this member's connections.
-  const patienceEndMs = clock.monotonicMs() + requestTimeoutMs;
+  const retryEndMs = clock.monotonicMs() + requestTimeoutMs;
   let wasAccepted = false;
-  const isFinal = ({ isUnfit }: BaseRefusal) =>
-    isUnfit || wasAccepted || clock.monotonicMs() >= patienceEndMs;
+  const isFinal = ({ isUnfit }: BaseRefusal) => isUnfit || wasAccepted || clock.monotonicMs() >= retryEndMs;
 
   try {
     while (!isSettled && !isStopped()) {

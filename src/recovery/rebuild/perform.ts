@@ -235,7 +235,7 @@ async function baseOptionsOf(
     isEndConfirmed,
     maxLearners,
     accept,
-    ignoresFailures: operator !== undefined,
+    ignoresFailures: operator !== undefined || step.precedesLoss,
   };
 }
 

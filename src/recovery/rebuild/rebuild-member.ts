@@ -263,7 +263,7 @@ export interface BaseOptions {
   readonly maxLearners?: number | undefined;
   /** @throws UnfitBaseError, or another error if the candidate rules out the remaining copies too. */
   readonly accept: (candidate: Candidate, source: BaseSource) => void;
-  /** For an operator: gives up the entries after a gap even if a source that has failed may bridge it. */
+  /** Gives up the entries after a gap even if a source that has failed may bridge it. */
   readonly ignoresFailures?: boolean | undefined;
 }
 

@@ -150,7 +150,7 @@ export async function rebuildStore(
     historyBefore,
     recoveredRevision: position.revision,
   };
-  const onlyDropsHistory = historyBefore !== undefined && salvaged.mendsNothing === true;
+  const onlyDropsHistory = historyBefore !== undefined && salvaged.fixesNothing === true;
   return { losses, lostWrites, onlyDropsHistory };
 }
 

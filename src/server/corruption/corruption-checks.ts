@@ -291,8 +291,8 @@ export class CorruptionChecks {
     const { corruption } = server;
 
     const verdict = corruption.isSingleMember
-      ? await this.#judgeAlone()
-      : await this.#judgeInCluster(outvoted);
+      ? await this.#decideAlone()
+      : await this.#decideInCluster(outvoted);
     if (verdict === undefined || this.#stopped) return false;
     if (verdict.action === "stay") throw new Error(verdict.reason);
 
@@ -307,7 +307,7 @@ export class CorruptionChecks {
     return true;
   }
 
-  async #judgeAlone(): Promise<Verdict | undefined> {
+  async #decideAlone(): Promise<Verdict | undefined> {
     const { repair, machine } = this.#options;
     const cause = this.#repairCause;
     if (cause === undefined) return undefined;
@@ -316,7 +316,7 @@ export class CorruptionChecks {
     return reason === undefined ? { action: "base" } : { action: "stay", reason };
   }
 
-  async #judgeInCluster(outvoted: Error | undefined): Promise<Verdict | undefined> {
+  async #decideInCluster(outvoted: Error | undefined): Promise<Verdict | undefined> {
     const { machine, log, peers, repair, server } = this.#options;
     const moveLeader = (to: MemberId) => server.maintenance.moveLeader(to);
     const deps: LeaveDependencies = { cluster: machine.cluster, peers, log, moveLeader };

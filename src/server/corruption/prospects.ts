@@ -1,5 +1,5 @@
 /**
- * Judges, while a corrupt member still serves, whether a stop for a repair can succeed. It reads one entry
+ * Decides, while a corrupt member still serves, whether a stop for a repair can succeed. It reads one entry
  * and no row, so it rules out only what is certain to fail.
  */
 

@@ -51,7 +51,10 @@ export const exceptions = [
   "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
   "no base",
-  /** Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. */
+  /**
+   * Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. An operator is
+   * needed if it blocks the snapshot that all other voters need.
+   */
   "corrupt rows",
   /** Without a permission to lose writes, an operator is needed if a member's WAL may have lost entries. */
   "possible loss",
@@ -59,6 +62,8 @@ export const exceptions = [
   "lost ID",
   /** An operator is needed if another fault has hit the one attempt for which a serving member stops. */
   "spent attempt",
+  /** If the disk loses the record that an entry was rejected for a corrupt row, a repair applies it. */
+  "lost rejection",
   /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
   "corrupt backup",
 ] as const;
@@ -235,6 +240,8 @@ export class LossCheck {
     if (voters.length < copies.length) return "learner";
     if (copies.every((copy) => this.#looksLikeOldImage(copy))) return "stale data";
 
+    if (voters.some((copy) => blocksCatchUp(copy, voters))) return "corrupt rows";
+
     const harmed = copies.filter(needsBase);
     if (harmed.some((copy) => lacksBase(copy, bases))) return "no base";
     if (!this.#isAuto && harmed.some((copy) => lacksWholeWal(copy, bases))) return "possible loss";
@@ -251,13 +258,23 @@ export class LossCheck {
     if (!isWiped(copy) && this.#looksLikeOldImage(copy)) return "stale data";
 
     const mayLose = copy.member.recovery === "automatic" || isWiped(copy);
-    if (!lacksBase(copy, bases)) return !mayLose && lacksWholeWal(copy, bases) ? "possible loss" : undefined;
+    if (!lacksBase(copy, bases)) {
+      if (!lacksWholeWal(copy, bases)) return undefined;
+      if (!mayLose) return "possible loss";
+      return this.#backup?.isEmpty ? "corrupt backup" : undefined;
+    }
+    return this.#exceptionForRestore(copy, mayLose);
+  }
 
+  #exceptionForRestore(copy: Copy, mayLose: boolean): Exception | undefined {
     // The rows beside a stale page may have later writes, which only an operator gives up for a restore.
     const hasStalePage = copy.member.images.stores.some(({ staleKey }) => staleKey !== undefined);
     const latestPoint = this.#backup?.points.at(-1);
     if (latestPoint === undefined || !mayLose || hasStalePage) return "no base";
-    return latestPoint.isCorrupt ? "corrupt backup" : undefined;
+    if (latestPoint.isCorrupt) return "corrupt backup";
+
+    const hasRecord = isWiped(copy) || copy.member.backupPosition?.history === this.#backup!.position.history;
+    return hasRecord ? undefined : "unproven history";
   }
 
   /** Whether the WAL, the database and the member's record of its uploads all end before the backup. */
@@ -346,6 +363,12 @@ const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flat
 
 const hasCorruptRow = ({ databases }: Copy): boolean =>
   databases.some(({ corruptKeys }) => corruptKeys.size > 0);
+
+/** Whether the peers may all need a snapshot of a database with a corrupt row, so that its member must stay. */
+function blocksCatchUp(copy: Copy, voters: readonly Copy[]): boolean {
+  const lags = ({ endIndex }: Copy) => copy.databases.some(({ index }) => endIndex < index);
+  return hasCorruptRow(copy) && voters.every((other) => other === copy || lags(other));
+}
 
 const isContinued = (base: Base, copy: Copy): boolean =>
   base.index >= copy.endIndex || reachOf(base, copy).index > base.index;

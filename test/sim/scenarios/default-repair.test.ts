@@ -1,4 +1,4 @@
-/** A damaged member keeps its ID and its WAL, and one that serves stops only if that costs nothing. */
+/** A corrupt member keeps its ID and its WAL, and one that serves stops only if that costs nothing. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
@@ -59,18 +59,18 @@ async function corruptMeta(member: SimMember, { isClosed }: { isClosed: boolean 
 
 describe("five members", { timeout: 120_000 }, () => {
   for (const isClosed of [false, true]) {
-    const outcome = isClosed ? "keep the ID of one whose database was closed" : "let a damaged one rejoin";
+    const outcome = isClosed ? "keep the ID of one whose database was closed" : "let a corrupt one rejoin";
     it(`of which one is gone ${outcome}`, async () => {
       const { cluster, client, followers } = await started({ size: 5, isAuto: true });
-      const [damaged, gone] = followers;
-      const { id } = damaged;
+      const [victim, gone] = followers;
+      const { id } = victim;
       gone.crash("power");
-      await corruptMeta(damaged, { isClosed }, cluster);
-      damaged.start();
+      await corruptMeta(victim, { isClosed }, cluster);
+      victim.start();
 
-      await untilHealed(cluster, [damaged]);
-      assert.equal(damaged.id === id, isClosed);
-      assert.equal(await client.get(damaged, "k0"), "intact");
+      await untilHealed(cluster, [victim]);
+      assert.equal(victim.id === id, isClosed);
+      assert.equal(await client.get(victim, "k0"), "intact");
     });
   }
 
@@ -114,54 +114,54 @@ describe("a member with a corrupt row keeps serving", { timeout: 120_000 }, () =
 
   it("beside a peer that would not wait for its turn", async () => {
     const { cluster, client, followers, stops, corruptRow } = await started({});
-    const [damaged, earlier] = followers;
+    const [victim, earlier] = followers;
     const { status } = earlier.server!;
     const report = status.report.bind(status);
     status.report = () => ({ ...report(), repairsInTurn: false });
-    await corruptRow(damaged, "k0");
+    await corruptRow(victim, "k0");
 
     await cluster.run(180_000);
     assert.equal(stops.length, 0);
-    assert.equal(await client.get(damaged, "k1"), "intact");
+    assert.equal(await client.get(victim, "k1"), "intact");
 
     status.report = report;
-    await untilHealed(cluster, [damaged]);
+    await untilHealed(cluster, [victim]);
   });
 });
 
-describe("a damaged member", { timeout: 120_000 }, () => {
+describe("a victim member", { timeout: 120_000 }, () => {
   for (const isAuto of [false, true]) {
     it(`waits for a peer that checks its database, and keeps its ID${withAuto(isAuto)}`, async () => {
       const { cluster, client, followers } = await started({ size: 5, isAuto });
-      const [damaged, checking] = followers;
-      const { id } = damaged;
+      const [victim, checking] = followers;
+      const { id } = victim;
       checking.check.durationMs = 60_000;
       checking.reboot();
-      await corruptMeta(damaged, { isClosed: false }, cluster);
+      await corruptMeta(victim, { isClosed: false }, cluster);
       cluster.startAll();
 
       await untilHealed(cluster, cluster.members);
-      assert.equal(damaged.id, id);
-      assert.equal(await client.get(damaged, "k0"), "intact");
+      assert.equal(victim.id, id);
+      assert.equal(await client.get(victim, "k0"), "intact");
     });
   }
 
-  /** The first peer that the damaged member asks has a stale page. */
+  /** The first peer that the victim member asks has a stale page. */
   async function readAfterBase(senderChecks: boolean): Promise<string | undefined> {
     const { cluster, client } = await started({});
     const { members } = cluster;
-    const [sender, damaged] = members as [SimMember, SimMember];
+    const [sender, victim] = members as [SimMember, SimMember];
     sender.crash("kill");
     sender.images.stores[0]!.staleKey = "k0";
     sender.start();
-    await untilHealed(cluster, [damaged]);
+    await untilHealed(cluster, [victim]);
     await cluster.run(5_000);
     if (!senderChecks) storeOf(sender).check = async () => ({ kind: "intact" });
 
-    await corruptMeta(damaged, { isClosed: false }, cluster);
-    damaged.start();
-    await untilHealed(cluster, senderChecks ? members : [damaged]);
-    return client.get(damaged, "k0");
+    await corruptMeta(victim, { isClosed: false }, cluster);
+    victim.start();
+    await untilHealed(cluster, senderChecks ? members : [victim]);
+    return client.get(victim, "k0");
   }
 
   it("gets no stale page from a peer whose disk has dropped a write without a reboot", async () => {
@@ -204,18 +204,18 @@ describe("a database that was closed", { timeout: 120_000 }, () => {
     });
   }
 
-  /** The leader is gone. Only a damaged follower had its last write too, and has lost the end of its WAL. */
+  /** The leader is gone. Only a victim follower had its last write too, and has lost the end of its WAL. */
   async function electsWithoutWrite(patchHost?: MemberHooks["patchHost"]): Promise<boolean> {
     const { cluster, client, leader, followers } = await started({}, patchHost);
-    const [damaged, lagging] = followers;
+    const [victim, lagging] = followers;
     lagging.crash("kill");
     await cluster.run(1_000);
-    damaged.keepImage();
+    victim.keepImage();
     await client.put(leader, "last", "1");
 
     leader.crash("power");
-    await corruptMeta(damaged, { isClosed: false }, cluster);
-    damaged.rollBackWal();
+    await corruptMeta(victim, { isClosed: false }, cluster);
+    victim.rollBackWal();
     for (const member of followers) member.start();
     await cluster.run(30_000);
     return cluster.leader !== undefined;

@@ -106,7 +106,7 @@ export interface Salvaged {
   /** Whether any version is missing from the copy or is a placeholder. */
   readonly hasLostVersions: boolean;
   /** Set if nothing but values is corrupt, and none of them was replaced. */
-  readonly mendsNothing?: boolean;
+  readonly fixesNothing?: boolean;
   /**
    * Describes rows whose keys are unknown: they were lost in both `log` and `cur`, or a part of a long key
    * was.
@@ -253,7 +253,7 @@ export class Salvage {
     return {
       placeholders,
       hasLostVersions: survey.hasLostRows || placeholders.length > 0 || withoutKey.length > 0,
-      mendsNothing: isProven && survey.hasIntactRows && withoutKey.length === 0 && this.#found.size === 0,
+      fixesNothing: isProven && survey.hasIntactRows && withoutKey.length === 0 && this.#found.size === 0,
       unidentified: this.#describe([...traceless, ...withoutKey]),
       gaps: gaps.finish(survey.state.revision, sealedRows - survey.rowCount),
       incompleteBuckets,
