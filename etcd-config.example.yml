@@ -123,8 +123,8 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# What a member does about missing or corrupt data: default repairs it if that loses nothing, automatic also restores
-# it, manual waits for an operator, off acts as etcd does. (etclite only)
+# For lost or corrupt data: default repairs without loss, automatic also restores, manual waits for an operator, off
+# acts as etcd. (etclite only)
 recovery: 'default'
 
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)

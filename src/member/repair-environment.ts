@@ -8,11 +8,11 @@ import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { existsBlocking } from "../lib/runtime/files/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { policyOf } from "../recovery/policy.ts";
+import { walExtentOf } from "../recovery/rebuild/wal-extent.ts";
 import type { RepairEnvironment } from "../server/corruption/prospects.ts";
 import { dirsOf } from "../server/datadir/layout.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import { listRepairs } from "../server/datadir/repair-records.ts";
-import { walExtentOf } from "../server/datadir/wal-extent.ts";
 
 /** Undefined if the settings permit no repair. */
 export function repairEnvironmentOf(config: Config, { walDir }: DataDir): RepairEnvironment | undefined {

@@ -17,7 +17,7 @@ export const backupOptions = {
   recovery: choice("recovery", ["default", "automatic", "manual", "off"], {
     default: "default",
     isExtension: true,
-    help: "What a member does about missing or corrupt data: default repairs it if that loses nothing, automatic also restores it, manual waits for an operator, off acts as etcd does.",
+    help: "For lost or corrupt data: default repairs without loss, automatic also restores, manual waits for an operator, off acts as etcd.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,

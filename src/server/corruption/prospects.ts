@@ -6,7 +6,13 @@
 import { messageOf } from "../../lib/caught.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { VersionId } from "../../storage/backend/errors.ts";
-import type { WalExtent } from "../datadir/wal-extent.ts";
+
+export interface WalExtent {
+  /** The entry before the first one. */
+  readonly afterIndex: number;
+  /** Whether segments of a replaced WAL are left, in which a repair looks for values too. */
+  readonly hasReplacedSegments: boolean;
+}
 
 /** The disks and the backup of a member whose settings permit a repair. */
 export interface RepairEnvironment {

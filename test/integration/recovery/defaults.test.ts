@@ -17,7 +17,7 @@ import {
 } from "../../framework/corrupt-files.ts";
 import { corruptRow, quarantinesOf } from "../../framework/corrupt-rows.ts";
 import { SkippingClock } from "./injected-host.ts";
-import { attemptMessage, keysOf, MemberWithBackup, stayMessage } from "./member-with-backup.ts";
+import { attemptMessage, keysOf, MemberWithBackup, stayMessage, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-defaults-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -277,6 +277,12 @@ describe("a base from the backup", () => {
     await requireBase(site);
     await revertLeaf(site.database, earlier, "cur", "first key");
     assert.equal(await hasBumped(site, revision), true);
+  });
+
+  it("is what `utl check` predicts for a stale page", slow, async () => {
+    const { site, earlier } = await withKeys();
+    await revertLeaf(site.database, earlier, "cur", "first key");
+    await assert.rejects(utl("check", "--data-dir", site.dataDir), /^start: heal: .* has a stale page/m);
   });
 
   it("causes a bump after a kill, although a failed start has closed the database since", slow, async () => {

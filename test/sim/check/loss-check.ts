@@ -364,7 +364,9 @@ const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flat
 const hasCorruptRow = ({ databases }: Copy): boolean =>
   databases.some(({ corruptKeys }) => corruptKeys.size > 0);
 
-/** Whether the peers may all need a snapshot of a database with a corrupt row, so that its member must stay. */
+/**
+ * Whether the peers may all need a snapshot of a database with a corrupt row, so that its member must stay.
+ */
 function blocksCatchUp(copy: Copy, voters: readonly Copy[]): boolean {
   const lags = ({ endIndex }: Copy) => copy.databases.some(({ index }) => endIndex < index);
   return hasCorruptRow(copy) && voters.every((other) => other === copy || lags(other));

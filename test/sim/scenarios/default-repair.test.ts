@@ -129,7 +129,7 @@ describe("a member with a corrupt row keeps serving", { timeout: 120_000 }, () =
   });
 });
 
-describe("a victim member", { timeout: 120_000 }, () => {
+describe("a corrupt member", { timeout: 120_000 }, () => {
   for (const isAuto of [false, true]) {
     it(`waits for a peer that checks its database, and keeps its ID${withAuto(isAuto)}`, async () => {
       const { cluster, client, followers } = await started({ size: 5, isAuto });
@@ -146,7 +146,7 @@ describe("a victim member", { timeout: 120_000 }, () => {
     });
   }
 
-  /** The first peer that the victim member asks has a stale page. */
+  /** The first peer that the corrupt member asks has a stale page. */
   async function readAfterBase(senderChecks: boolean): Promise<string | undefined> {
     const { cluster, client } = await started({});
     const { members } = cluster;
@@ -204,7 +204,7 @@ describe("a database that was closed", { timeout: 120_000 }, () => {
     });
   }
 
-  /** The leader is gone. Only a victim follower had its last write too, and has lost the end of its WAL. */
+  /** The leader is gone. Only a corrupt follower had its last write too, and has lost the end of its WAL. */
   async function electsWithoutWrite(patchHost?: MemberHooks["patchHost"]): Promise<boolean> {
     const { cluster, client, leader, followers } = await started({}, patchHost);
     const [victim, lagging] = followers;

@@ -1,5 +1,7 @@
+/** Tests server/corruption/prospects.ts on real WALs, which that layer may not read. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "../../server/corruption/prospects.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { replaceWal, type WalFiles } from "../../storage/wal/salvage.ts";
@@ -11,8 +13,7 @@ import {
   SmallLog,
   snapshotAt,
 } from "../../storage/wal/testing/small-log.ts";
-import { walExtentOf } from "../datadir/wal-extent.ts";
-import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
+import { walExtentOf } from "./wal-extent.ts";
 
 /** As after a restore, the entries after `index` are in a segment that is named for entry 1. */
 async function walAfter(index: number): Promise<WalFiles> {

@@ -1,14 +1,8 @@
 /** How far back the WAL of a running member reaches. */
+import type { WalExtent } from "../../server/corruption/prospects.ts";
 import { firstIndexIn, type WalFiles } from "../../storage/wal/salvage.ts";
 import { listSegments } from "../../storage/wal/segment-list.ts";
 import { isReplacedSegment } from "../../storage/wal/segment-name.ts";
-
-export interface WalExtent {
-  /** The entry before the first one. */
-  readonly afterIndex: number;
-  /** Whether segments of a replaced WAL are left, in which a repair looks for values too. */
-  readonly hasReplacedSegments: boolean;
-}
 
 /** Reads one entry. @throws if the WAL cannot be read. */
 export async function walExtentOf(walFiles: WalFiles): Promise<WalExtent> {
