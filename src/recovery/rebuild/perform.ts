@@ -139,15 +139,20 @@ export async function tryRepair(
     return await confirmRead(() => withSite(repair), { clock, findingOf, isFinal: needsNoConfirmation });
   } catch (error) {
     if (hasPeers || error instanceof ClusterMemberError) return ofClusterMember;
-    if (error instanceof IncompleteWalError) return withoutLastWrites(error);
+    if (error instanceof IncompleteWalError) return withoutLastWrites(error, wal?.end.index);
 
     const kind = isObstacle(error) ? "blocked" : "no result";
     return { kind, reason: messageOf(error), error: toError(error) };
   }
 }
 
-/** A base must reach beyond the member's own files, so their users and revision do not matter. */
-function withoutLastWrites({ message, index }: IncompleteWalError): RepairFailure {
+/**
+ * A base must have all entries of the member's own files, so their users and revision do not matter. The rows
+ * were not read and may be corrupt, so a base that ends with them is of use, unless the WAL shows that loss.
+ */
+function withoutLastWrites(error: IncompleteWalError, walEnd = 0): RepairFailure {
+  const { message } = error;
+  const index = error.index > walEnd ? error.index - 1 : error.index;
   const result = { index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
   return { kind: "loses last writes", reason: `a repair may lose the last writes: ${message}`, result };
 }

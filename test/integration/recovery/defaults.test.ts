@@ -279,6 +279,14 @@ describe("a base from the backup", () => {
     assert.equal(await hasBumped(site, revision), true);
   });
 
+  it("may end with the old database, if that has a stale page and the WAL is short", slow, async () => {
+    const { site, earlier, revision } = await withKeys();
+    await revertLeaf(site.database, earlier, "cur", "first key");
+    truncateWalAt(site.dataDir, "value of second key");
+    await simulateReboot(site.database);
+    assert.equal(await hasBumped(site, revision), true);
+  });
+
   it("is what `utl check` predicts for a stale page", slow, async () => {
     const { site, earlier } = await withKeys();
     await revertLeaf(site.database, earlier, "cur", "first key");

@@ -53,7 +53,7 @@ export const exceptions = [
   "no base",
   /**
    * Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. An operator is
-   * needed if it blocks the snapshot that all other voters need.
+   * needed if the other voters have no quorum without its member.
    */
   "corrupt rows",
   /** Without a permission to lose writes, an operator is needed if a member's WAL may have lost entries. */
@@ -240,7 +240,8 @@ export class LossCheck {
     if (voters.length < copies.length) return "learner";
     if (copies.every((copy) => this.#looksLikeOldImage(copy))) return "stale data";
 
-    if (voters.some((copy) => blocksCatchUp(copy, voters))) return "corrupt rows";
+    if (voters.some((copy) => blocksCatchUp(copy, voters) || isNeededInPair(copy, voters)))
+      return "corrupt rows";
 
     const harmed = copies.filter(needsBase);
     if (harmed.some((copy) => lacksBase(copy, bases))) return "no base";
@@ -370,6 +371,13 @@ const hasCorruptRow = ({ databases }: Copy): boolean =>
 function blocksCatchUp(copy: Copy, voters: readonly Copy[]): boolean {
   const lags = ({ endIndex }: Copy) => copy.databases.some(({ index }) => endIndex < index);
   return hasCorruptRow(copy) && voters.every((other) => other === copy || lags(other));
+}
+
+/** Without a witness, the peer of a member with a corrupt row has no quorum. */
+function isNeededInPair(copy: Copy, voters: readonly Copy[]): boolean {
+  const { server } = copy.member;
+  const lacksWitness = server !== undefined && server.cluster.witnessId === undefined;
+  return voters.length === 2 && lacksWitness && hasCorruptRow(copy);
 }
 
 const isContinued = (base: Base, copy: Copy): boolean =>
