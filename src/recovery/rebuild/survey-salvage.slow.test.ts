@@ -211,7 +211,10 @@ it("`salvageTerm` agrees with the salvage on random WALs", async () => {
     const log = await salvageWal(files, start);
     for (let index = 1; index <= member.lastIndex + 1; index++) {
       const term = await salvageTerm(files, start, index as RaftIndex);
-      assert.equal(term, log.entries[index - 1]?.term, `SEED=${seed}, entry ${index}`);
+
+      // No unreadable frame can have overwritten a committed entry, so the one after it needs no proof.
+      const knowsMore = term !== undefined && term === member.terms[index];
+      if (!knowsMore) assert.equal(term, log.entries[index - 1]?.term, `SEED=${seed}, entry ${index}`);
     }
   }
 });

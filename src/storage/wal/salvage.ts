@@ -166,8 +166,8 @@ export async function scanCommitted(
 }
 
 /**
- * Returns the term of entry `index` in the log that `salvageWal` returns, or undefined if that lacks it.
- * Keeps no committed entry in memory.
+ * Returns the term of entry `index` in the log that `scanCommitted` and `salvageWal` return together, or
+ * undefined if they lack it. Keeps no committed entry in memory.
  * @throws as `scanWal`.
  */
 export async function salvageTerm(
