@@ -180,10 +180,7 @@ export async function tryRebase(
   const rebase = async (site: RepairSite): Promise<RepairReport | RebaseFailure> => {
     const survey = await rebuilder.surveyWal();
     const wal = survey ?? (step.own && noWal);
-    if (wal === undefined) {
-      old = await inspectOld(site, survey);
-      throw new UnfitBaseError("the WAL is missing or unreadable");
-    }
+    if (wal === undefined) throw new UnfitBaseError("the WAL is missing or unreadable");
 
     // A check of the old database can take minutes, in which the peers must see this member.
     return withSources(wal, async (sources, view) => {
@@ -201,10 +198,16 @@ export async function tryRebase(
     });
   };
 
-  const result = await rebuilder.withSite(rebase).catch((error) => {
-    const isUnfit = error instanceof UnfitBaseError || isLostFile(error);
-    return failureOf(isUnfit ? "unfit" : "blocked", messageOf(error));
-  });
+  // A restore may follow if no base fits, and must then reach the old database.
+  const rebaseOrInspect = (site: RepairSite) =>
+    rebase(site).catch(async (error: unknown) => {
+      if (isUnfit(error)) old ??= await inspectOld(site, undefined);
+      throw error;
+    });
+
+  const result = await rebuilder
+    .withSite(rebaseOrInspect)
+    .catch((error) => failureOf(isUnfit(error) ? "unfit" : "blocked", messageOf(error)));
   if (!("kind" in result)) return result;
   return { ...result, peers, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
 }
@@ -260,6 +263,8 @@ function requirePermitted({ isSingle }: RebaseStep, candidate: Candidate, old: O
   if (disablesAuth(candidate, old))
     throw new Error("it ends before authentication was enabled, so only `etclite utl repair` installs it");
 }
+
+const isUnfit = (error: unknown): boolean => error instanceof UnfitBaseError || isLostFile(error);
 
 /** No repair can read the WAL, or the record of its rejected entries. */
 function isLostFile(error: unknown): boolean {
