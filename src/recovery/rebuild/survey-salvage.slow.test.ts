@@ -213,7 +213,7 @@ it("`salvageTerm` agrees with the salvage on random WALs", async () => {
       const term = await salvageTerm(files, start, index as RaftIndex);
 
       // No unreadable frame can have overwritten a committed entry, so the one after it needs no proof.
-      const knowsMore = term !== undefined && term === member.terms[index];
+      const knowsMore = term === member.terms[index];
       if (!knowsMore) assert.equal(term, log.entries[index - 1]?.term, `SEED=${seed}, entry ${index}`);
     }
   }
