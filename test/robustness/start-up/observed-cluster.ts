@@ -211,10 +211,13 @@ export class Member {
 
   /** They may have moved. */
   async checkPrecious(): Promise<void> {
-    const digests = await eventually("no file moves", async () => new Set(this.#setAside().map(digestOf)), {
-      retryOnError: true,
+    const list = async () => ({
+      digests: new Set(this.#setAside().map(digestOf)),
+      repairs: this.#losslessRepairs(),
     });
-    const hasRepaired = this.#losslessRepairs().some((dir) => !this.#earlierRepairs.includes(dir));
+    const { digests, repairs } = await eventually("no file moves", list, { retryOnError: true });
+
+    const hasRepaired = repairs.some((dir) => !this.#earlierRepairs.includes(dir));
     const isSuperseded = (file: string) =>
       hasRepaired && this.#earlierRepairs.some((dir) => file.startsWith(dir));
 
