@@ -205,7 +205,17 @@ function reportFailure(): void {
   if (error === undefined || isFailureReported) return;
 
   isFailureReported = true;
-  send({ fatal: toFailure(error) });
+  send({ fatal: toFailure(causeOf(error)) });
+}
+
+/** A directory that is moved during a task makes its calls fail with errors that do not say so. */
+function causeOf(error: Error): Error {
+  try {
+    claim.checkBlocking();
+    return error;
+  } catch (replaced) {
+    return toBackendError(replaced, start.file);
+  }
 }
 
 /** Runs a maintenance task. A failure stops the writer, except that a failed read is left to recur. */
