@@ -147,6 +147,8 @@ export class HealingSimulation {
   #nextUploadMs = 0;
   /** Until then, a fault keeps a member down. */
   #downUntilMs = 0;
+  /** Set once the data has looked like an old image. That holds after a repair, whose bump hides it. */
+  #looksStale = false;
   #isCalm = false;
   #isComparing = false;
 
@@ -415,6 +417,7 @@ export class HealingSimulation {
     this.#operator.forget();
     this.#learners.clear();
     this.#operator.hasSeenRollback = false;
+    this.#looksStale = false;
     check.hasLostWrites = false;
     check.hasLostUpload = false;
   }
@@ -505,10 +508,13 @@ export class HealingSimulation {
 
     const { recovery, staleReason } = members[0]!;
     const isAutomatic = recovery === "automatic" || recovery === "default";
-    const isStale = this.#operator.hasSeenRollback && staleReason !== undefined;
+    const mayBeStale = this.#operator.hasSeenRollback || this.#looksStale;
+    const isStale = mayBeStale && staleReason !== undefined;
     if (isAutomatic && !isStale) {
       const excuse = await this.check.excuseOperator(this.#attempts.hasSpentAttempt);
       if (excuse === undefined) return;
+
+      this.#looksStale ||= excuse === "stale data";
       this.#log(`an operator is needed: ${excuse}`);
     }
 

@@ -402,7 +402,11 @@ const endsBefore = ({ log }: Copy, index: number): boolean =>
 function hasWholeWal(base: Base, copy: Copy): boolean {
   const { endIndex, databases, endsWithMark, hasIdentity } = copy;
   const passesDatabase = databases.every(({ index }) => index < base.index);
-  const passesOwnFiles = base.index >= endIndex && endsBefore(copy, base.index) && passesDatabase;
+  const passesWal = base.index >= endIndex && endsBefore(copy, base.index);
+
+  // A WAL without a readable frame may have ended anywhere.
+  const hasReadableFrame = hasIdentity || [...copy.log.values()].some(({ isReadable }) => isReadable);
+  const passesOwnFiles = hasReadableFrame && passesWal && passesDatabase;
 
   const isEndShown = hasIdentity && !endsWithMark;
   const startsAtGap = copy.log.get(base.index + 1)?.followsGap === true;
