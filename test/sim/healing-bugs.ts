@@ -3,6 +3,7 @@
  * the effect of a wrong rule in `decide`, and gets past the loop's own assertions.
  */
 
+import type { RepairSite } from "../../src/recovery/rebuild/rebuild-member.ts";
 import type { BackupCheck } from "../../src/replication/raft/start/bootstrap.ts";
 import type { WalFiles } from "../../src/storage/wal/salvage.ts";
 import type { HealingOptions } from "./healing.ts";
@@ -176,7 +177,11 @@ export const healingBugs: readonly HealingBug[] = [
 /** Makes a member take its old database for one that was closed. */
 export function trustAnyDatabase(host: SimRecoveryHost): void {
   const withSite = host.withSite.bind(host);
-  host.withSite = (work) => withSite((site) => work({ ...site, wasClosedCleanly: async () => true }));
+  const trusting = (site: RepairSite): RepairSite => ({
+    ...site,
+    openOld: async () => ({ ...(await site.openOld()), wasClosed: true }),
+  });
+  host.withSite = (work) => withSite((site) => work(trusting(site)));
 }
 
 function patchCheck(host: SimRecoveryHost, patch: BackupCheck): void {

@@ -233,7 +233,7 @@ async function baseOptionsOf(
   };
 
   // The backup has shown that the WAL of a member which takes its uploads back has lost its end.
-  const isEndConfirmed = step.takesBack === undefined && (await confirmsEnd(site, old));
+  const isEndConfirmed = step.takesBack === undefined && (await confirmsEnd(site));
 
   return {
     wal: step.takesBack === "alone" ? { ...noWal, baseIndexes: [0] } : survey,

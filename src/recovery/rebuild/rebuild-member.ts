@@ -5,7 +5,7 @@
  */
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
-import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import { type Entry, emptyConfState, type LogPosition } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -36,7 +36,7 @@ import {
   scanCommitted,
   type WalFiles,
 } from "../../storage/wal/salvage.ts";
-import { saveToWal, WalCorruptError } from "../../storage/wal/wal.ts";
+import { saveToWal, type WalBatch, WalCorruptError } from "../../storage/wal/wal.ts";
 import { lossOf, ownSource } from "../decide-copy.ts";
 import type { RebaseFailure } from "../facts.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
@@ -49,7 +49,7 @@ import {
   rebuildStore,
   stateOf,
 } from "./rebuild-store.ts";
-import { hasOtherMembers, type WalSurvey } from "./survey-wal.ts";
+import { hasOtherMembers, indexAfterBump, type WalSurvey } from "./survey-wal.ts";
 
 /** The files of a stopped member. */
 export interface RepairSite {
@@ -61,8 +61,6 @@ export interface RepairSite {
   openOld(): Promise<OldDatabase>;
   /** Reads all of the old database. */
   checkOld(): Promise<CheckResult>;
-  /** Whether the old database was closed by a server, and has no page that is known to be stale. */
-  wasClosedCleanly(): Promise<boolean>;
   /** Runs `build`, which closes its backend, and makes the new database durable. */
   stage<T>(build: (staging: Staging) => Promise<T>): Promise<T>;
   /**
@@ -76,6 +74,8 @@ export interface Rebuilt extends Candidate {
   readonly bump?: RevisionBump | undefined;
   /** Replaces the WAL after the commit. */
   readonly replacement?: ReplacementLog | undefined;
+  /** Set if the WAL stays, and gets `replacement` after this entry. */
+  readonly keptUpTo?: RaftIndex | undefined;
   /** Changes the WAL before the commit, in a way that suits the old database too. */
   readonly prepareWal?: () => Promise<void>;
 }
@@ -114,7 +114,9 @@ export async function buildFromOwnFiles(
   needsCompleteWal = false,
 ): Promise<Rebuilt> {
   const { files } = site;
-  const hasFirstEntry = wal?.baseIndexes.includes(0) === true && wal.end.index > 0;
+  const bumps = wal?.bumps ?? [];
+  const hasFirstEntry = bumps.length > 0 || (wal?.baseIndexes.includes(0) === true && wal.end.index > 0);
+  const isEndConfirmed = await confirmsEnd(site);
   const old = await site.openOld().catch((error: Error) => {
     if (!hasFirstEntry || !(error instanceof BackendCorruptError)) throw error;
     return undefined;
@@ -122,8 +124,7 @@ export async function buildFromOwnFiles(
 
   try {
     const applied = old && appliedPosition(old.position);
-    const termInWal =
-      hasFirstEntry && applied ? await salvageTerm(files, logStart, applied.index) : undefined;
+    const termInWal = hasFirstEntry && applied ? await termAt(files, bumps, applied.index) : undefined;
     const source = ownSource(applied, termInWal);
     const origin = { source, revisionBefore: old?.position.revision };
 
@@ -133,17 +134,17 @@ export async function buildFromOwnFiles(
       if (!log.isComplete) throw new IncompleteWalError(log, files.dir);
     }
 
+    const common = { origin, isEndConfirmed };
     const fill = async (target: Backend) => {
       if (source === "database")
-        return replayInto(target, site, { log: await salvageWal(files, applied!), salvage: old, origin });
+        return replayInto(target, site, { ...common, log: await salvageWal(files, applied!), salvage: old });
 
       // This ends the bulk load.
       await target.sync();
-      await applyCommitted(target, site);
-      return replayInto(target, site, {
-        log: await salvageWal(files, appliedPosition(target.position)),
-        origin,
-      });
+      await applyFromStart(target, site, bumps);
+
+      const log = await salvageWal(files, appliedPosition(target.position));
+      return replayInto(target, site, { ...common, log });
     };
     return await site.stage(async (staging) => {
       const target = await staging.createBackend();
@@ -154,34 +155,95 @@ export async function buildFromOwnFiles(
   }
 }
 
+/** Returns the term of entry `index` in a replay from the first entry, if that reaches it. */
+async function termAt(
+  files: WalFiles,
+  bumps: readonly LogPosition[],
+  index: RaftIndex,
+): Promise<Term | undefined> {
+  const start = bumps.findLast((bump) => bump.index <= index) ?? logStart;
+  return start.index === index ? start.term : salvageTerm(files, start, index);
+}
+
+/** Applies the committed entries to an empty database, and repeats the bumps between them. */
+async function applyFromStart(
+  target: Backend,
+  site: RepairSite,
+  bumps: readonly LogPosition[],
+): Promise<void> {
+  await applyCommitted(target, site);
+
+  for (const { index, term } of bumps) {
+    const lastIndex = target.position.appliedIndex;
+    if (index !== indexAfterBump(lastIndex)) return;
+
+    await moveBeyond(target, lastIndex, term);
+    await bumpRevision(target, term, { electedTerm: term }, lastIndex);
+    await applyCommitted(target, site);
+  }
+}
+
+/** One entry beyond the WAL, a follower or the backup needs a snapshot. */
+async function moveBeyond(target: Backend, lastIndex: RaftIndex, appliedTerm: Term): Promise<void> {
+  const appliedIndex = (lastIndex + 1) as RaftIndex;
+  await target.write({ ...target.position, appliedIndex, appliedTerm, versions: [], meta: [] });
+  await target.sync();
+}
+
 /** Puts the database that was built last in the place of the old one. */
 export async function install(
   site: RepairSite,
   rebuilt: Rebuilt,
   isAutomatic: boolean,
 ): Promise<RepairReport> {
-  const { report, bump, replacement } = rebuilt;
+  const { report, bump, keptUpTo } = rebuilt;
+  const replacement = keptUpTo === undefined ? rebuilt.replacement : undefined;
   const lostNothing = lossOf(report) === "nothing" && report.historyBefore === undefined;
 
   await rebuilt.prepareWal?.();
-  return { ...report, quarantine: await site.install({ bump, replacement, isAutomatic, lostNothing }) };
+  const quarantine = await site.install({ bump, replacement, isAutomatic, lostNothing });
+
+  // After a crash before this, the start continues from the database, and replaces the WAL.
+  if (keptUpTo !== undefined) await appendBump(site, keptUpTo, rebuilt.replacement!);
+  return { ...report, quarantine };
+}
+
+/** Records the entries up to `lastIndex` as committed, and continues the WAL at the bumped position. */
+async function appendBump(
+  site: RepairSite,
+  lastIndex: RaftIndex,
+  replacement: ReplacementLog,
+): Promise<void> {
+  const { snapshot, hardState } = replacement;
+  const batches = [{ hardState: { ...hardState!, commit: lastIndex } }, { snapshot, hardState }];
+
+  const isAppended = await append(site, lastIndex, batches);
+  if (!isAppended) await replaceWal(site.files, replacement);
 }
 
 interface Replayed {
   readonly log: SalvagedLog;
   readonly salvage?: OldDatabase | undefined;
   readonly origin: Pick<RepairReport, "source" | "base" | "revisionBefore">;
-  /** With a base. @see confirmsEnd */
-  readonly isEndConfirmed?: boolean;
+  /** @see confirmsEnd */
+  readonly isEndConfirmed: boolean;
 }
 
 /**
  * Whether the old database shows that the WAL has not lost its end. A database lags behind the WAL and
  * records no vote, so only one that was closed can show that.
  */
-export async function confirmsEnd(site: RepairSite, { position }: OldState): Promise<boolean> {
-  const wasClosed = position !== undefined && (await site.wasClosedCleanly());
+export async function confirmsEnd(site: RepairSite): Promise<boolean> {
+  const old = await openIfReadable(site);
+  if (old === undefined) return false;
+
+  const { position, wasClosed } = old;
+  old.close();
   if (!wasClosed) return false;
+
+  const { kind } = await site.checkOld();
+  const mayBeStale = kind !== "intact" && kind !== "unreadable";
+  if (mayBeStale) return false;
 
   const log = await salvageWal(site.files, appliedPosition(position));
   return log.isComplete;
@@ -221,29 +283,31 @@ async function replayInto(
   };
   const candidate = { report, auth: authVersionOf(target), ...outcome };
 
-  const mayLackEnd = !log.isComplete || (origin.source === "base" && !replayed.isEndConfirmed);
-  const mayLackWrites = mayLackEnd || losses.doubts.length > 0;
+  const mayLackWrites = !log.isComplete || !replayed.isEndConfirmed || losses.doubts.length > 0;
 
   // The next repair needs this WAL, unless its entries would give another result than this one.
   const isResultOfWal =
     lossOf(report) === "nothing" && losses.historyBefore === undefined && rejected.length === 0;
   if (isResultOfWal && !mayLackWrites) return candidate;
 
-  // One entry beyond the WAL, a follower or the backup needs a snapshot.
   const term = termOf(log);
-  const appliedIndex = (log.last.index + 1) as RaftIndex;
-  await target.write({ ...target.position, appliedIndex, appliedTerm: term, versions: [], meta: [] });
-  await target.sync();
+  await moveBeyond(target, log.last.index, term);
 
   let bump: RevisionBump | undefined;
   const onBump = async (made: RevisionBump) => {
-    bump = made;
+    // The revision that a repair takes for its losses is no write, with which stale data would serve.
+    bump = { ...made, revision: report.recoveredRevision };
   };
-  const issuedRevision = origin.revisionBefore;
+
+  // The entries after a gap may include a bump, which raises the index as far as the revision.
+  const revisionInWal = target.position.revision + log.endIndex - log.last.index;
+  const issuedRevision = Math.max(origin.revisionBefore ?? 0, revisionInWal);
   if (mayLackWrites) await bumpRevision(target, term, { onBump, issuedRevision }, log.last.index);
 
   const replacement = replacementOf(target, log, metadata);
-  return { ...candidate, report: { ...report, revision: target.position.revision }, bump, replacement };
+  const keptUpTo = isResultOfWal && origin.source === "wal" ? log.last.index : undefined;
+  const { revision } = target.position;
+  return { ...candidate, report: { ...report, revision }, bump, replacement, keptUpTo };
 }
 
 export interface BaseOptions {
@@ -351,15 +415,16 @@ function whenUsed(staging: Staging, onUse: () => void): Staging {
   };
 }
 
-/** @throws if the old database may be intact, but cannot be read now. */
-export async function inspectOld(
-  { openOld, checkOld }: RepairSite,
-  wal: WalSurvey | undefined,
-): Promise<OldState> {
-  const old = await openOld().catch((error: unknown) => {
+function openIfReadable(site: RepairSite): Promise<OldDatabase | undefined> {
+  return site.openOld().catch((error: unknown) => {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;
   });
+}
+
+/** @throws if the old database may be intact, but cannot be read now. */
+export async function inspectOld(site: RepairSite, wal: WalSurvey | undefined): Promise<OldState> {
+  const old = await openIfReadable(site);
   if (old === undefined)
     return { position: undefined, isLoadable: false, auth: { isEnabled: false, revision: 0 } };
 
@@ -369,7 +434,7 @@ export async function inspectOld(
   const isWithinWal = wal?.isIntact === true && wal.end.index >= old.position.appliedIndex;
   if (!state.isLoadable || isWithinWal) return state;
 
-  const { kind } = await checkOld();
+  const { kind } = await site.checkOld();
   return { ...state, isLoadable: kind !== "inconsistent" };
 }
 
@@ -438,7 +503,7 @@ function keepLog(
 
   const prepareWal = async () => {
     const canStay = log.isComplete && site.rejected.length === 0;
-    const isMarked = canStay && (await saveHardState(site, appliedIndex, replacement));
+    const isMarked = canStay && (await append(site, appliedIndex, [{ hardState: replacement.hardState }]));
     if (!isMarked) await replaceWal(site.files, replacement);
   };
 
@@ -456,11 +521,11 @@ function keepLog(
   return { report, auth: authVersionOf(base), lostWrites: noLostWrites, prepareWal };
 }
 
-/** Resolves with false if the WAL is corrupt, although not where it continues the base. */
-async function saveHardState(
+/** Resolves with false if the WAL is corrupt, although not after entry `from`. */
+async function append(
   site: RepairSite,
   from: RaftIndex,
-  { hardState }: ReplacementLog,
+  batches: readonly Pick<WalBatch, "snapshot" | "hardState">[],
 ): Promise<boolean> {
   const opened = await site.openWal(from).catch((error: unknown) => {
     if (error instanceof WalCorruptError || isUnreadable(error)) return undefined;
@@ -469,6 +534,10 @@ async function saveHardState(
   if (opened === undefined) return false;
 
   const { wal } = opened;
-  await saveToWal(wal, { entries: [], hardState, mustSync: true }).finally(() => wal.close());
+  try {
+    for (const batch of batches) await saveToWal(wal, { ...batch, entries: [], mustSync: true });
+  } finally {
+    await wal.close();
+  }
   return true;
 }

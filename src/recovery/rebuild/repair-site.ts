@@ -50,15 +50,6 @@ export async function withRepairSite<T>(
       return confirmRead(() => Salvage.open(store));
     },
     checkOld: () => (check ??= checkClosedStore(store)),
-    async wasClosedCleanly() {
-      const old = await site.openOld();
-      const { wasClosed } = old;
-      old.close();
-      if (!wasClosed) return false;
-
-      const { kind } = await site.checkOld();
-      return kind === "intact" || kind === "unreadable";
-    },
     stage: (build) => stage(found, dir, build),
 
     async install({ bump, replacement, isAutomatic, lostNothing }) {

@@ -12,7 +12,14 @@ import {
   type SnapshotMetadata,
 } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import {
+  type ClusterId,
+  jumpRevisions,
+  type MemberId,
+  noMember,
+  type RaftIndex,
+  type Term,
+} from "../../lib/ids.ts";
 import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { type SalvageSink, scanWal, type WalFiles, withoutReadableEntry } from "../../storage/wal/salvage.ts";
@@ -32,6 +39,11 @@ export interface WalSurvey {
    * that reaches the first is continued to `end`, and one that ends before the last is not continued at all.
    */
   readonly baseIndexes: readonly number[];
+  /**
+   * The positions to which repairs have bumped a single member whose WAL starts at the first entry, oldest
+   * first. A replay from an empty database repeats them, and so continues after each.
+   */
+  readonly bumps: readonly LogPosition[];
   /** Undefined if the WAL does not show the complete membership, and no other member. */
   readonly hasPeers: boolean | undefined;
   /** Whether it shows no sign of corruption or loss. */
@@ -48,10 +60,14 @@ export const noWal: WalSurvey = {
   commit: 0,
   lastWriteIndex: 0,
   baseIndexes: [],
+  bumps: [],
   hasPeers: undefined,
   isIntact: false,
   hasReadErrors: false,
 };
+
+/** The position of a repaired database whose revision was bumped after entry `lastIndex`. */
+export const indexAfterBump = (lastIndex: number): number => lastIndex + 1 + jumpRevisions;
 
 /**
  * Resolves with undefined if the WAL is missing, or has no valid frame.
@@ -92,6 +108,7 @@ class Surveyor implements SalvageSink {
   /** The index before the current run, and before each earlier run that has an entry. */
   #runAfter = 0;
   #earlierRuns: number[] = [];
+  #bumps: LogPosition[] = [];
   #followsUnreadable = false;
   /** Each segment starts as if it followed unreadable data, which its metadata then explains. */
   #unexplainedGaps = 0;
@@ -111,6 +128,7 @@ class Surveyor implements SalvageSink {
       commit: this.#commit,
       lastWriteIndex: this.#lastWriteIndex,
       baseIndexes: [this.#runAfter, ...this.#earlierRuns.toReversed()],
+      bumps: this.#bumps,
       hasPeers: hasPeers || isMembershipKnown ? hasPeers : undefined,
       isIntact:
         this.#unexplainedGaps === 0 && this.#earlierRuns.length === 0 && this.#commit <= this.#end.index,
@@ -146,7 +164,10 @@ class Surveyor implements SalvageSink {
     if (followsGap && hasEntries) this.#earlierRuns.push(this.#runAfter);
 
     // An intact WAL jumps at a leader's snapshot, which replaces everything before it.
-    if (jumps && !this.#followsUnreadable) this.#earlierRuns = [];
+    if (jumps && !this.#followsUnreadable) {
+      this.#earlierRuns = [];
+      this.#bumps = [];
+    }
     this.#followsUnreadable = false;
 
     if (followsGap || index < this.#runAfter) this.#runAfter = index;
@@ -163,10 +184,21 @@ class Surveyor implements SalvageSink {
     const isWithinLog = snapshot.index <= this.#end.index && snapshot.term <= this.#end.term;
     if (isWithinLog) return;
 
+    const { index, term } = snapshot;
+    const bumps = this.#isBump(snapshot) ? [...this.#bumps, { index, term }] : undefined;
+
     // Unlike a leader's snapshot, the member's own does not show where the unreadable data has ended the log.
     const followsUnreadable = this.#followsUnreadable;
-    this.position(snapshot.index, snapshot.term);
+    this.position(index, term);
     this.#followsUnreadable = followsUnreadable;
+    this.#bumps = bumps ?? this.#bumps;
+  }
+
+  /** No leader sends a snapshot to a cluster's only member, so it has jumped by itself. */
+  #isBump({ index, confState }: SnapshotMetadata): boolean {
+    const hasEveryEntry = this.#runAfter === (this.#bumps.at(-1)?.index ?? 0) && !this.#followsUnreadable;
+    const isAlone = !hasOtherMembers(noMember, confState, [], 0);
+    return hasEveryEntry && isAlone && index === indexAfterBump(this.#end.index);
   }
 
   entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {

@@ -28,7 +28,7 @@ export interface BumpOptions {
   readonly issuedRevision?: number | undefined;
   /**
    * The term that this member has won, which it keeps. With a raised term, it could overwrite what a peer has
-   * committed meanwhile with the vote of a witness.
+   * committed meanwhile with the vote of a witness. A repair that repeats a bump passes the term of that.
    */
   readonly electedTerm?: Term | undefined;
   /** Records the bump durably for the backup, before it happens. */

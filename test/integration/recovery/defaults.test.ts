@@ -41,17 +41,58 @@ const isListedAsRepaired = async (etcd: Etcd): Promise<boolean> =>
   /^etclite_problems\{kind="repaired".* 1$/m.test(await (await fetch(`${etcd.endpoint}/metrics`)).text());
 
 describe("a torn database", () => {
-  it("heals twice in a row, keeps the WAL, and does not bump", slow, async () => {
+  it("heals three times in a row, because its bumps keep the WAL", slow, async () => {
     const site = new MemberWithBackup(root);
-    const revision = await put(site, "a");
+    const revisions = [await put(site, "a")];
     const segments = segmentsOf(site.dataDir);
 
-    for (const [at, key] of ["b", "c"].entries()) {
+    for (const key of ["b", "c", "d"]) {
       site.zeroDatabaseHeader();
-      assert.equal(await put(site, key), revision + at + 1);
+      revisions.push(await put(site, key));
+      assert.equal(revisions.at(-1), revisions.at(-2)! + jumpRevisions + 1);
     }
-    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
     assert.deepEqual(segmentsOf(site.dataDir), segments);
+
+    await using etcd = await site.start(defaults);
+    const entries = await etcd.client.kv.list("");
+    assert.deepEqual(
+      entries.map(({ modRevision }) => modRevision),
+      revisions,
+    );
+  });
+
+  it("repeats no revision if the WAL has lost its end too", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await put(site, "a");
+    const revision = await put(site, "b");
+    truncateWalAt(site.dataDir, "value of b");
+    site.zeroDatabaseHeader();
+
+    assert.ok((await put(site, "c")) > revision);
+  });
+
+  it("rises above a bump that follows a corrupt frame, after an operator's repair", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await put(site, "a");
+    site.zeroDatabaseHeader();
+    const revision = await put(site, "b");
+    corruptText(segmentsOf(site.dataDir), "value of a");
+    site.zeroDatabaseHeader();
+
+    await utl("repair", "--data-dir", site.dataDir);
+    assert.ok((await put(site, "c")) > revision);
+  });
+
+  it("repairs a corrupt value from a WAL with a bump, and does not bump again", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await put(site, "a");
+    site.zeroDatabaseHeader();
+    const revision = await put(site, "b");
+    site.corruptValue("a");
+
+    assert.match(await utl("repair", "--data-dir", site.dataDir), /no data was lost/);
+    assert.equal(await put(site, "c"), revision + 1);
+    assert.deepEqual(await keysAfterStart(site), ["a", "b", "c"]);
   });
 
   it(

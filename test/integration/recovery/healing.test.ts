@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
@@ -85,7 +86,7 @@ describe("an embedded member with unusable data", () => {
 
     await using etcd = await site.start();
     assert.deepEqual(await keysOf(etcd), ["a", "b"]);
-    assert.equal(await etcd.client.kv.put("c", ""), revision + 1);
+    assert.equal(await etcd.client.kv.put("c", ""), revision + jumpRevisions + 1);
   });
 
   it("restores its own history if nothing local is left", slow, async () => {

@@ -93,7 +93,6 @@ export async function withSimSite<T>(
     openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
     openOld: () => openOld(old, member.startError),
     checkOld: async () => checkImage(old),
-    wasClosedCleanly: async () => (await site.openOld()).wasClosed && checkImage(old).kind !== "inconsistent",
 
     async stage(build) {
       const result = await build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) });
