@@ -73,6 +73,16 @@ describe("a member whose backup has later writes", () => {
     assert.deepEqual(await keysOf(etcd), ["early", "offline", "online"]);
   });
 
+  it("still waits after a repair that has lost a key", slow, async () => {
+    const { site } = await oldImage();
+    await refusalOf(site);
+    site.corruptValue("early");
+    site.removeWalSegments();
+
+    assert.match(await utl("repair", "--data-dir", site.dataDir), /lost key/);
+    assert.match(await refusalOf(site), /keep-data/);
+  });
+
   it("waits if it may, and takes the backup with the command from its log", slow, async () => {
     const { site, revision } = await oldImage();
     const lines: string[] = [];
