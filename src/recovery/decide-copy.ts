@@ -162,6 +162,24 @@ export function shortfallOf(
 }
 
 /**
+ * The failure of a repair that has not read the rows, because its WAL is incomplete. A base must then have all
+ * entries of the member's own files, so their users and revision do not matter.
+ * @param own `index` is the last entry that those files reach, and `message` says what the WAL lacks.
+ * @param walEnd The last readable entry of the WAL.
+ */
+export function withoutLastWrites(
+  own: { readonly index: number; readonly message: string },
+  walEnd: number,
+): RepairFailure {
+  // Unread rows may be corrupt, so a base that ends with them is of use, unless the WAL shows later entries.
+  const endsWithRows = own.index > walEnd;
+  const index = endsWithRows ? own.index - 1 : own.index;
+
+  const result = { index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
+  return { kind: "loses last writes", reason: `a repair may lose the last writes: ${own.message}`, result };
+}
+
+/**
  * Returns the lowest revision at which an intact copy certainly has more of the lost writes than it lacks of
  * the other ones; Infinity if none is lost. So one lost key never costs a readable key, and a lost table
  * does not outweigh a copy that lacks only the last writes.

@@ -17,7 +17,14 @@ import { type MemberDirs, names } from "../../server/datadir/layout.ts";
 import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { isUnreadable } from "../../storage/wal/salvage.ts";
-import { disablesAuth, lossOf, mayLoseWrites, objectionTo, shortfallOf } from "../decide-copy.ts";
+import {
+  disablesAuth,
+  lossOf,
+  mayLoseWrites,
+  objectionTo,
+  shortfallOf,
+  withoutLastWrites,
+} from "../decide-copy.ts";
 import type { RebaseFailure, RepairFailure } from "../facts.ts";
 import { hasPeers as ofClusterMember } from "../failure.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
@@ -139,22 +146,11 @@ export async function tryRepair(
     return await confirmRead(() => withSite(repair), { clock, findingOf, isFinal: needsNoConfirmation });
   } catch (error) {
     if (hasPeers || error instanceof ClusterMemberError) return ofClusterMember;
-    if (error instanceof IncompleteWalError) return withoutLastWrites(error, wal?.end.index);
+    if (error instanceof IncompleteWalError) return withoutLastWrites(error, wal?.end.index ?? 0);
 
     const kind = isObstacle(error) ? "blocked" : "no result";
     return { kind, reason: messageOf(error), error: toError(error) };
   }
-}
-
-/**
- * A base must have all entries of the member's own files, so their users and revision do not matter. The rows
- * were not read and may be corrupt, so a base that ends with them is of use, unless the WAL shows that loss.
- */
-function withoutLastWrites(error: IncompleteWalError, walEnd = 0): RepairFailure {
-  const { message } = error;
-  const index = error.index > walEnd ? error.index - 1 : error.index;
-  const result = { index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
-  return { kind: "loses last writes", reason: `a repair may lose the last writes: ${message}`, result };
 }
 
 function needsNoConfirmation(error: unknown): boolean {
