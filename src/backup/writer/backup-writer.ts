@@ -7,6 +7,8 @@ import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Fault } from "../../lib/problems.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
+import { EntriesGoneError } from "../../storage/wal/entry-runs.ts";
+import { WalCorruptError } from "../../storage/wal/wal.ts";
 import {
   type BackupPosition,
   decodePosition,
@@ -20,7 +22,7 @@ import { readHeads, type TimelineHead } from "../timelines.ts";
 import { AuthOffUpdater } from "./auth-off-updater.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
-import { type FoundParent, findParent } from "./find-parent.ts";
+import { type FoundParent, findParent, type LogGap } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
 import type { BackupProgress } from "./metrics.ts";
 import { Readiness } from "./readiness.ts";
@@ -60,6 +62,7 @@ export class BackupWriter {
   #timeline: TimelineWriter | undefined;
   /** The label of the latest restorable point before the current timeline; 0 if none is known. */
   #earlierMs = 0;
+  #logGap: LogGap | undefined;
   /** When this member last was not the leader, on the monotonic clock. */
   #followedAtMs: number;
   /** What `startNow` has left of the time that `stop` may take. */
@@ -476,13 +479,13 @@ export class BackupWriter {
   }
 
   async #findParent(heads: ReadonlyMap<string, TimelineHead>): Promise<FoundParent | undefined> {
-    const found = await findParent(this.#deps, heads, this.#position);
+    const found = await findParent(this.#deps, heads, this.#position, this.#logGap);
     if (found !== undefined) return found;
 
     // A member that has just joined may not have polled the previous leader yet.
     const hasAdopted = await this.#adoptPeerPosition();
     if (!hasAdopted) return undefined;
-    return findParent(this.#deps, await readHeads(this.#deps.target), this.#position);
+    return findParent(this.#deps, await readHeads(this.#deps.target), this.#position, this.#logGap);
   }
 
   #savePosition(position: BackupPosition): Promise<void> {
@@ -507,6 +510,10 @@ export class BackupWriter {
       "after-index": timeline.sentIndex,
       error: error.message,
     });
+
+    const isLasting = error instanceof EntriesGoneError || error instanceof WalCorruptError;
+    if (isLasting) this.#logGap = { afterIndex: timeline.sentIndex, reason: error.message };
+
     // The points may name entries that a shared log has lost, which would end the next timeline as well.
     this.#points.discardAfter(timeline.sentIndex);
     await timeline.snapshotSettled();

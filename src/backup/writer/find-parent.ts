@@ -36,6 +36,12 @@ type TimelineStart =
 
 const newSnapshot = (reason: string): TimelineStart => ({ kind: "new snapshot", reason });
 
+/** The log has failed for good at some entry after `afterIndex`. Opening a reader there does not show that. */
+export interface LogGap {
+  readonly afterIndex: RaftIndex;
+  readonly reason: string;
+}
+
 type Heads = ReadonlyMap<string, TimelineHead>;
 
 /**
@@ -55,6 +61,7 @@ export async function findParent(
   deps: BackupDependencies,
   heads: Heads,
   position: BackupPosition,
+  gap: LogGap | undefined,
 ): Promise<FoundParent | undefined> {
   const { target, member, server, keyIds } = deps;
   const own = position.written && heads.get(position.written.timeline);
@@ -73,7 +80,8 @@ export async function findParent(
     if (mayBeOwn && lacksKey(tip, badFile, keyIds)) throw badFile;
     if (!isOwn) continue;
 
-    const start = snapshotIfNeeded(history, badFile, isInLog) ?? (await startAfter(deps, history, heads));
+    const start =
+      snapshotIfNeeded(history, badFile, isInLog) ?? (await startAfter(deps, history, heads, gap));
     const rememberedParent = tip.id === own?.id ? position.parent : undefined;
     return {
       parent: linkTo(history, start),
@@ -160,6 +168,7 @@ async function startAfter(
   { log, keyIds }: BackupDependencies,
   history: History,
   heads: Heads,
+  gap: LogGap | undefined,
 ): Promise<TimelineStart> {
   const lastEntryIndex = history.segments.reduce((max, { last }) => Math.max(max, last.index), 0);
   const lastIndex = lastEntryIndex || history.endIndex;
@@ -167,6 +176,8 @@ async function startAfter(
   if (chain === undefined) {
     return newSnapshot("the latest entries have no snapshot, or entries before them are missing");
   }
+
+  if (gap?.afterIndex === chain.to.index) return newSnapshot(gap.reason);
 
   const snapshot = chain.snapshots.at(-1)!;
   const sources = sourcesAfter(history, snapshot.index).map((source) => ({

@@ -61,6 +61,16 @@ describe("a torn database", () => {
     );
   });
 
+  it("continues its backup across the bump in its WAL", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["a"], withBackup);
+    site.zeroDatabaseHeader();
+
+    assert.ok((await site.write(["b"], withBackup)) > jumpRevisions);
+    rmSync(site.dataDir, { recursive: true });
+    assert.deepEqual(await keysAfterStart(site, { recovery: "automatic" }), ["a", "b"]);
+  });
+
   it("repeats no revision if the WAL has lost its end too", slow, async () => {
     const site = new MemberWithBackup(root);
     await put(site, "a");
