@@ -244,7 +244,7 @@ export class LossCheck {
       return "corrupt rows";
 
     const harmed = copies.filter(needsBase);
-    if (harmed.some((copy) => lacksBase(copy, bases))) return "no base";
+    if (harmed.some((copy) => lacksBase(copy, this.#provenFor(copy, bases)))) return "no base";
     if (!this.#isAuto && harmed.some((copy) => lacksWholeWal(copy, bases))) return "possible loss";
 
     const hasGap = (copy: Copy) => bases.every((base) => reachOf(base, copy).index < copy.endIndex);
@@ -254,7 +254,7 @@ export class LossCheck {
   }
 
   #exceptionForSingle(copy: Copy, intact: readonly Base[]): Exception | undefined {
-    const bases = intact.filter((base) => !this.#isUnproven(base, copy));
+    const bases = this.#provenFor(copy, intact);
     if (this.hasLostUpload) return "corrupt backup";
     if (!isWiped(copy) && this.#looksLikeOldImage(copy)) return "stale data";
 
@@ -324,6 +324,10 @@ export class LossCheck {
   #bases(copies: readonly Copy[]): Base[] {
     const databases = copies.flatMap((copy) => copy.databases).filter(({ isTorn }) => !isTorn);
     return [emptyDatabase, ...databases, ...basesOf(this.#backup)];
+  }
+
+  #provenFor(copy: Copy, bases: readonly Base[]): Base[] {
+    return bases.filter((base) => !this.#isUnproven(base, copy));
   }
 
   #isUnproven({ owner, index }: Base, { member, log }: Copy): boolean {
