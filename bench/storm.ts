@@ -32,6 +32,13 @@ type Sample = Readonly<Record<"slowestPutMs" | "servedMs" | "cpuMs" | "peakRssMi
 /** Longer than the load generator's own timeout. */
 const timeoutMs = 180_000;
 
+const clients = `${Number(options.clients).toLocaleString("en")} clients`;
+/** The period in which the clients arrive, by workload. The jitter of gRPC's backoff spreads real ones. */
+const spreads: Readonly<Record<string, string>> = {
+  [`${clients} at once`]: "0s",
+  [`${clients} within 3 s`]: "3s",
+};
+
 const etclite: Subject = { name: "etclite", binary: serverBinary(options.server) };
 const etcd: Subject = { name: "etcd", binary: resolve(options.etcd ?? (await tool("etcd"))) };
 const subjects = [etcd, etclite];
@@ -42,7 +49,7 @@ const load = await buildGoBinary("bench/load");
 const { caFile, certFile, keyFile, serverFlags } = await issueCertificate(scratch);
 const flags = ["--log-level=error", ...serverFlags, "--client-cert-auth", `--trusted-ca-file=${caFile}`];
 
-async function measure(subject: Subject): Promise<Sample> {
+async function measure(subject: Subject, workload: string): Promise<Sample> {
   const dir = mkdtempSync(join(scratch, "cluster-"));
   const tls = { clients: true, peers: true };
   const cluster = await Cluster.create({ binary: subject.binary, dir, size: 3, flags, tls });
@@ -50,7 +57,7 @@ async function measure(subject: Subject): Promise<Sample> {
     for (const member of cluster.members) await cluster.startMember(member);
 
     const args = [
-      ["storm", "-clients", options.clients, "-urls", cluster.urls.join()],
+      ["storm", "-clients", options.clients, "-spread", spreads[workload]!, "-urls", cluster.urls.join()],
       ["-pids", cluster.members.map(({ server }) => server!.pid).join()],
       ["-ca-file", caFile, "-cert-file", certFile, "-key-file", keyFile],
     ];
@@ -78,9 +85,9 @@ const rounds = Number(options.rounds);
 
 await compare({ subjects, results, rounds }, [
   {
-    title: "Clients that connect at once: three members with mutual TLS",
+    title: "Clients that connect together: three members with mutual TLS",
     settings: `Rounds: ${rounds}.`,
-    workloads: [`${Number(options.clients).toLocaleString("en")} clients`],
+    workloads: Object.keys(spreads),
     columns: [
       { field: "slowestPutMs", title: "slowest put", unit: "ms", hasSpread: true },
       { field: "servedMs", title: "time until all are served", unit: "ms", hasSpread: true },
@@ -91,7 +98,7 @@ await compare({ subjects, results, rounds }, [
   },
 ]);
 
-const section = `After a failover, all clients reconnect at once. Here they connect to the leader, and each renews a lease, resumes a
+const section = `After a failover, all clients reconnect within seconds. Here they connect to the leader, and each renews a lease, resumes a
 watch and reads a key. The slowest put is that of a client that was already connected. CPU time and RSS are the leader's.
 etcd uses all cores for handshakes and etclite uses one, so etcd should do better on a larger host.
 

@@ -7,7 +7,7 @@
 //	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
 //	load serial  -endpoint 127.0.0.1:2379                    latency of updates and gets, one at a time
 //	load steady  -endpoint 127.0.0.1:2379                    puts and gets, with watches and compaction
-//	load storm   -clients 2000 -urls URL -pids PID           clients that connect at once, with mutual TLS
+//	load storm   -clients 2000 -urls URL -pids PID           clients that connect in a burst, with mutual TLS
 package main
 
 import (

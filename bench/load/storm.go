@@ -44,10 +44,11 @@ type establishedResult struct {
 	LostLeases   int     `json:"lostLeases"`
 }
 
-// storm connects many clients to the leader at the same time, beside one that is already connected.
+// storm connects many clients to the leader within a short time, beside one that is already connected.
 func storm(args []string) (any, error) {
 	set := flag.NewFlagSet("storm", flag.ExitOnError)
 	clients := set.Int("clients", 2000, "number of clients that connect")
+	spread := set.Duration("spread", 0, "period over which the clients arrive, evenly")
 	urls := set.String("urls", "", "client URLs of the members")
 	pids := set.String("pids", "", "process IDs of the members, in the same order")
 	caFile := set.String("ca-file", "", "CA of the members' certificates")
@@ -73,17 +74,17 @@ func storm(args []string) (any, error) {
 	if *establishedAt != "" {
 		return runEstablished(c, *establishedAt)
 	}
-	return measureStorm(c, *clients)
+	return measureStorm(c, *clients, *spread)
 }
 
-func measureStorm(c *cluster, clients int) (result stormResult, err error) {
+func measureStorm(c *cluster, clients int, spread time.Duration) (result stormResult, err error) {
 	url, term, err := c.findMember(isLeader)
 	if err != nil {
 		return result, err
 	}
 	leader := cluster{pids: []string{c.pids[slices.Index(c.urls, url)]}}
 
-	connectAll, err := prepareStorm(c, url, clients)
+	connectAll, err := prepareStorm(c, url, clients, spread)
 	if err != nil {
 		return result, err
 	}
@@ -111,8 +112,9 @@ func measureStorm(c *cluster, clients int) (result stormResult, err error) {
 }
 
 // prepareStorm waits until each client has computed its TLS hello. The function that it returns lets them connect,
-// and waits until all are served. A client that fails aborts the cluster's context.
-func prepareStorm(c *cluster, url string, clients int) (func(), error) {
+// one after the other during spread, and waits until all are served.
+// A client that fails aborts the cluster's context.
+func prepareStorm(c *cluster, url string, clients int, spread time.Duration) (func(), error) {
 	put, putErr := c.client(0).Put(c.ctx, stormKey, "value")
 	lease, grantErr := c.client(0).Grant(c.ctx, newTTLSeconds)
 	if err := errors.Join(putErr, grantErr); err != nil {
@@ -122,12 +124,17 @@ func prepareStorm(c *cluster, url string, clients int) (func(), error) {
 	var prepared, served sync.WaitGroup
 	gate := make(chan struct{})
 	prepared.Add(clients)
-	for range clients {
+	for index := range clients {
+		arrival := spread * time.Duration(index) / time.Duration(clients)
+		awaitArrival := sync.OnceFunc(func() {
+			<-gate
+			time.Sleep(arrival)
+		})
 		onPrepared := sync.OnceFunc(prepared.Done)
 		dialer := grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
 			return newLateConn(func() (net.Conn, error) {
 				onPrepared()
-				<-gate
+				awaitArrival()
 				return net.Dial("tcp", address)
 			}), nil
 		})
