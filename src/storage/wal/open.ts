@@ -1,7 +1,7 @@
 /** Opens or creates the WAL in a directory. */
 
 import { sameBytes } from "../../lib/bytes.ts";
-import type { Disk } from "../../lib/disk.ts";
+import type { Disk, DiskFile } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { flushesDriveCache } from "../../lib/runtime/disk/drive-cache.ts";
@@ -122,16 +122,24 @@ async function openLog(
     throw new WalMetadataError(`${dir}/${latestName.name}`, metadata);
   }
 
-  const latest = await openLatest(settings, read);
-  const older = await statSegments(disk, dir, list.segments.slice(0, -1));
-  const writer = new SegmentWriter({ ...settings, metadata }, older, latest);
+  const path = `${dir}/${read.lastStart.name.name}`;
+  const file = await withIoContext("open", path, disk.open(path, "write"));
+  try {
+    const latest = await prepareLatest(settings, read, file);
+    const older = await statSegments(disk, dir, list.segments.slice(0, -1));
+    const writer = new SegmentWriter({ ...settings, metadata }, older, latest);
 
-  // If the store is older than these segments, it may have been copied back, together with the segments
-  // before the gap.
-  if (read.replay.base <= from) await removeLeftovers(settings, list);
+    // If the store is older than these segments, it may have been copied back, together with the segments
+    // before the gap.
+    if (read.replay.base <= from) await removeLeftovers(settings, list);
 
-  const wal = new GroupCommit(writer, clock, state, terms);
-  return { wal, contents: { ...state, metadata, entries, created: false } };
+    const wal = new GroupCommit(writer, clock, state, terms);
+    return { wal, contents: { ...state, metadata, entries, created: false } };
+  } catch (error) {
+    // A recovery may move the segment, which it must not do while that is open.
+    await file.close().catch(() => {});
+    throw error;
+  }
 }
 
 /** Checks that the entries read start directly after `from` or after a snapshot. */
@@ -152,14 +160,17 @@ function checkStart(
 }
 
 /**
- * Opens the latest segment for writing and syncs it. A killed process may have left data only in the page
- * cache, and Raft will treat everything that was read as durable.
+ * Repairs the tail of the latest segment, which `file` has open, and syncs it. A killed process may have left
+ * data only in the page cache, and Raft will treat everything that was read as durable.
  */
-async function openLatest(settings: SegmentWriterOptions, read: ReadLogResult): Promise<OpenSegment> {
+async function prepareLatest(
+  settings: SegmentWriterOptions,
+  read: ReadLogResult,
+  file: DiskFile,
+): Promise<OpenSegment> {
   const { disk, dir, sync, onWarning } = settings;
   const { name, header } = read.lastStart;
   const path = `${dir}/${name.name}`;
-  const file = await withIoContext("open", path, disk.open(path, "write"));
 
   const { torn, end, chain, firstFrameEnd } = read.last;
   let { sizeBytes } = read.last;

@@ -229,10 +229,9 @@ export class SegmentWriter {
     this.#chain = this.#open.chain;
     this.#sectorPrefix = undefined;
     // Only zeros follow the last frame, and the next segment's header records the end offset.
-    this.#runInBackground("close a full WAL segment", async () => {
-      await old.file.truncate(end);
-      await old.file.close();
-    });
+    this.#runInBackground("close a full WAL segment", () =>
+      old.file.truncate(end).finally(() => old.file.close()),
+    );
   }
 
   #runInBackground(operation: string, work: () => Promise<void>): void {
