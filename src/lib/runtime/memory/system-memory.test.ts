@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { totalmem } from "node:os";
 import { describe, it } from "node:test";
 import { cgroupLimitBytes, createMemoryDetector } from "./system-memory.ts";
 
@@ -91,5 +92,21 @@ describe("the cgroup's memory limit", () => {
       Number.POSITIVE_INFINITY,
     );
     assert.equal(limitOf("", "", {}), Number.POSITIVE_INFINITY);
+  });
+});
+
+describe("the host's memory", () => {
+  const detectWith = (meminfo: string) =>
+    createMemoryDetector((path) => (path === "/proc/meminfo" ? meminfo : ""))();
+
+  it("is the lower figure that a system container shows in /proc/meminfo", () => {
+    const meminfo = "MemTotal:         131072 kB\nMemFree:           1024 kB\n";
+    assert.deepEqual(detectWith(meminfo), { bytes: 128 * 1024 * 1024, source: "host" });
+  });
+
+  it("is not taken from that file if it is missing, invalid or shows more", () => {
+    for (const meminfo of ["", "MemTotal: 0 kB\n", "MemTotal: many\n", `MemTotal: ${totalmem()} kB\n`]) {
+      assert.equal(detectWith(meminfo).bytes, totalmem(), meminfo);
+    }
   });
 });

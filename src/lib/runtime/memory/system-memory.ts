@@ -34,7 +34,7 @@ export function refreshSystemMemory(): SystemMemory {
  * the limit.
  */
 export function createMemoryDetector(read: (path: string) => string): () => SystemMemory {
-  const hostBytes = totalmem();
+  const hostBytes = hostMemoryBytes(read);
   // Thread stacks and free parts of the heaps count against a reservation limit, but not as used memory.
   const usableBytes = (reservationLimit(read)?.limitBytes ?? Number.POSITIVE_INFINITY) / 2;
 
@@ -62,6 +62,16 @@ export function createMemoryDetector(read: (path: string) => string): () => Syst
     ];
     return candidates.reduce((lowest, next) => (next.bytes < lowest.bytes ? next : lowest));
   };
+}
+
+/**
+ * A system container, as of LXC, cannot see the cgroup that limits it. Only its /proc/meminfo shows the
+ * limit, whereas sysinfo(2) describes the physical host. A daemon outside the container serves that file, so
+ * polling it could block the event loop.
+ */
+function hostMemoryBytes(read: (path: string) => string): number {
+  const shownKiB = Number(/^MemTotal:\s+(\d+) kB$/m.exec(read("/proc/meminfo"))?.[1]);
+  return shownKiB > 0 ? Math.min(totalmem(), shownKiB * 1024) : totalmem();
 }
 
 /** Returns the lines of the mount table that describe cgroups, or undefined if it could not be read. */
