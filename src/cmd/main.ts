@@ -1,5 +1,6 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { stackOf } from "../lib/caught.ts";
+import { omitMemoryFromCoreDumps } from "../lib/runtime/process/core-dumps.ts";
 import { exitOnSignalsAsProcessOne, resetFatalSignals } from "../lib/runtime/process/fatal-signals.ts";
 import { ignoreHarmlessSignals } from "../lib/runtime/process/harmless-signals.ts";
 import { recordInheritedFds } from "../lib/runtime/process/inherited-fds.ts";
@@ -48,6 +49,10 @@ async function start(argList: readonly string[]): Promise<number> {
   if (name !== "ctl") restartWithinReservationLimit();
 
   if (name === "ctl" || name === "run") recordInheritedFds();
+
+  // `run` is a server too, but the user's command would inherit its filter.
+  const isService = ["server", "gateway", "grpc-proxy", "dev"].includes(name);
+  if (isService) omitMemoryFromCoreDumps();
 
   switch (name) {
     case "server":

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, it, type TestContext } from "node:test";
+import { after, describe, it, type TestContext } from "node:test";
 import { harmlessSignals } from "../../../src/lib/runtime/process/harmless-signals.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
+import { mustExec } from "../../framework/exec.ts";
 import { LogPipe } from "../../framework/log-pipe.ts";
 import { freePort } from "../../framework/ports.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
@@ -97,4 +98,45 @@ it("SIGTERM ends a start that waits for a certificate file", needsFifo, async (t
   await server.logged(/starting an etcd server/);
   process.kill(server.pid, "SIGTERM");
   assert.deepEqual(await server.exited, { status: 0, signal: null });
+});
+
+const filterOf = (pid: number | "self") => readFileSync(`/proc/${pid}/coredump_filter`, "utf8").trim();
+const defaultFilter = "00000033";
+const hasDefaultFilter = existsSync("/proc/self/coredump_filter") && filterOf("self") === defaultFilter;
+
+describe("a core dump", { skip: !hasDefaultFilter && "needs Linux's default coredump_filter" }, () => {
+  const limits = { timeout: 120_000 };
+  const { binary, leadingArgs = [] } = sourceCommand();
+
+  /** Returns the filter of a server that has inherited `inherited`. */
+  async function filterOfServer(t: TestContext, inherited: string): Promise<string> {
+    const script = `echo 0x${inherited} >/proc/self/coredump_filter && exec "$@"`;
+    const server = await ServerProcess.start({
+      binary: "sh",
+      leadingArgs: ["-c", script, "sh", binary, ...leadingArgs],
+      dir: join(dir, `filter-${inherited}`),
+    });
+    t.after(() => server.kill());
+    await server.ready(undefined, 50);
+    return filterOf(server.pid);
+  }
+
+  it("of a server has no memory", limits, async (t) => {
+    assert.equal(await filterOfServer(t, defaultFilter), "00000010");
+  });
+
+  it("of a server has what the operator has chosen", limits, async (t) => {
+    assert.equal(await filterOfServer(t, "00000037"), "00000037");
+  });
+
+  it("of the command of `etclite run` is unchanged", limits, async () => {
+    const { stdout } = await mustExec(binary, [
+      ...leadingArgs,
+      "run",
+      "--",
+      "cat",
+      "/proc/self/coredump_filter",
+    ]);
+    assert.equal(stdout.trim(), defaultFilter);
+  });
 });
