@@ -9,7 +9,7 @@ import { type MemberId, noMember, type Term } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
-import { formatId } from "../../state/membership/member.ts";
+import { leaderChangeMessage } from "../leader-change.ts";
 import { electionTimeoutMs } from "../log.ts";
 import type { Connectivity } from "./members/connectivity.ts";
 import type { RaftEnvironment } from "./options.ts";
@@ -77,21 +77,23 @@ export class RaftLeadership {
   }
 
   /** Records a change of leader or of this member's role. Call `update` afterwards. */
-  softStateChanged({ leader, role }: SoftState): void {
+  softStateChanged({ leader }: SoftState): void {
+    if (leader === this.#leader) return;
+
     const { logger, cluster, node, clock, metrics } = this.#deps;
-    if (leader !== this.#leader) {
-      if (this.#leader !== noMember) this.#previousLeader = this.#leader;
-      this.#leader = leader;
-      if (leader !== noMember) {
-        metrics.leaderChanges.inc();
-        this.#leaderSinceMs = clock.monotonicMs();
-        this.#failLostAtMs = Number.POSITIVE_INFINITY;
-        this.#fastForwardUntilMs = 0;
-      } else this.#leaderlessSinceMs = clock.monotonicMs();
+    logger.named("raft").info(leaderChangeMessage(cluster.localId, this.#leader, leader, node.term));
+
+    if (this.#leader !== noMember) this.#previousLeader = this.#leader;
+    this.#leader = leader;
+    if (leader === noMember) {
+      this.#leaderlessSinceMs = clock.monotonicMs();
+      return;
     }
-    logger.named("raft").info(`${formatId(cluster.localId)} became ${role} at term ${node.term}`, {
-      leader: formatId(leader),
-    });
+
+    metrics.leaderChanges.inc();
+    this.#leaderSinceMs = clock.monotonicMs();
+    this.#failLostAtMs = Number.POSITIVE_INFINITY;
+    this.#fastForwardUntilMs = 0;
   }
 
   /**

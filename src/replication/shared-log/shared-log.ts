@@ -36,6 +36,7 @@ import { departureContext } from "../../state/membership/cluster.ts";
 import { formatId } from "../../state/membership/member.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
+import { leaderChangeMessage } from "../leader-change.ts";
 import {
   electionTimeoutMs,
   type LogListener,
@@ -609,13 +610,14 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (!hasOtherLeader && !isReelected) return;
 
     const { clock, logger, metrics } = this.#options;
+    const previousLeader = this.#status.leader;
     this.#status = { leader, term, sinceMs: clock.monotonicMs() };
     if (leader !== noMember) metrics.leaderChanges.inc();
 
+    const { localId } = this.#machine.cluster;
     const role = this.isLeader ? "leader" : "follower";
-    logger.info(`${formatId(this.#machine.cluster.localId)} became ${role} at term ${term}`, {
-      leader: formatId(leader),
-    });
+    logger.info(`${formatId(localId)} became ${role} at term ${term}`);
+    logger.info(leaderChangeMessage(localId, previousLeader, leader, term));
 
     this.#queue.resetWindow();
     this.#listener.statusChanged();

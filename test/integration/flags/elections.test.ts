@@ -33,7 +33,7 @@ async function firstRole(flag: string): Promise<string> {
   });
   const role = Promise.withResolvers<string>();
   const write = (line: string) => {
-    const found = /became (preCandidate|candidate) /.exec(line)?.[1];
+    const found = /became (pre-candidate|candidate) /.exec(line)?.[1];
     if (found !== undefined) role.resolve(found);
   };
   const logger = createLogger({ sink: { write }, wallMs: () => 0, level: "info" });
@@ -49,7 +49,7 @@ async function firstRole(flag: string): Promise<string> {
 
 describe("--pre-vote", () => {
   it("makes a member run a pre-vote before campaigning", { timeout: 60_000 }, async () => {
-    assert.equal(await firstRole("--pre-vote=true"), "preCandidate");
+    assert.equal(await firstRole("--pre-vote=true"), "pre-candidate");
     assert.equal(await firstRole("--pre-vote=false"), "candidate");
   });
 });

@@ -27,6 +27,13 @@ describe("a cluster on a shared log", () => {
     assert.notEqual(await newest(), undefined);
   });
 
+  it("logs an election in etcd's words", limits, async () => {
+    const lines: string[] = [];
+    const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 });
+    await sharedLog(new MemoryDatabase(), logger);
+    assert.match(lines.join(), /raft\.node: \w+ elected leader \w+ at term \d+/);
+  });
+
   it("limits its warnings while appends fail and reads succeed", limits, async () => {
     const database = new MemoryDatabase();
     let isFull = false;
