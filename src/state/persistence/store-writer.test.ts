@@ -15,6 +15,8 @@ class HeldBackend extends MemoryBackend {
   complete: (error?: Error) => Promise<void> = async () => {};
   /** Applied index of the last memtable passed to `write`. */
   lastIndex = 0;
+  /** Starts with the wait of an earlier bulk load. */
+  commitWaitMs = 9000;
 
   override write(memtable: SealedMemtable): Promise<void> {
     this.lastIndex = memtable.appliedIndex;
@@ -40,6 +42,7 @@ function setUp(
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
   const fatal: string[] = [];
+  const commitSeconds: number[] = [];
   const writer = new StoreWriter({
     store,
     backend,
@@ -53,7 +56,7 @@ function setUp(
     onFull: () => {},
     onCapacity: () => {},
     onWritten: () => {},
-    onCommitTime: () => {},
+    onCommitTime: (seconds) => commitSeconds.push(seconds),
     recordTimes: () => {},
   });
   const request = { ...emptyPutRequest(), key: new TextEncoder().encode("k") };
@@ -66,7 +69,7 @@ function setUp(
     store.applyCompaction(revision as Revision, ++index as RaftIndex, 1 as Term);
     writer.applied();
   };
-  return { backend, store, writer, clock, fatal, put, compact };
+  return { backend, store, writer, clock, fatal, commitSeconds, put, compact };
 }
 
 const entry: Entry = {
@@ -303,5 +306,19 @@ describe("committed entries that wait for the backend", () => {
     await settle();
     assert.ok(wait.hasResumed);
     assert.equal(subject.writer.beforeApply(), undefined);
+  });
+});
+
+describe("the commit time", () => {
+  it("is the backend's wait for the disk, however long the write takes", async () => {
+    const { backend, writer, clock, commitSeconds, put } = setUp();
+    for (const waitMs of [0, 400, 0]) {
+      put();
+      await clock.advance(2000);
+      backend.commitWaitMs += waitMs;
+      await backend.complete();
+      await writer.flush();
+    }
+    assert.deepEqual(commitSeconds, [0, 0.4, 0]);
   });
 });

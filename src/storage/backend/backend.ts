@@ -326,6 +326,12 @@ export interface Backend {
    * or its own maintenance has caused that. It does not resolve for `close`. Absent if that cannot happen.
    */
   readonly failed?: Promise<Error> | undefined;
+  /**
+   * A running total of the milliseconds that memtables have waited for the disk, to be written back or synced.
+   * It omits CPU time, pauses and background work. A sync that follows a `write` counts from the next call on.
+   * Absent without a disk.
+   */
+  readonly commitWaitMs?: number;
   /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
   dropCaches?(): Promise<void>;
   /** Frees the caches and buffers in this process. */

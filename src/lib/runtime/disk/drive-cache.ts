@@ -9,6 +9,7 @@
 import { fdatasync, fdatasyncSync, fsync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { startWorker } from "../start-worker.ts";
+import { waitForDisk } from "./disk-wait.ts";
 import { type FullSync, fullSyncError, loadFullSync } from "./full-sync.ts";
 
 const syncLeavesCache = process.platform === "darwin" && "bun" in process.versions;
@@ -53,8 +54,10 @@ export async function flushDriveCache(fd: number): Promise<void> {
  * thread.
  */
 export function syncDataBlocking(fd: number): void {
-  fdatasyncSync(fd);
-  flushDriveCacheBlocking(fd);
+  waitForDisk(() => {
+    fdatasyncSync(fd);
+    flushDriveCacheBlocking(fd);
+  });
 }
 
 /** Makes a file or a directory durable on every platform. */

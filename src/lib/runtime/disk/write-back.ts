@@ -7,6 +7,7 @@
  */
 import { DiskPacer, diskPageBytes } from "../../disk-pacer.ts";
 import { openLibc } from "../libc.ts";
+import { waitForDisk } from "./disk-wait.ts";
 import { WalActivity } from "./wal-activity.ts";
 
 /** sync_file_range(2). Returns 0 or -1. */
@@ -119,7 +120,7 @@ export class WriteBack {
       at += chunk.length;
 
       const startMs = performance.now();
-      const result = this.#syncFileRange(fd, start, end - start, writeAndWait);
+      const result = waitForDisk(() => this.#syncFileRange(fd, start, end - start, writeAndWait));
       if (result !== 0) throw writeBackError();
 
       const pauseMs = this.#pacer.pauseAfter(chunk.length * diskPageBytes, performance.now() - startMs);

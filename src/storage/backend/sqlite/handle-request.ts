@@ -1,8 +1,19 @@
 /** Dispatches worker requests to the writer. */
+import { diskWaitMs } from "../../../lib/runtime/disk/disk-wait.ts";
 import { isCorrupt } from "./format/failures.ts";
 import { CorruptRowError } from "./format/verify-row.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";
 import type { SqliteWriter } from "./write/writer.ts";
+
+/** A thread has one writer. @see Backend.commitWaitMs */
+let commitWaitMs = 0;
+
+/** Runs work that writes memtables or makes them durable, and records how long it waits for the disk. */
+export function asCommit(work: () => void): void {
+  const beforeMs = diskWaitMs();
+  work();
+  commitWaitMs += diskWaitMs() - beforeMs;
+}
 
 export function statusOf(writer: SqliteWriter): WriterStatus {
   return {
@@ -11,6 +22,7 @@ export function statusOf(writer: SqliteWriter): WriterStatus {
     sizes: writer.sizes(),
     rebuiltRows: writer.rebuiltRows,
     writeBackMs: writer.writeBackMs,
+    commitWaitMs,
   };
 }
 
@@ -41,7 +53,7 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
   let done = true;
   switch (request.kind) {
     case "write":
-      writer.write(request.buffer);
+      asCommit(() => writer.write(request.buffer));
       break;
     case "compact":
       ({ removed, done } = writer.compact(request));
@@ -64,7 +76,7 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       writer.checkpoint();
       break;
     case "sync":
-      writer.sync();
+      asCommit(() => writer.sync());
       break;
     case "seal":
       writer.sealAsClosed();

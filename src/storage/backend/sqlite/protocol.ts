@@ -93,6 +93,8 @@ export interface WriterStatus {
   readonly rebuiltRows: number;
   /** How long the last memtable waited for its write-back. */
   readonly writeBackMs: number;
+  /** @see Backend.commitWaitMs */
+  readonly commitWaitMs: number;
 }
 
 /** Sent between replies when a reader starts or stops blocking checkpoints. */

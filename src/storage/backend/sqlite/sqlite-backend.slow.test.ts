@@ -216,6 +216,27 @@ it("reports why a bulk load cannot create its database", async () => {
   await assert.rejects(opening, /no space left on the disk|database or disk is full/);
 });
 
+it("counts only syncs as the wait of small commits, also a sync that follows a reply", async () => {
+  const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "waits-")) });
+  const history = new HistoryBuilder();
+  const waitAfterPut = async () => {
+    await store.write(history.put("small").memtable());
+    return store.commitWaitMs;
+  };
+
+  const firstMs = await waitAfterPut();
+  assert.equal(await waitAfterPut(), firstMs);
+
+  await store.sync();
+  assert.ok(store.commitWaitMs > firstMs);
+
+  for (let i = 0; i < 1500; i++) history.put(`key ${i}`, "v".repeat(1000));
+  await store.write(history.memtable());
+  const beforeSyncMs = store.commitWaitMs;
+  assert.ok((await waitAfterPut()) > beforeSyncMs);
+  await store.close();
+});
+
 const movesOpenDirs = {
   skip: process.platform === "win32" && "cannot move an open directory",
   timeout: 60_000,

@@ -327,6 +327,10 @@ export class SqliteBackend implements Backend {
     return this.#timer.slowReads;
   }
 
+  get commitWaitMs(): number {
+    return this.#client.status.commitWaitMs;
+  }
+
   get failed(): Promise<Error> | undefined {
     return this.#client.failed;
   }

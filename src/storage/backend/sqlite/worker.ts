@@ -14,7 +14,7 @@ import { CheckControl } from "./check/check-control.ts";
 import { confirmStoreRead, recoverWal } from "./check/confirm.ts";
 import { DatabaseFiles } from "./check/pages/database-pages.ts";
 import { isCorrupt, toBackendError, toFailure } from "./format/failures.ts";
-import { handleRequest, statusOf } from "./handle-request.ts";
+import { asCommit, handleRequest, statusOf } from "./handle-request.ts";
 import type {
   CheckDue,
   CheckpointNotice,
@@ -177,7 +177,7 @@ function syncAfter(writtenBytes: number): void {
   unsyncedBytes += writtenBytes;
   if (unsyncedBytes < syncBytes) return;
   unsyncedBytes = 0;
-  runMaintenance(() => writer?.syncSome());
+  runMaintenance(() => asCommit(() => writer?.syncSome()));
 }
 
 /**

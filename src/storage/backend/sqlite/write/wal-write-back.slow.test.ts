@@ -339,6 +339,25 @@ describe("paced write-back", { skip }, () => {
     });
   }
 
+  it("counts as a commit's wait for the disk, unless it belongs to a compaction", async () => {
+    let diskMs = 0;
+    const { store } = await openStore(() => {
+      const startMs = performance.now();
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
+      diskMs += performance.now() - startMs;
+      return 0;
+    });
+    const beforeMs = store.commitWaitMs;
+    await store.write(putAll(new HistoryBuilder()).compactTo(2).memtable());
+    const written = { diskMs, waitMs: store.commitWaitMs };
+    assert.ok(diskMs > 0 && written.waitMs - beforeMs >= diskMs);
+
+    await store.compact(2 as Revision);
+    assert.ok(diskMs > written.diskMs);
+    assert.equal(store.commitWaitMs, written.waitMs);
+    await store.close();
+  });
+
   it("lets a compaction run between memtables that wait for a slow disk", async () => {
     const dir = mkdtempSync(join(root, "store-"));
     const writeBack = new WriteBack((_fd, _offset, _bytes, flags) => {
