@@ -16,6 +16,7 @@ import { type DirLock, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { temporaryPath } from "../../lib/runtime/files/temporary-path.ts";
 import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
+import { sqliteDriver } from "../../lib/runtime/sqlite/sqlite-driver.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { whileWorking } from "../../lib/service-status.ts";
 import { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
@@ -193,10 +194,6 @@ async function openLocked(
           await opened.wal.close();
           throw error;
         });
-
-        // These reveal directories that are emptied, or whose files tar replaces.
-        claim.pin(join(storesDir, names.storeId));
-        claim.pin(join(paths.log, names.walId));
         return opened;
       },
       replaced: claim.replaced,
@@ -327,6 +324,10 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   };
 
   try {
+    // Without a lock on the database, only this file keeps a second server out.
+    const { canBeExclusive } = await sqliteDriver();
+    if (!canBeExclusive) claim.pin(join(member, names.lock));
+
     await reviewForcedMarker(storesDirIn(member), config, logger);
 
     for (;;) {

@@ -16,6 +16,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
+import { claimOf, DirReplacedError } from "../../../src/lib/runtime/disk/dir-claim.ts";
+import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { corruptText, databaseOf, removeSegments } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
@@ -242,6 +244,62 @@ describe("a running member", { skip: process.platform === "win32" && "open files
       );
     }
   }
+
+  const isWritten = (path: string) => /(\.wal|store\.db(-wal|-shm)?)$/.test(path);
+  const filesOf = (dataDir: string) =>
+    readdirSync(dataDir, { recursive: true, encoding: "utf8" })
+      .map((name) => join(dataDir, name))
+      .filter((path) => statSync(path).isFile());
+  /** The check that follows a write. */
+  const checkClaim = (dataDir: string) => claimOf(dataDir)!.check();
+
+  it(
+    "continues, and starts again, after a cleaner has deleted the files that it does not write",
+    limits,
+    async () => {
+      const dataDir = await stoppedMember();
+      const etcd = await start(dataDir);
+      const { canBeExclusive } = await sqliteDriver();
+      const neededLock = canBeExclusive ? undefined : partOf(dataDir, "lock");
+
+      const oldFiles = filesOf(dataDir).filter((path) => !isWritten(path) && path !== neededLock);
+      assert.ok(oldFiles.includes(partOf(dataDir, "wal/owner")));
+      assert.ok(oldFiles.includes(partOf(dataDir, "snap/etclite/id")));
+      for (const path of oldFiles) rmSync(path);
+
+      await etcd.client.kv.put("later", "1");
+      await checkClaim(dataDir);
+      await etcd.close();
+      assert.deepEqual(await keysAfterStart(dataDir), ["later", "saved"]);
+    },
+  );
+
+  for (const suffix of [".wal", "store.db"]) {
+    it(`fails once its *${suffix} file is deleted`, limits, async () => {
+      const dataDir = await stoppedMember();
+      const etcd = await start(dataDir, { onFatal() {} });
+
+      rmSync(filesOf(dataDir).find((path) => path.endsWith(suffix))!);
+      try {
+        await assert.rejects(checkClaim(dataDir), DirReplacedError);
+      } finally {
+        await etcd.close().catch(() => {});
+      }
+    });
+  }
+
+  it("fails once its lock file is deleted, unless its database has a lock", limits, async () => {
+    const dataDir = await stoppedMember();
+    const etcd = await start(dataDir, { onFatal() {} });
+
+    rmSync(partOf(dataDir, "lock"));
+    const continues = await checkClaim(dataDir).then(
+      () => true,
+      () => false,
+    );
+    await etcd.close().catch(() => {});
+    assert.equal(continues, (await sqliteDriver()).canBeExclusive);
+  });
 
   it("changes nothing in a directory that is swapped in just before it stops", limits, async () => {
     const dataDir = await stoppedMember();

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import {
   closeSync,
   cpSync,
@@ -14,6 +15,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { Worker } from "node:worker_threads";
+import { loadFlock, lockNonBlocking } from "../flock.ts";
 import { appendFile, rm } from "./claimed-files.ts";
 import { DirClaim, DirReplacedError, leadsTo } from "./dir-claim.ts";
 import { nodeDisk } from "./disk.ts";
@@ -88,6 +91,57 @@ describe("a claim", { skip: process.platform === "win32" && "open files cannot b
     rmSync(file);
     writeFileSync(file, "kept");
     assert.throws(() => claim.checkBlocking(), DirReplacedError);
+  });
+
+  it("pins a file only while it is open for writing", async () => {
+    const closed = claimedDir("closed");
+    await (await nodeDisk.open(closed.file, "write")).close();
+    rmSync(closed.file);
+    await closed.claim.check();
+
+    const open = claimedDir("open");
+    const opened = await nodeDisk.open(open.file, "write");
+    rmSync(open.file);
+    await opened.close();
+    await assert.rejects(open.claim.check(), DirReplacedError);
+  });
+
+  const needsFlock = { skip: loadFlock() === undefined && "needs the C library" };
+
+  it("keeps the lock that systemd-tmpfiles needs to clean its directory", needsFlock, () => {
+    const { dir, claim } = claimedDir("locked");
+    const descriptor = openSync(dir, "r");
+    const lockExclusive = 2;
+    const tryLock = () => loadFlock()!.flock(descriptor, lockExclusive | lockNonBlocking) === 0;
+
+    const whileClaimed = tryLock();
+    claim.release();
+    const afterwards = tryLock();
+    closeSync(descriptor);
+
+    assert.deepEqual([whileClaimed, afterwards], [false, true]);
+  });
+
+  it("recognizes a file without inode numbers while another thread writes it", async () => {
+    const { file } = claimedDir("written");
+    const descriptor = openSync(file, "r");
+    const stop = new Int32Array(new SharedArrayBuffer(4));
+    const source = `
+      const { openSync, writeSync, closeSync } = require("node:fs");
+      const { parentPort, workerData } = require("node:worker_threads");
+      const descriptor = openSync(workerData.file, "r+");
+      parentPort.postMessage("open");
+      while (Atomics.load(workerData.stop, 0) === 0) writeSync(descriptor, "x", 0);
+      closeSync(descriptor);`;
+    const writer = new Worker(source, { eval: true, workerData: { file, stop } });
+    await once(writer, "message");
+
+    const results = Array.from({ length: 2000 }, () => leadsTo(file, descriptor));
+    Atomics.store(stop, 0, 1);
+    await writer.terminate();
+    closeSync(descriptor);
+
+    assert.ok(!results.includes(false));
   });
 
   it("recognizes its directory without inode numbers, also twice in a row", () => {

@@ -8,6 +8,10 @@
  * make that check. Open descriptors stay usable, because they lead to the old files. Each thread has its own
  * claims.
  *
+ * The pinned files are the ones that the process is writing: the latest WAL segment and the database. They
+ * reveal a directory that is emptied, or whose files tar replaces. A file that is written only once must not
+ * be a pin, because a cleaner of old files deletes it.
+ *
  * A swap between a check and the following system call is not noticed: only `openat` could rule that out,
  * which neither `node:fs` nor SQLite offers.
  */
@@ -23,6 +27,7 @@ import {
 } from "node:fs";
 import { stat } from "node:fs/promises";
 import { resolve, sep } from "node:path";
+import { tryLockShared } from "../flock.ts";
 
 /**
  * A write through an open descriptor needs no check, but the process must notice soon that it writes to the
@@ -82,7 +87,7 @@ export class DirClaim {
 
   /**
    * Requires `path` to keep leading to the same file or directory. Does nothing if it is pinned already, or
-   * cannot be opened. `release` closes the file, which drops the process's POSIX locks on it.
+   * cannot be opened. `unpin` and `release` close the file, which drops the process's POSIX locks on it.
    */
   pin(path: string): void {
     // On Windows, open files and their directories cannot be moved or deleted.
@@ -90,10 +95,23 @@ export class DirClaim {
 
     try {
       const descriptor = openSync(path, "r");
-      this.#pins.set(path, { path, descriptor, stats: fstatSync(descriptor, { bigint: true }) });
+      const stats = fstatSync(descriptor, { bigint: true });
+      this.#pins.set(path, { path, descriptor, stats });
+
+      // systemd-tmpfiles skips a locked directory, and everything below it. See tmpfiles.d(5).
+      if (stats.isDirectory()) tryLockShared(descriptor);
     } catch {
-      // On a full disk, the file may not have been created.
+      // The process may have no free descriptor. The other pins still apply.
     }
+  }
+
+  /** Allows `path` to change from now on. An earlier change fails the later checks. Never rejects. */
+  async unpin(path: string): Promise<void> {
+    await this.check().catch(() => {});
+
+    const pin = this.#pins.get(path);
+    this.#pins.delete(path);
+    if (pin !== undefined) closeSync(pin.descriptor);
   }
 
   /** @throws DirReplacedError, also at every later call. */
@@ -168,7 +186,12 @@ export function leadsTo(path: string, descriptor: number): boolean {
     const probeMs = isRecent ? nowMs - 6 * timeStepMs : nowMs;
 
     futimesSync(descriptor, atime, new Date(probeMs));
-    const isShown = () => Math.abs(statSync(path).mtimeMs - probeMs) <= timeStepMs;
+    const isShown = () => {
+      const shownMs = statSync(path).mtimeMs;
+      // A write by another thread replaces the probe with its own time.
+      const expected = [probeMs, fstatSync(descriptor).mtimeMs];
+      return expected.some((expectedMs) => Math.abs(shownMs - expectedMs) <= timeStepMs);
+    };
     if (isShown()) return true;
 
     refreshAttributes(path);

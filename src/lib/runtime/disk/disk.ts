@@ -95,6 +95,7 @@ class NodeFile implements DiskFile {
   readonly #path: string;
   readonly #fd: number;
   readonly #claim: DirClaim | undefined;
+  readonly #isPinned: boolean;
   /** Undefined until the first durable write. */
   #writesThrough: boolean | undefined;
   /** Opened with O_DSYNC on the first durable write that needs it. */
@@ -102,11 +103,15 @@ class NodeFile implements DiskFile {
   /** Undefined until the first sector-aligned write; null if direct I/O is not supported. */
   #sectors: SectorWriter | undefined | null;
 
-  constructor(path: string, fd: number, isFenced: boolean) {
+  constructor(path: string, fd: number, mode: OpenMode, isFenced: boolean) {
     this.isFenced = isFenced;
     this.#path = path;
     this.#fd = fd;
     this.#claim = claimOf(path);
+
+    // A new file may be temporary, and get renamed or removed while it is open.
+    this.#isPinned = mode === "write";
+    if (this.#isPinned) this.#claim?.pin(path);
   }
 
   readonly #fail = (error: unknown): never => {
@@ -170,6 +175,8 @@ class NodeFile implements DiskFile {
   }
 
   async close(): Promise<void> {
+    if (this.#isPinned) await this.#claim?.unpin(this.#path);
+
     await this.#sectors?.close();
     this.#sectors = null;
     const fds = this.#durableFd === undefined ? [this.#fd] : [this.#durableFd, this.#fd];
@@ -217,10 +224,10 @@ export const nodeDisk: Disk = {
 
     // The lock is taken on the event loop, which no share but the data directory's may block.
     const writesData = mode !== "read" && claimOf(path) !== undefined;
-    if (!writesData) return new NodeFile(path, fd, false);
+    if (!writesData) return new NodeFile(path, fd, mode, false);
 
     const isFenced = await fenceOnNfs(path, fd);
-    return new NodeFile(path, fd, isFenced);
+    return new NodeFile(path, fd, mode, isFenced);
   },
   rename: claimed(async (from: string, to: string) => {
     await promisified<void>((done) =>

@@ -10,6 +10,7 @@ import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { currentBoot } from "../../../lib/runtime/boot.ts";
 import { confirmRead } from "../../../lib/runtime/disk/confirm-read.ts";
+import { claimOf, type DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import {
   asyncCallsReleaseLocks,
@@ -232,6 +233,7 @@ export class SqliteBackend implements Backend {
   readonly file: string;
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
+  readonly #claim: DirClaim | undefined;
   readonly #limits: MemoryLimits;
   readonly #suspensions: SharedArrayBuffer;
   /** Ends the latest `#yieldToBackground`. */
@@ -313,6 +315,10 @@ export class SqliteBackend implements Backend {
     this.#lists = new ListReader(db, file, this.#horizon, past, this.#values, this.#timer);
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);
+
+    // The writer has its own claim, but checks it only at its next request.
+    this.#claim = claimOf(file);
+    this.#claim?.pin(file);
   }
 
   get position(): BackendPosition {
@@ -598,7 +604,13 @@ export class SqliteBackend implements Backend {
     await this.#background.catch(() => undefined);
     await this.#dropping;
     await this.#warmer.stop();
-    await this.#closeConnections().finally(async () => (await this.#handle)?.close());
+    await this.#closeConnections().finally(() => this.#closeDescriptors());
+  }
+
+  /** Call only after the connections have closed, because this releases their locks. */
+  async #closeDescriptors(): Promise<void> {
+    await this.#claim?.unpin(this.file);
+    await (await this.#handle)?.close();
   }
 
   async #closeConnections(): Promise<void> {
