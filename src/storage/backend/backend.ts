@@ -327,9 +327,9 @@ export interface Backend {
    */
   readonly failed?: Promise<Error> | undefined;
   /**
-   * A running total of the milliseconds that memtables have waited for the disk, to be written back or synced.
-   * It omits CPU time, pauses and background work. A sync that follows a `write` counts from the next call on.
-   * Absent without a disk.
+   * A running total of the milliseconds that memtables have waited for write-backs and syncs. It omits CPU
+   * time, pauses and background work. A sync that follows a `write` counts from the next call on. Absent
+   * without a disk.
    */
   readonly commitWaitMs?: number;
   /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */

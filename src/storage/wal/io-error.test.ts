@@ -25,7 +25,7 @@ describe("a system error without a name", () => {
 });
 
 describe("a segment is closed", () => {
-  /** Fails all operations of one kind. Returns a function that counts the files opened since, and not closed. */
+  /** Fails all operations of one kind. Returns a function that counts the files left open since. */
   function failAll(disk: FaultDisk, failing: DiskOperationKind): () => number {
     let openCount = 0;
     disk.hook = ({ kind }) => {

@@ -101,7 +101,7 @@ export class DirClaim {
       // systemd-tmpfiles skips a locked directory, and everything below it. See tmpfiles.d(5).
       if (stats.isDirectory()) tryLockShared(descriptor);
     } catch {
-      // The process may have no free descriptor. The other pins still apply.
+      // The file may not exist yet, or the process has no free descriptor. The other pins still apply.
     }
   }
 
