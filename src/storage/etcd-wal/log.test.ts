@@ -19,14 +19,18 @@ const entry = (at: number, entryTerm = 1, bytes = 4): Entry => ({
   index: index(at),
   data: new Uint8Array(bytes).fill(7),
 });
-const snapshotAt = (at: number): SnapshotMetadata => ({
+const snapshotAt = (at: number, snapshotTerm = 1): SnapshotMetadata => ({
   index: index(at),
-  term: term(1),
+  term: term(snapshotTerm),
   confState: { ...emptyConfState, voters: [5n as MemberId] },
 });
 
 type Content = readonly [type: Parameters<typeof encodeFrame>[0], data: Uint8Array];
 const entries = (...list: Entry[]): Content[] => list.map((e) => [RecordType.entry, encodeEntry(e)]);
+const record = (at: number, snapshotTerm = 1): Content => [
+  RecordType.snapshot,
+  encodeSnapshotRecord(snapshotAt(at, snapshotTerm)),
+];
 const commit = (at: number): Content => [
   RecordType.hardState,
   encodeHardState({ term: term(1), vote: 5n as MemberId, commit: index(at) }),
@@ -121,7 +125,7 @@ describe("etcd WAL", () => {
     const matches = ({ type }: Entry) => type === EntryType.confChange;
     const log = await files.read(6, { after: index(2), matches });
     assert.deepEqual(
-      log.applied.map((e) => [Number(e.index), Number(e.term)]),
+      log.applied?.map((e) => [Number(e.index), Number(e.term)]),
       [
         [3, 1],
         [5, 2],
@@ -131,7 +135,7 @@ describe("etcd WAL", () => {
     assert.equal(Number(log.term), 2);
   });
 
-  it("fails if applied entries in the filter's range are missing", async () => {
+  it("returns no applied entries if some in the filter's range are missing", async () => {
     const files = new SegmentBuilder();
     await files.add(0, [
       ...entries(entry(1)),
@@ -139,8 +143,45 @@ describe("etcd WAL", () => {
       ...entries(entry(5)),
     ]);
     const filter = { after: index(0), matches: () => true };
-    await assert.rejects(files.read(5, filter), /entries are missing before 5/);
+    assert.equal((await files.read(5, filter)).applied, undefined);
+    assert.deepEqual((await files.read(1, filter)).applied, [entry(1)]);
+    assert.deepEqual((await files.read(5, { ...filter, after: index(4) })).applied, [entry(5)]);
     assert.deepEqual(indexes(await files.read(4)), [5]);
+
+    const purged = new SegmentBuilder();
+    await purged.add(5, entries(entry(5), entry(6)));
+    const log = await purged.read(5, filter);
+    assert.deepEqual([log.applied, indexes(log)], [undefined, [6]]);
+  });
+
+  it("keeps the entries before a leader's snapshot that was never committed", async () => {
+    const files = new SegmentBuilder();
+    await files.add(0, [...entries(entry(1), entry(2), entry(3)), commit(2), record(5)]);
+    const crashed = await files.read(1);
+    assert.deepEqual([indexes(crashed), crashed.snapshots], [[2, 3], []]);
+
+    // etcd has restarted, and received the entries instead.
+    await files.add(4, [...entries(entry(4), entry(5), entry(6)), commit(6)]);
+    const continued = await files.read(1);
+    assert.deepEqual([indexes(continued), continued.snapshots], [[2, 3, 4, 5, 6], []]);
+  });
+
+  it("drops the entries of an earlier term after a leader's snapshot, but none after its own", async () => {
+    const read = async (snapshotTerm: number) => {
+      const files = new SegmentBuilder();
+      await files.add(0, [...entries(entry(1), entry(2), entry(3)), record(2, snapshotTerm), commit(2)]);
+      const log = await files.read(2, { after: index(1), matches: () => false });
+      return [indexes(log), log.term];
+    };
+    assert.deepEqual(await read(2), [[], 2]);
+    assert.deepEqual(await read(1), [[3], 1]);
+  });
+
+  it("finds a leader's snapshot behind a late record of its own, and after a purge", async () => {
+    const files = new SegmentBuilder();
+    await files.add(5, [...entries(entry(5)), commit(5), record(10), record(5), commit(10)]);
+    const log = await files.read(2);
+    assert.deepEqual([indexes(log), log.snapshots], [[], [snapshotAt(5), snapshotAt(10)]]);
   });
 
   it("continues after a leader's snapshot", async () => {
@@ -216,7 +257,7 @@ describe("etcd WAL", () => {
       files.read(2),
       /ends at entry 2, but entries up to 4 were committed: entries are missing/,
     );
-    await files.add(3, [[RecordType.snapshot, encodeSnapshotRecord(snapshotAt(4))]]);
+    await files.add(3, [commit(4), record(4)]);
     assert.deepEqual(indexes(await files.read(2)), []);
     assert.deepEqual(indexes(await files.read(4)), []);
   });

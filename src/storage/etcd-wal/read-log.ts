@@ -15,12 +15,18 @@ export interface EtcdLog {
   /** Encoded etcdserverpb.Metadata: the member ID and cluster ID. */
   readonly metadata: Uint8Array;
   readonly hardState: HardState | undefined;
-  /** The consecutive entries after `from`. The last ones may be uncommitted. */
+  /**
+   * The consecutive entries after `from`, or after a later snapshot of a leader. The last ones may be
+   * uncommitted.
+   */
   readonly entries: readonly Entry[];
-  /** Snapshot records in write order. */
+  /** Snapshot records in write order, without those that a crash has left unconfirmed. */
   readonly snapshots: readonly SnapshotMetadata[];
-  /** The entries up to `from` that match the `AppliedEntryFilter`. */
-  readonly applied: readonly Entry[];
+  /**
+   * The entries up to `from` that match the `AppliedEntryFilter`. Undefined if the WAL does not reach back that
+   * far, because etcd has purged it or installed a leader's snapshot.
+   */
+  readonly applied: readonly Entry[] | undefined;
   /** Term of the entry at `from`, or undefined if that entry was not read. */
   readonly term: Term | undefined;
 }
@@ -33,8 +39,8 @@ export interface AppliedEntryFilter {
 
 /**
  * Reads the WAL in `dir`. `from` is the database's applied index.
- * @throws EtcdWalError if the WAL is corrupt, starts too late for `from` or `filter.after`, or ends before
- *   `from` or the commit index.
+ * @throws EtcdWalError if the WAL is corrupt, starts too late for `from`, or ends before `from` or the commit
+ *   index.
  */
 export async function readEtcdLog(
   disk: Disk,
@@ -44,10 +50,13 @@ export async function readEtcdLog(
 ): Promise<EtcdLog> {
   const segments = parseSegmentNames(await disk.list(dir));
   const first = segments.findLastIndex(({ index }) => index <= filter.after + 1);
-  if (first < 0) throw new EtcdWalError(dir, undefined, `no segment containing entry ${filter.after + 1}`);
-  const needed = segments.slice(first);
+  const needed = segments.slice(Math.max(first, 0));
+  const startsTooLate = () => new EtcdWalError(dir, undefined, `no segment containing entry ${from + 1}`);
+  const startIndex = needed[0]?.index;
+  if (startIndex === undefined) throw startsTooLate();
+
   const read = async () => {
-    const log = new LogReader(from, filter, needed[0]!.index);
+    const log = new LogReader(from, filter, startIndex);
     for (const [at, segment] of needed.entries()) {
       const previous = needed[at - 1];
       if (previous && segment.sequence !== previous.sequence + 1)
@@ -66,6 +75,11 @@ export async function readEtcdLog(
     findingOf: ({ end, hardState }) => [end, hardState?.term, hardState?.vote].join(),
   });
   if (log.metadata === undefined) throw new EtcdWalError(dir, undefined, "no metadata record");
+
+  // A database is replaced only after the record of a leader's snapshot, which permits a purge.
+  const continuesAfter = log.snapshots.reduce((last: number, { index }) => Math.max(last, index), from);
+  if (startIndex > continuesAfter + 1) throw startsTooLate();
+
   checkEnd(dir, from, log);
   return { ...log, metadata: log.metadata };
 }
@@ -102,14 +116,18 @@ class LogReader {
   hardState: HardState | undefined;
   readonly entries: Entry[] = [];
   readonly snapshots: SnapshotMetadata[] = [];
-  readonly applied: Entry[] = [];
+  applied: Entry[] | undefined = [];
   term: Term | undefined;
   /** Index of the last entry, whether read from the WAL or covered by a leader's snapshot. */
   end: number;
   readonly #from: RaftIndex;
   readonly #filter: AppliedEntryFilter;
   /** Index of the last entry read, whether or not it was retained. */
-  #last: RaftIndex;
+  #last: number;
+  /** Term of the last entry read; 0 before the first. */
+  #lastTerm = 0;
+  /** Snapshot records, until a commit index or an entry shows whether etcd has used them. */
+  #unconfirmed: SnapshotMetadata[] = [];
   /** The running checksum. Undefined before the first checksum record. */
   #crc: number | undefined;
 
@@ -119,6 +137,7 @@ class LogReader {
     this.#from = from;
     this.#filter = filter;
     this.#last = filter.after;
+    if (this.end > filter.after) this.#skipTo(this.end);
   }
 
   /** Processes one record. Returns false if it is a torn write, which ends the log. */
@@ -153,9 +172,11 @@ class LogReader {
         return;
       case RecordType.hardState:
         this.hardState = decodeHardState(data);
+        this.#confirmUpTo(this.hardState.commit);
         return;
       case RecordType.snapshot:
-        this.#addSnapshot(decodeSnapshotRecord(data), path, offset);
+        this.#unconfirmed.push(decodeSnapshotRecord(data));
+        this.#confirmUpTo(this.hardState?.commit ?? 0);
         return;
       case RecordType.entry:
         // Copy the data: a view would retain the entire read buffer.
@@ -163,34 +184,64 @@ class LogReader {
     }
   }
 
-  /** The entries covered by a leader's snapshot are not in the WAL. The log continues after the snapshot. */
-  #addSnapshot(snapshot: SnapshotMetadata, path: string, offset: number): void {
+  /**
+   * etcd records a leader's snapshot before the commit index that makes it valid. After a crash between the
+   * two, it continues with its old entries, which it may have acknowledged.
+   * @see etcd's `wal.ValidSnapshotEntries`.
+   */
+  #confirmUpTo(index: number): void {
+    if (this.#unconfirmed.length === 0) return;
+
+    for (const snapshot of this.#unconfirmed) if (snapshot.index <= index) this.#addSnapshot(snapshot);
+    this.#unconfirmed = this.#unconfirmed.filter((snapshot) => snapshot.index > index);
+  }
+
+  #addSnapshot(snapshot: SnapshotMetadata): void {
     this.snapshots.push(snapshot);
-    this.end = Math.max(this.end, snapshot.index);
-    if (snapshot.index <= this.#last) return;
-    if (snapshot.index <= this.#from) this.#failMissing(snapshot.index + 1, path, offset);
+
+    // A leader's snapshot replaces the entire log, also the uncommitted entries of an earlier term after it.
+    const hasStaleEntries = this.#lastTerm > 0 && this.#lastTerm < snapshot.term;
+    const isFromLeader = snapshot.index > this.end || hasStaleEntries;
+    if (!isFromLeader) return;
+
+    this.#skipTo(snapshot.index);
+    this.#lastTerm = snapshot.term;
+    if (snapshot.index === this.#from) this.term = snapshot.term;
+  }
+
+  /** The WAL lacks the entries up to `index`, and continues after it. */
+  #skipTo(index: number): void {
+    const { after } = this.#filter;
+    const hasAllApplied = index > this.#from && this.#last >= this.#from;
+    if (index <= after) this.applied &&= [];
+    else if (!hasAllApplied) this.applied = undefined;
+
     this.entries.length = 0;
-    this.#last = snapshot.index;
+    this.end = index;
+    this.#last = Math.max(index, after);
   }
 
   #addEntry(entry: Entry, path: string, offset: number): void {
+    this.#confirmUpTo(entry.index - 1);
+    this.#unconfirmed.length = 0;
+
     this.end = entry.index;
+    this.#lastTerm = entry.term;
     if (entry.index <= this.#filter.after) {
       this.entries.length = 0;
       return;
     }
-    if (entry.index > this.#last + 1) this.#failMissing(entry.index, path, offset);
+    if (entry.index > this.#last + 1)
+      throw new EtcdWalError(path, offset, `entries are missing before ${entry.index}`);
     this.#last = entry.index;
     if (entry.index === this.#from) this.term = entry.term;
     const isApplied = entry.index <= this.#from;
     // An entry overwrites all entries at or after its index.
     const list = isApplied ? this.applied : this.entries;
     if (isApplied) this.entries.length = 0;
+    if (list === undefined) return;
+
     while (list.length > 0 && list.at(-1)!.index >= entry.index) list.pop();
     if (!isApplied || this.#filter.matches(entry)) list.push(entry);
-  }
-
-  #failMissing(before: number, path: string, offset: number): never {
-    throw new EtcdWalError(path, offset, `entries are missing before ${before}`);
   }
 }

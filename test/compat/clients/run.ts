@@ -32,6 +32,7 @@ import { proxyChecks } from "./proxy.ts";
 import { snapshotChecks } from "./snapshots.ts";
 import { upgradePathChecks } from "./upgrade-path.ts";
 import { utlChecks } from "./utl.ts";
+import { snapFileChecks } from "./without-snap-files.ts";
 
 const clients = [
   "http",
@@ -106,6 +107,7 @@ if (only.includes("moves")) {
   await migrationChecks({ binary, dir: join(dir, "moves"), report });
   await promotedChecks({ binary, dir: join(dir, "promoted"), report });
   await dirChecks({ binary, dir: join(dir, "data-dirs"), report });
+  await snapFileChecks({ binary, dir: join(dir, "snap-files"), report });
   await mixedClusterChecks({ binary, dir: join(dir, "neighbours"), report });
   await upgradePathChecks({ binary, dir: join(dir, "journey"), report });
 }

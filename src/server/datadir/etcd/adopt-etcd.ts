@@ -30,7 +30,8 @@ import {
 } from "../etcd-guard-file.ts";
 import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
 import { unlessFailedBefore } from "./failed-takeover.ts";
-import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
+import { importEtcd, isUnused } from "./import-etcd.ts";
+import type { EtcdPaths } from "./open-source.ts";
 
 interface Takeover {
   readonly from: EtcdPaths;

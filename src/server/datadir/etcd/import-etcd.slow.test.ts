@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ConfChangeType } from "../../../codec/conf-change.ts";
 import { encodeConfChange } from "../../../codec/conf-change-wire.ts";
 import { encodeKeyValue } from "../../../codec/key-value.ts";
-import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
+import { type Entry, EntryType, emptyConfState, type SnapshotMetadata } from "../../../codec/raftpb/entry.ts";
 import { attributesRequest, encodeV2Request } from "../../../codec/testing/v2-request.ts";
 import { type MemberId, noLease, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
@@ -16,7 +16,11 @@ import { membersToV2Store } from "../../../state/membership/v2-store.ts";
 import { encodeNumber, encodeRevisionKey } from "../../../state/snapshot/revision-key.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { databaseBytes } from "../../../storage/bbolt/testing/random-database.ts";
+import { readFrames } from "../../../storage/etcd-wal/read-frames.ts";
+import { encodeFrame, nextCrc, RecordType } from "../../../storage/etcd-wal/record.ts";
+import { segmentName } from "../../../storage/etcd-wal/segment-names.ts";
 import { writeSnapshotFile } from "../../../storage/etcd-wal/snapshot-file.ts";
+import { encodeSnapshotRecord } from "../../../storage/etcd-wal/snapshot-record.ts";
 import { writeEtcdLog } from "../../../storage/etcd-wal/write-log.ts";
 import { openWal } from "../../../storage/wal/open.ts";
 import { importEtcd } from "./import-etcd.ts";
@@ -83,6 +87,17 @@ async function oldEtcd(name: string, { rows, entries }: OldEtcd) {
     entries,
   });
   return { member, wal: join(member, "wal"), snap };
+}
+
+async function appendSnapshotRecord(wal: string, snapshot: SnapshotMetadata): Promise<void> {
+  const path = join(wal, segmentName(0, 0));
+  const file = await nodeDisk.open(path, "read");
+  let crc = 0;
+  for await (const frames of readFrames(file, path, true)) crc = frames.at(-1)?.record.crc ?? crc;
+  await file.close();
+
+  const data = encodeSnapshotRecord(snapshot);
+  appendFileSync(path, encodeFrame(RecordType.snapshot, nextCrc(crc, data), data));
 }
 
 /** Imports the directory and summarizes the result. */
@@ -238,5 +253,97 @@ describe("importing an older etcd database", () => {
     // A snapshot does not reveal the version of the new cluster's members.
     const restored = { rows: ofVersion("3.4.0", 2), entries: logOf(1, ...initialMembers) };
     await imported("restored-old", await oldEtcd("restored-old", restored));
+  });
+});
+
+describe("importing a directory without .snap files", () => {
+  const voter = (name: string) => `{"peerURLs":["http://${name}"]}`;
+  const members = { "2a": voter("a"), "2b": voter("b"), "2c": '{"peerURLs":["http://c"],"isLearner":true}' };
+  const listed = '{"voters":[42,43],"learners":[44],"auto_leave":false}';
+  /** The row that a restore leaves from a cluster with one member. */
+  const confState = '{"voters":[42],"auto_leave":false}';
+
+  const rowsOf = (index: number, clusterVersion: string, storageVersion?: string) => ({
+    cluster: { clusterVersion },
+    members,
+    meta: { confState, ...consistentIndex(index), ...(storageVersion && { storageVersion }) },
+  });
+
+  it("takes the voters from the member rows if the WAL starts late", { timeout }, async () => {
+    // A cluster has neither version until all of its members have started once.
+    const versions = [["3.7.0", "3.7.0"], ["3.6.0", "3.6.0"], ["3.0.0"]] as const;
+    for (const [clusterVersion, storageVersion] of versions) {
+      const name = `aged-${clusterVersion}`;
+      const rows = rowsOf(101, clusterVersion, storageVersion);
+      const found = await imported(
+        name,
+        await oldEtcd(name, { rows, entries: logOf(101, nothing, nothing) }),
+      );
+      assert.deepEqual([found.confState, found.position, found.entries], [listed, [101, 3, 2], [102]]);
+      assert.deepEqual(found.mark?.confState.voters, [42n, 43n]);
+    }
+  });
+
+  it("rejects member rows that may be stale, and a database without any", { timeout }, async () => {
+    const entries = logOf(101, nothing);
+    const remedy = /has none that the WAL continues: put it back, replace this member, or restore/;
+    const old = await oldEtcd("aged-3.5", { rows: rowsOf(101, "3.5.0"), entries });
+    await assert.rejects(imported("aged-3.5", old), remedy);
+
+    const rows = { ...rowsOf(101, "3.7.0", "3.7.0"), members: {} };
+    await assert.rejects(imported("unlisted", await oldEtcd("unlisted", { rows, entries })), remedy);
+  });
+
+  it("ignores the old cluster's voters in a restored snapshot", { timeout }, async () => {
+    for (const version of ["3.7.0", "3.6.0"]) {
+      const name = `restored-${version}`;
+      const rows = { ...rowsOf(2, version, version), members: { "2a": voter("a"), "2b": voter("b") } };
+      const entries = logOf(1, add(0x2a, "http://a"), add(0x2b, "http://b"));
+      const from = await oldEtcd(name, { rows, entries });
+
+      // etcdutl writes the record after the entries.
+      const snapshot = {
+        index: 2 as RaftIndex,
+        term,
+        confState: { ...emptyConfState, voters: [42, 43].map(id) },
+      };
+      await appendSnapshotRecord(from.wal, snapshot);
+      assert.equal((await imported(name, from)).confState, '{"voters":[42,43],"auto_leave":false}');
+    }
+  });
+
+  it("accepts a joining member that the rows do not list yet", { timeout }, async () => {
+    const rows = { ...rowsOf(3, "3.7.0", "3.7.0"), members: { "2b": voter("b") } };
+    const from = await oldEtcd("joining-3.7", {
+      rows,
+      entries: logOf(1, add(0x2b, "http://b"), nothing, nothing),
+    });
+    assert.deepEqual((await imported("joining-3.7", from)).mark?.confState.voters, [43n]);
+  });
+
+  /** Returns the directory of a new member that has crashed before it replaced its empty database. */
+  async function crashedInInstallation(name: string) {
+    const entries = logOf(101, nothing);
+    const from = await oldEtcd(name, { rows: rowsOf(100, "3.7.0", "3.7.0"), entries });
+    const received = join(from.snap, "0000000000000064.snap.db");
+    renameSync(join(from.snap, "db"), received);
+    writeFileSync(join(from.snap, "db"), databaseBytes([{ name: "meta", rows: [] }]));
+    return { from, received };
+  }
+
+  it("installs a leader's snapshot that etcd had received", { timeout }, async () => {
+    const found = await imported("received", (await crashedInInstallation("received")).from);
+    assert.deepEqual([found.confState, found.position, found.entries], [listed, [100, 3, 2], [101]]);
+  });
+
+  it("never takes an empty database for that snapshot", { timeout }, async () => {
+    const { from, received } = await crashedInInstallation("empty");
+    const metadata = { index: 100 as RaftIndex, term, confState: { ...emptyConfState, voters: [id(0x2a)] } };
+    const data = utf8(membersToV2Store({ members: [], removed: [], version: undefined }));
+    await writeSnapshotFile(nodeDisk, from.snap, { metadata, data });
+    assert.deepEqual((await imported("empty", from)).position, [100, 3, 2]);
+
+    rmSync(received);
+    await assert.rejects(imported("lost", from), /64\.snap\.db is missing: replace this member/);
   });
 });

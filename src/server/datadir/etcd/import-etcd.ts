@@ -4,46 +4,26 @@
  */
 
 import { stat } from "node:fs/promises";
-import { join } from "node:path";
 import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
 import type { ConfState, Entry, HardState } from "../../../codec/raftpb/entry.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
-import { exists } from "../../../lib/runtime/files/exists.ts";
 import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
-import { decodeUtf8 } from "../../../lib/utf8.ts";
 import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../../lib/versions.ts";
-import { membershipBuckets } from "../../../state/membership/cluster.ts";
-import {
-  confStateFromJson,
-  confStateKey,
-  confStateRow,
-  metaBucket,
-} from "../../../state/membership/conf-state-row.ts";
+import { metaBucket } from "../../../state/membership/conf-state-row.ts";
 import { formatId } from "../../../state/membership/member.ts";
-import { memberBuckets } from "../../../state/snapshot/etcd-buckets.ts";
-import { checkStorageVersion, readPosition } from "../../../state/snapshot/file-position.ts";
 import { readFileRow } from "../../../state/snapshot/file-rows.ts";
-import type { Imported, ImportOptions } from "../../../state/snapshot/import-database.ts";
+import type { Imported } from "../../../state/snapshot/import-database.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
 import { DatabaseFile } from "../../../storage/bbolt/database-file.ts";
-import { readBuckets } from "../../../storage/bbolt/read-rows.ts";
-import { type EtcdLog, readEtcdLog } from "../../../storage/etcd-wal/read-log.ts";
-import { latestSnapshot } from "../../../storage/etcd-wal/snapshot-file.ts";
+import type { EtcdLog } from "../../../storage/etcd-wal/read-log.ts";
 import { CopyTooLargeError, withSpaceFor } from "../copy-space.ts";
 import { createBackendFromFile } from "../create-backend.ts";
 import { createWal } from "../create-wal.ts";
-import { databaseIn, snapDirIn } from "../etcd-guard-file.ts";
+import { databaseIn } from "../etcd-guard-file.ts";
 import { hasEtcdWal } from "../layout.ts";
-import { concernsMembers, replayMembers } from "./replay-members.ts";
-
-export interface EtcdPaths {
-  /** etcd's `member` directory. */
-  readonly member: string;
-  /** etcd's `member/wal`, or the value of `--wal-dir`. */
-  readonly wal: string;
-}
+import { clusterVersionOf, type EtcdPaths, openSource, type Source } from "./open-source.ts";
 
 export interface ImportPaths {
   readonly store: string;
@@ -91,7 +71,7 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   }
 
   logger.info("importing etcd data directory", { database: databasePath, "wal-dir": from.wal });
-  const { file, confState, options, log } = await openSource(from, databasePath, logger);
+  const { file, confState, options, log } = await openSource(from, logger);
   try {
     await checkClusterVersion({ file, options, confState, log });
 
@@ -139,79 +119,6 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   }
 }
 
-/** An etcd database and the WAL entries that follow it. */
-interface Source {
-  readonly file: DatabaseFile;
-  /** The database's applied position, and any rows to override. */
-  readonly options: ImportOptions & { readonly index: RaftIndex };
-  /** The Raft configuration at that position. */
-  readonly confState: ConfState;
-  readonly log: EtcdLog;
-}
-
-/**
- * Opens the database and the WAL. If etcd crashed after receiving a leader's snapshot but before installing
- * it, the WAL records the snapshot and its `.snap.db` file is used instead.
- */
-async function openSource(from: EtcdPaths, databasePath: string, logger: Logger): Promise<Source> {
-  const source = await openDatabase(from, databasePath, 0 as RaftIndex, logger);
-  const { file, options, log } = source;
-  const commit = log.hardState?.commit ?? 0;
-  const received = log.snapshots.findLast((record) => record.index > options.index && record.index <= commit);
-  if (!received) return source;
-
-  await file.close();
-  const path = join(snapDirIn(from.member), `${received.index.toString(16).padStart(16, "0")}.snap.db`);
-  if (!(await exists(path))) {
-    throw new Error(`the WAL continues after a snapshot at entry ${received.index}, but ${path} is missing`);
-  }
-  return openDatabase(from, path, received.index, logger);
-}
-
-/** `minIndex` is a known lower bound for the applied index, and overrides a lower stored value. */
-async function openDatabase(
-  from: EtcdPaths,
-  path: string,
-  minIndex: RaftIndex,
-  logger: Logger,
-): Promise<Source> {
-  const file = await DatabaseFile.open(nodeDisk, path);
-  try {
-    const buckets = await readBuckets(file);
-    const { index: storedIndex, term, storageVersion } = await readPosition(file, buckets.get(metaBucket));
-    checkStorageVersion(path, storageVersion);
-    const row = await readFileRow(file, metaBucket, confStateKey);
-
-    // If no applied index is known, the latest snapshot supplies it.
-    const knownIndex = Math.max(storedIndex, minIndex) as RaftIndex;
-    const snapshot = await latestSnapshot(nodeDisk, snapDirIn(from.member), knownIndex || undefined);
-    // If etcd was killed right after its first start, all of its state is in the WAL.
-    const after = snapshot?.metadata.index ?? (0 as RaftIndex);
-    const index = knownIndex || after;
-
-    const log = await readEtcdLog(nodeDisk, from.wal, index, { after, matches: concernsMembers });
-    const ids = decodeLogMetadata(log.metadata);
-
-    const hasCurrentMembers = row !== undefined && storageVersion !== undefined && storedIndex >= minIndex;
-    if (hasCurrentMembers) {
-      const { isChanged } = replayMembers(ids, snapshot, log.applied, logger, Number.POSITIVE_INFINITY);
-      // etcd writes this row only on membership changes. Until then, a restored snapshot has the row of its
-      // old cluster.
-      const confState = snapshot && !isChanged ? snapshot.metadata.confState : confStateFromJson(row);
-      return { file, options: { index, term, rows: [confStateRow(confState)] }, confState, log };
-    }
-
-    const { confState, rows } = replayMembers(ids, snapshot, log.applied, logger);
-    // Up to etcd 3.4, the database does not store the term of its last entry.
-    const snapshotTerm = index === after ? snapshot?.metadata.term : undefined;
-    const lastTerm = log.term ?? snapshotTerm ?? term;
-    return { file, options: { index, term: lastTerm, rows, skipBuckets: memberBuckets }, confState, log };
-  } catch (error) {
-    await file.close();
-    throw error;
-  }
-}
-
 /**
  * Rejects clusters older than 3.5. etcd 3.4 exits on unknown requests in its log, and members have proposed
  * such requests since 3.5.
@@ -224,14 +131,9 @@ async function checkClusterVersion({ file, options, confState, log }: Source): P
   // its initial members.
   if (options.index <= voters.length && log.entries.length === 0) return;
 
-  const { cluster, clusterVersionKey } = membershipBuckets;
-  const row = await readFileRow(file, cluster, clusterVersionKey);
-  const version = row && parseVersion(decodeUtf8(row));
+  const version = await clusterVersionOf(file);
   const oldest = parseVersion(oldestPeer)!;
-
-  // The cluster version is 3.0 until the members have reported their versions.
-  if (!version || version.minor === 0) return;
-  if (!isBefore(version, oldest)) return;
+  if (version === undefined || !isBefore(version, oldest)) return;
   throw new Error(
     `${file.path} belongs to a cluster with etcd ${formatMinor(version)} members, which exit when a newer member is ` +
       `among them: upgrade all members to etcd ${formatMinor(oldest)} first`,

@@ -1,6 +1,6 @@
 /**
- * Reconstructs an etcd cluster's members and voters at the database's applied index. Like etcd at startup, it
- * replays the WAL from the latest Raft snapshot before that index.
+ * Reconstructs an etcd cluster's members and voters at the database's applied index. Like etcd up to 3.6 at
+ * startup, it replays the WAL from the latest Raft snapshot before that index.
  *
  * The database alone is not sufficient. Up to 3.5, etcd does not update a member's row when its URLs or role
  * change, and the voters are stored only after a membership change under 3.5 or later.
@@ -25,8 +25,8 @@ import type { MetaChange } from "../../../storage/backend/backend.ts";
 
 export interface ReplayedMembers {
   readonly confState: ConfState;
-  /** Whether the entries contained an accepted membership change. */
-  readonly isChanged: boolean;
+  /** The last entry that was an accepted membership change; 0 if there was none. */
+  readonly changedIndex: number;
   /** All rows of the members and removed-members buckets, and the Raft configuration row. */
   readonly rows: readonly MetaChange[];
 }
@@ -51,7 +51,8 @@ export function replayMembers(
 ): ReplayedMembers {
   const cluster = new Cluster(clusterId, nodeId, maxLearners);
   let confState = snapshot?.metadata.confState ?? emptyConfState;
-  let isChanged = false;
+  let changedIndex = 0;
+  let index = 0;
   const rows = new Map<string, MetaChange>();
   const keep = (changes: readonly MetaChange[]): void => {
     for (const change of changes) rows.set(`${change.bucket}/${change.key}`, change);
@@ -65,19 +66,21 @@ export function replayMembers(
     applyConfChange: (change) => {
       confState = applyChange(confState, change);
       // A rejected change is also passed to Raft, but with node ID 0.
-      isChanged ||= !("nodeId" in change) || change.nodeId !== noMember;
+      const isAccepted = !("nodeId" in change) || change.nodeId !== noMember;
+      if (isAccepted) changedIndex = index;
       return confState;
     },
     onMembershipChange: () => {},
   };
   for (const entry of past) {
+    index = entry.index;
     const attributes = attributesIn(entry);
     if (attributes) clusterMemberAttrSet.apply(context, attributes, entry, false);
     else applyConfChange(context, entry);
   }
   // There are no voters before the first entry is applied.
   if (confState.voters.length > 0) keep([confStateRow(confState)]);
-  return { confState, isChanged, rows: [...rows.values()].filter(({ value }) => value !== undefined) };
+  return { confState, changedIndex, rows: [...rows.values()].filter(({ value }) => value !== undefined) };
 }
 
 /** Returns the member attributes (name and client URLs) that the entry publishes, if any. */
