@@ -1,7 +1,6 @@
 /** Runs the recovery loop on real disks and ports, for the binary, `Etcd.start` and `EtcdCluster` alike. */
 
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "../config/config.ts";
 import { checkIgnoredSettings } from "../config/ignored-settings.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
@@ -10,6 +9,7 @@ import { rm } from "../lib/runtime/disk/claimed-files.ts";
 import { exists } from "../lib/runtime/files/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
+import { sleep } from "../lib/sleep.ts";
 import { withFsckRemedy } from "../lib/system-error.ts";
 import { forcedAgainWaitMs } from "../recovery/decide-force.ts";
 import type { Policy } from "../recovery/facts.ts";
@@ -17,7 +17,7 @@ import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
 import type { Announcer, Rebuilder } from "../recovery/rebuild/perform.ts";
-import type { OpenStep, RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
+import type { HaltStep, OpenStep, RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
 import type { SurveyWal } from "../recovery/survey-once.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
@@ -30,6 +30,7 @@ import {
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
 import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
+import { SpaceWait, type WaitEnd } from "../server/datadir/space-wait.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
@@ -114,6 +115,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly #options: SuperviseOptions;
   readonly #members: MemberList;
   readonly #storesDir: string;
+  readonly #spaceWait = new SpaceWait(systemClock);
   /** Undefined without `--backup-to`. The loop then takes no step that uses it. */
   readonly #backup: BackupRecovery | undefined;
   /** The configuration with the ports that were bound. */
@@ -288,26 +290,28 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   wait(step: WaitStep) {
-    return this.#backup!.wait(step);
+    return this.#backup!.wait(step, this.#spaceWait);
   }
 
-  async halt(error: Error, forMs: number, needsDatabase: boolean): Promise<void> {
+  async halt(step: HaltStep): Promise<WaitEnd> {
+    const { error, forMs, needsDatabase, shortage } = step;
     const { signal } = this;
     const file = fileOf(error);
     const mayStart = async () =>
       !needsDatabase || (file !== undefined && (await exists(file).catch(() => false)));
     const untilStart = async () => {
-      do await sleep(forMs, undefined, { signal }).catch(() => {});
-      while (!signal.aborted && !(await mayStart()));
+      const end = await this.#spaceWait.wait(forMs, shortage, signal).catch(() => "timed out" as const);
+      while (!signal.aborted && !(await mayStart())) await sleep(this.clock, forMs, signal).catch(() => {});
+      return end;
     };
 
     const { serveHalted } = await import("./ports/halted.ts");
     const config = this.#config;
     const members = this.#lastMembers ?? parseMembers(config.initialCluster);
     const peers = members.filter(({ name }) => name !== config.name);
-    await serveHalted(
+    return serveHalted(
       { config, logger: this.logger, peers, redirect: this.#options.faults?.redirect },
-      withFsckRemedy(error),
+      { ...step, error: withFsckRemedy(error) },
       untilStart,
     );
   }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
+import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
 import { decide } from "./decide.ts";
 import { baseInCluster } from "./decide-copy.ts";
@@ -22,6 +23,35 @@ const after = (
 ) => attemptsAfter(factsOf(from, { attempts, nowMs }), step, to, nowMs + 1_000);
 
 describe("attemptsAfter", () => {
+  it("does not hide a later failure behind a lack of space", () => {
+    const halted = after(
+      { action: "halt", error, forMs: 0, needsDatabase: false, lacksOnlySpace: true },
+      failed(),
+    );
+    assert.deepEqual(halted, { ...noAttempts, failedStarts: 1 });
+  });
+
+  it("remembers an attempt to heal that has not fitted, until the member serves", () => {
+    const shortage = { path: "data", freeBytes: 1, downloadBytes: 0 };
+    const blocked = { kind: "blocked", reason: "", hasCopied: true } as const;
+    const member = failed({
+      repair: { ...blocked, error: new CopyTooLargeError("full", shortage) },
+      rebase: { ...blocked, shortage: { ...shortage, path: "base" } },
+      restore: { reason: "", bytes: 0, shortage: { ...shortage, path: "restore" } },
+    });
+    const steps: Step[] = [
+      { action: "repair", lossMax: "nothing", isListedAlone: true },
+      baseInCluster(),
+      { action: "replace", revisionMin: 0 },
+      { action: "open" },
+    ];
+    const paths = steps.map((step) => after(step, failed(), {}, 0, member).shortage?.path);
+    assert.deepEqual(paths, ["data", "base", "restore", undefined]);
+
+    assert.equal(after({ action: "open" }, closed, { shortage }, 0, failed()).shortage, shortage);
+    assert.equal(after({ action: "open" }, closed, { shortage }, 0, serving()).shortage, undefined);
+  });
+
   it("delays each further start of a halted or stale member, up to an hour", () => {
     const halted = after({ action: "halt", error, forMs: 0, needsDatabase: true }, failed());
     assert.deepEqual(halted, { ...noAttempts, failedStarts: 1, haltError: error });

@@ -4,6 +4,7 @@ import { LostEntriesError } from "../lib/assert.ts";
 import { LostDataError, RepairWantedError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
+import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
 import type { Failed, RepairFailure } from "./facts.ts";
 
@@ -28,6 +29,7 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
 
   const hasUnusableFiles = error instanceof UnusableFilesError || isCorruption(error);
   const failed: Failed = { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
+  if (error instanceof CopyTooLargeError) return { ...failed, shortage: error.shortage };
   if (!(error instanceof RepairWantedError)) return failed;
 
   return { ...failed, servedRevision: error.revision, repair: error.hasPeers ? hasPeers : undefined };

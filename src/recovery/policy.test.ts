@@ -20,6 +20,7 @@ describe("policyOf", () => {
       isListedAlone: false,
       asksPeers: false,
       mayWait: true,
+      ownsProcess: true,
     };
     assert.deepEqual(policyFor(several), expected);
     assert.deepEqual(policyFor({ ...several, recovery: "off" }), {

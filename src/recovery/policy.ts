@@ -13,6 +13,7 @@ export function policyOf(config: Config): Policy {
     isListedAlone: listsOneMember(config),
     asksPeers: config.initialClusterState === "auto" && config.sharedLog === "",
     mayWait: true,
+    ownsProcess: config.library === undefined,
   };
 }
 

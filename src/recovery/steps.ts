@@ -1,6 +1,7 @@
 /** The results of `decide`. loop.ts performs them, and each can be repeated after a crash. */
 import type { Generation } from "../backup/timeline-file.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
+import type { Shortage } from "../server/datadir/copy-space.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import type { Loss, MemberState, OwnResult } from "./facts.ts";
 
@@ -43,16 +44,7 @@ export type Step =
   /** Finds out whether the backup target is empty after all. */
   | { readonly action: "check target" }
   | WaitStep
-  /**
-   * Reports `error` on the client ports for `forMs`, and with `needsDatabase` also while the corrupt file is
-   * missing.
-   */
-  | {
-      readonly action: "halt";
-      readonly error: Error;
-      readonly forMs: number;
-      readonly needsDatabase: boolean;
-    }
+  | HaltStep
   /** Ends the loop. */
   | { readonly action: "exit"; readonly error?: Error | undefined }
   /** Ends the loop with the reason for a wait that the policy forbids. */
@@ -137,11 +129,29 @@ export interface CloseStep {
   readonly isFatal?: boolean | undefined;
 }
 
-/** Waits with the data directory closed, for `forMs` or until an operator or a peer supplies data. */
+/**
+ * Reports `error` on the client ports for `forMs` or until `shortage` has eased, and with `needsDatabase` also
+ * while the corrupt file is missing.
+ */
+export interface HaltStep {
+  readonly action: "halt";
+  readonly error: Error;
+  readonly forMs: number;
+  readonly needsDatabase: boolean;
+  readonly shortage?: Shortage;
+  /** Set if `error` is only a lack of disk space, and no corruption. */
+  readonly lacksOnlySpace?: true;
+}
+
+/**
+ * Waits with the data directory closed, for `forMs`, until `shortage` has eased, or until an operator or a peer
+ * supplies data.
+ */
 export interface WaitStep {
   readonly action: "wait";
   /** Selects the commands that end the wait. */
   readonly data: "empty" | "stale";
   readonly reason: string;
   readonly forMs: number;
+  readonly shortage?: Shortage;
 }

@@ -7,6 +7,7 @@ import type { LogFields } from "../../lib/logger.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { limitDelay } from "../../lib/sleep.ts";
 import type { TaskControl } from "../../replication/raft/auto/supervise.ts";
+import { type Shortage, shortageOf } from "../../server/datadir/copy-space.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
 import { abandonAutomaticRestore } from "../../server/datadir/staging.ts";
 import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
@@ -54,6 +55,8 @@ export interface FailedRestore {
   readonly reason: string;
   /** How much the attempt has transferred. */
   readonly bytes: number;
+  /** Set if it has run out of disk space. */
+  readonly shortage: Shortage | undefined;
 }
 
 /** Every valid snapshot is larger: it starts with bbolt's two meta pages. */
@@ -94,7 +97,13 @@ export async function restoreAutomatically(
   control: TaskControl,
 ): Promise<Restored | FailedRestore> {
   const attempt = new Attempt(options, control);
-  return attempt.run().catch((error: unknown) => ({ reason: messageOf(error), bytes: attempt.bytes }));
+  return attempt
+    .run()
+    .catch((error: unknown) => ({
+      reason: messageOf(error),
+      bytes: attempt.bytes,
+      shortage: shortageOf(error),
+    }));
 }
 
 class Attempt {

@@ -26,6 +26,7 @@ import { findOperations, takeInventory } from "../../server/datadir/inventory.ts
 import { dirsOf, type MemberDirs, mountableDirsOf, storesDirOf } from "../../server/datadir/layout.ts";
 import { recordForcedStart } from "../../server/datadir/open-data.ts";
 import { checkStopped, setMemberAside } from "../../server/datadir/quarantine.ts";
+import type { SpaceWait, WaitEnd } from "../../server/datadir/space-wait.ts";
 import { finishPublishedOperation, rejectIncomplete } from "../../server/datadir/staging.ts";
 import { whileStarting } from "../startup/startup-probes.ts";
 import { type AutomaticRestore, timelineSettingsOf } from "./backups.ts";
@@ -102,20 +103,20 @@ export class BackupRecovery {
     return this.#whileUnchanged((control) => this.#restore(control, { position, revisionMin }, false));
   }
 
-  wait({ data, reason, forMs }: WaitStep): Promise<Supervised<"timed out">> {
+  wait({ data, reason, forMs, shortage }: WaitStep, space: SpaceWait): Promise<Supervised<WaitEnd>> {
     const { config } = this.#environment;
     const fields = { target: config.backupTo, error: reason, "retry-after-seconds": Math.ceil(forMs / 1000) };
 
-    const task: Task<"timed out"> = async ({ report, signal }) => {
+    const task: Task<WaitEnd> = async ({ report, signal }) => {
       if (data === "empty") report("waiting to restore the backup", { ...fields, ...waysOutOfEmpty(config) });
       else report(staleMessage, { ...fields, "data-dir": this.#dirs.dataDir, ...waysOutOfStale(config) });
-      await sleep(forMs, undefined, { signal });
+      const end = await space.wait(forMs, shortage, signal);
 
       // A start would reject the directory in the middle of an operator's restore.
       while ((await findOperations(this.#dirs.dataDir)).includes("restore")) {
         await sleep(operatorPollMs, undefined, { signal });
       }
-      return "timed out";
+      return end;
     };
     return data === "empty" ? this.#whileEmpty(task) : this.#whileUnchanged(task);
   }

@@ -1,8 +1,8 @@
 /**
- * Serves the ports of a member that has halted because of corruption. Exiting would only make its supervisor
- * restart it into the same error, so the process stays up and reports the error: on its metrics ports, and
- * on its client ports unless a peer serves. It holds no lock, so `etclite utl repair` can run at the same
- * time.
+ * Serves the ports of a member that has halted because of corruption, or because a copy has not fitted.
+ * Exiting would only make its supervisor restart it into the same error, so the process stays up and reports
+ * the error: on its metrics ports, and on its client ports unless a peer serves. It holds no lock, so
+ * `etclite utl repair` can run at the same time.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,9 +14,10 @@ import { noMember } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { problemOf } from "../../lib/problems.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import type { HaltStep } from "../../recovery/steps.ts";
 import { repairCommand } from "../../recovery/ways-out.ts";
 import type { KnownMember } from "../../server/known-members.ts";
-import { ServingPeers } from "../../server/members/absence.ts";
+import { type AbsenceReason, ServingPeers } from "../../server/members/absence.ts";
 import { registerMissingLeader } from "../../state/metrics/server-metrics.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
@@ -47,33 +48,48 @@ function failingHandler(error: EtcdError): GrpcHandler {
   };
 }
 
-/** Resolves when `untilStart` does. @throws the system's error if a port cannot be bound. */
-export async function serveHalted(
-  member: HaltedMember,
-  cause: Error,
-  untilStart: () => Promise<void>,
-): Promise<void> {
-  const { config, logger } = member;
+type Halt = Pick<HaltStep, "error" | "forMs" | "lacksOnlySpace">;
+
+/** Logs the halt, and returns its summary for clients. They are not authenticated here, so it omits the cause. */
+function announce({ config, logger }: HaltedMember, { error, forMs, lacksOnlySpace }: Halt): string {
+  if (lacksOnlySpace) {
+    const remedy = "free disk space; the member then continues by itself";
+    const fields = { error: error.message, remedy, "retry-after-seconds": Math.ceil(forMs / 1000) };
+    logger.at("datadir").error("member halted by a lack of disk space", fields);
+    logger.status?.halted(`halted by a lack of disk space: ${remedy}`);
+    return `etclite: member halted by a lack of disk space (see its log); ${remedy}`;
+  }
+
   const remedy = "run `etclite utl repair`, or replace this member if it has peers with a quorum";
   const command = repairCommand(config);
-  logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy, command });
+  logger.at("corruption").error("member halted by corruption", { error: error.message, remedy, command });
   logger.status?.halted(`halted by corruption: ${remedy}`);
-  // The cause is omitted because it may contain a key, and clients are not authenticated here.
-  const error = new EtcdError(
-    GrpcCode.unavailable,
-    `etclite: member halted by corruption (see its log); ${remedy}`,
-  );
+  return `etclite: member halted by corruption (see its log); ${remedy}`;
+}
+
+/** Resolves when `untilStart` does. @throws the system's error if a port cannot be bound. */
+export async function serveHalted<End>(
+  member: HaltedMember,
+  halt: Halt,
+  untilStart: () => Promise<End>,
+): Promise<End> {
+  const { config, logger } = member;
+  const error = new EtcdError(GrpcCode.unavailable, announce(member, halt));
+  const isCorrupt = !halt.lacksOnlySpace;
+  const kind = isCorrupt ? "corruption" : "disk-full";
+  const reason = isCorrupt ? "halted" : "disk-full";
+
   const metrics = new Metrics();
   registerMissingLeader(metrics);
-  registerCorruptionMetric(metrics, () => true);
-  registerProblemMetric(metrics, () => [problemOf({ kind: "corruption", text: error.message })]);
+  registerCorruptionMetric(metrics, () => isCorrupt);
+  registerProblemMetric(metrics, () => [problemOf({ kind, text: error.message })]);
   const fetchMetrics = createMetricsHandler({
     hostWhitelist: config.hostWhitelist,
     metrics,
     logger: logger.at("http"),
     health: {
       alarms: () => [],
-      isCorrupt: () => true,
+      isCorrupt: () => isCorrupt,
       hasLeader: () => true,
       isLearner: () => false,
       tryRead: async (serializable) => {
@@ -102,8 +118,8 @@ export async function serveHalted(
     localAddress: localAddressOf(config, logger),
   });
   const client = new HttpClient({ ...dialSettings, limits: defaultHttp1Limits });
-  const peers = queryPeers(member, client);
-  const absence = () => (peers.verdict === "serving" ? "halted" : undefined);
+  const peers = queryPeers(member, client, reason);
+  const absence = () => (peers.verdict === "serving" ? reason : undefined);
 
   let ports: Ports | undefined;
   const poll = () => {
@@ -116,7 +132,7 @@ export async function serveHalted(
     // A member that halts again after each attempt to start must not open its ports in between.
     while (peers.verdict === "unknown") await sleep(config.heartbeatIntervalMs);
     ports = await openPorts(config, logger, served, tls.client, absence());
-    await untilStart();
+    return await untilStart();
   } finally {
     clearInterval(timer);
     client.close();
@@ -124,9 +140,13 @@ export async function serveHalted(
   }
 }
 
-function queryPeers({ config, logger, peers }: HaltedMember, client: HttpClient): ServingPeers {
+function queryPeers(
+  { config, logger, peers }: HaltedMember,
+  client: HttpClient,
+  reason: AbsenceReason,
+): ServingPeers {
   const request = { client, logger: logger.at("peer"), timeoutMs: config.electionTimeoutMs };
-  const absence = { member: config.name, reason: "halted" } as const;
+  const absence = { member: config.name, reason };
   return new ServingPeers({
     settings: settingsOf(config),
     clock: systemClock,

@@ -4,6 +4,7 @@
  */
 
 import { randomInt } from "node:crypto";
+import { join } from "node:path";
 import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../../config/config.ts";
 import { assert } from "../../lib/assert.ts";
@@ -15,14 +16,15 @@ import { randomU64 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { isLostData } from "../../recovery/failure.ts";
 import { findCluster, prepareMember } from "../../replication/shared-log/bootstrap.ts";
+import type { CatchUpOptions } from "../../replication/shared-log/catch-up.ts";
 import type { LogStore } from "../../replication/shared-log/log-store.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "../../replication/shared-log/metrics.ts";
 import { openLogStore } from "../../replication/shared-log/open-store.ts";
 import { DivergedError, RestartError } from "../../replication/shared-log/restart-error.ts";
 import { storeNames } from "../../replication/shared-log/store-monitor.ts";
-import { databaseBytes } from "../../server/datadir/copy-space.ts";
+import { withSpaceFor } from "../../server/datadir/copy-space.ts";
 import { takeInventory } from "../../server/datadir/inventory.ts";
-import { dirsOf, storesDirOf } from "../../server/datadir/layout.ts";
+import { dirsOf, names, storesDirOf } from "../../server/datadir/layout.ts";
 import { type DataDir, openData } from "../../server/datadir/open-data.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
 import { checkLogKind, type SharedLogMarker, writeMarker } from "../../server/datadir/shared-log-marker.ts";
@@ -113,7 +115,8 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
 
   const hasDiverged = cause instanceof DivergedError;
-  if (hasDiverged || isLostData(cause)) {
+  const mustDiscard = hasDiverged || isLostData(cause);
+  if (mustDiscard) {
     // The cache may be the last copy of its cluster's data.
     const isInLog = found.marker === undefined || found.marker.clusterId === found.clusterId;
     assert(isInLog, "shared log: a cache is discarded only after its cluster was found in the log");
@@ -125,6 +128,10 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   // The probes are open already, so a check needs no `whileChecking`.
   const data = await openData(config, options.logger, { cacheOf: found.clusterId, signal });
   try {
+    const mark = async (changed: SharedLogMarker) => data.storesDir && writeMarker(data.storesDir, changed);
+    // The old marker is quarantined, and the next attempt must know of the loss if this one fails.
+    if (mustDiscard && lostPosition !== undefined) await mark({ clusterId: found.clusterId, lostPosition });
+
     const files = await SnapshotDir.open({
       disk: nodeDisk,
       dir: data.snapshotDir,
@@ -138,6 +145,7 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
       previousId: found.marker?.memberId,
       createFile: (index) => files.create(index),
+      withSpace: data.storesDir === undefined ? undefined : withSpaceIn(config),
       random64: randomU64,
       clock: systemClock,
       logger,
@@ -145,7 +153,6 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
     });
 
     const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
-    const mark = async (changed: SharedLogMarker) => data.storesDir && writeMarker(data.storesDir, changed);
     await mark({ ...marker, lostPosition });
 
     // If the marker stays, the next start repeats a request that has no further effect.
@@ -160,13 +167,19 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   }
 }
 
+function withSpaceIn(config: Config): CatchUpOptions["withSpace"] {
+  return async (bytes, download) => {
+    const found = await takeInventory(dirsOf(config));
+    const dir = join(found.stores, names.secondDatabase);
+    const copy = { purpose: "download the snapshot of the shared log", dir, bytes, found, isDownload: true };
+    return withSpaceFor(copy, download);
+  };
+}
+
 async function discardData({ config, logger }: SharedHostOptions): Promise<void> {
   if (config.storageBackend === "memory") return;
 
-  // A download that does not fit ends the process, so each restart by a supervisor would fill the disk again.
-  const found = await takeInventory(dirsOf(config));
-  await checkDiskSpaceForSnapshot(config, databaseBytes(found));
-
+  await checkDiskSpaceForSnapshot(config);
   const dirs = await quarantineDataDir(config, new Date());
   logger.at("shared-log").warn("quarantined the old data", { dirs });
 }

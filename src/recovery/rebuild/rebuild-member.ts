@@ -21,6 +21,7 @@ import {
   termOf,
 } from "../../replication/raft/start/reconcile.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
+import { shortageOf } from "../../server/datadir/copy-space.ts";
 import type { RepairRecord } from "../../server/datadir/repair-records.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import type { Backend, BackendPosition, CheckResult } from "../../storage/backend/backend.ts";
@@ -394,7 +395,9 @@ export async function buildFromBase(
   }
 
   const reasons = [...errors].map(([name, error]) => `${name}: ${messageOf(error)}`);
-  return { kind: areAllUnfit() ? "unfit" : "blocked", reason: reasons.join("; "), hasCopied };
+  const shortage = [...errors.values()].map(shortageOf).find((found) => found !== undefined);
+  const kind = areAllUnfit() ? "unfit" : "blocked";
+  return { kind, reason: reasons.join("; "), hasCopied, ...(shortage && { shortage }) };
 }
 
 /** In order of preference. */

@@ -26,6 +26,7 @@ export const policy: Policy = {
   isListedAlone: true,
   asksPeers: false,
   mayWait: true,
+  ownsProcess: true,
 };
 
 export const soleVoter: VoterData = {

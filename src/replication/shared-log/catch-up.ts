@@ -18,6 +18,8 @@ export interface CatchUpOptions extends DownloadOptions {
   readonly store: LogStore;
   /** This much of the end of the log is not applied. Default: 64 KiB. */
   readonly tailBytes?: number;
+  /** Wraps the download of a snapshot of `bytes`, to report a lack of disk space. */
+  readonly withSpace?: ((bytes: number, download: () => Promise<void>) => Promise<void>) | undefined;
 }
 
 /**
@@ -111,14 +113,20 @@ export class SnapshotLoader {
    * none.
    */
   async load(snapshots: readonly StoredSnapshot[], index: number): Promise<boolean> {
+    const { stores, withSpace = (_bytes, download) => download() } = this.#options;
+
     for (const snapshot of snapshots) {
       if (snapshot.position.index < index || this.#rejected.has(snapshot.id)) continue;
       try {
-        await downloadSnapshot(snapshot, this.#options);
+        await withSpace(snapshot.bytes, () => downloadSnapshot(snapshot, this.#options));
         return true;
       } catch (error) {
-        if (!(error instanceof CorruptLogError)) throw error;
-        await this.#options.stores.dropNext();
+        if (!(error instanceof CorruptLogError)) {
+          // The member may wait for hours, and must not keep its disk full meanwhile.
+          await stores.dropNext().catch(() => {});
+          throw error;
+        }
+        await stores.dropNext();
         await this.report(snapshot.position.index, error);
         this.#rejected.add(snapshot.id);
       }

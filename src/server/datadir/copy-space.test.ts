@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { BackendIoError } from "../../storage/backend/errors.ts";
-import { withSpaceFor } from "./copy-space.ts";
+import { shortageOf, withSpaceFor } from "./copy-space.ts";
 import { takeInventory } from "./inventory.ts";
 import { names, quarantinePrefix, storesDirOf } from "./layout.ts";
 
@@ -36,6 +36,23 @@ describe("the space for a new database", () => {
           `(${full.message}); use a larger disk, or remove earlier quarantined data if it is not needed: rm -r ${kept}`,
       },
     );
+  });
+
+  it("names the disk that was short, and what a download may have cost", async () => {
+    const { dataDir } = await setUp(0);
+    const fail = () => Promise.reject(new BackendIoError("store", "full", true));
+    const shortageAt = (freeBytes: number, isDownload: boolean) => {
+      const copy = { purpose: "copy", dir: join(dataDir, "new"), bytes: 4 * MB, isDownload };
+      return withSpaceFor(copy, fail, async () => freeBytes).catch(shortageOf);
+    };
+    assert.deepEqual(await shortageAt(3 * MB, false), { path: dataDir, freeBytes: 3 * MB, downloadBytes: 0 });
+    assert.equal((await shortageAt(3 * MB, true))?.downloadBytes, 3 * MB);
+    assert.equal((await shortageAt(0, true))?.downloadBytes, 0);
+
+    const failedCall = (code: string) =>
+      Object.assign(new Error(code), { code, syscall: "write", path: "/wal/0" });
+    assert.equal(shortageOf(new Error("wrapped", { cause: failedCall("ENOSPC") }))?.path, "/wal/0");
+    assert.equal(shortageOf(failedCall("EIO")), undefined);
   });
 
   it("is refused before any work only if not even an empty database fits", async () => {

@@ -1,6 +1,6 @@
 /**
- * The disk space for a new database: in a restore, a repair, an import and a rejoin. See
- * docs/reference/limits.md.
+ * The disk space for a new database: in a restore, a repair, an import, a rejoin and a shared log's download.
+ * See docs/internals/disk-space.md.
  */
 
 import { stat } from "node:fs/promises";
@@ -11,6 +11,7 @@ import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { existingDir } from "../../lib/runtime/files/exists.ts";
+import { systemErrorOf } from "../../lib/system-error.ts";
 import { type CopyLimits, isOutOfSpace, spaceForCopy, spaceToRun } from "../../storage/backend/space.ts";
 import { entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
 import { type MemberDirs, names, quarantinePrefix } from "./layout.ts";
@@ -63,8 +64,34 @@ export async function requireSpaceForRepair(
   );
 }
 
+/** The disk on which a copy has not fitted. */
+export interface Shortage {
+  /** A path on that disk. It may not exist any more. */
+  readonly path: string;
+  /** The free space before the attempt; Infinity if it is unknown. */
+  readonly freeBytes: number;
+  /** About how much the attempt has downloaded. */
+  readonly downloadBytes: number;
+}
+
 /** A new database does not fit on its disk. */
-export class CopyTooLargeError extends Error {}
+export class CopyTooLargeError extends Error {
+  readonly shortage: Shortage;
+
+  constructor(message: string, shortage: Shortage, options?: ErrorOptions) {
+    super(message, options);
+    this.shortage = shortage;
+  }
+}
+
+/** Returns undefined unless `error` shows a full disk. The files beside a database may be on another one. */
+export function shortageOf(error: unknown): Shortage | undefined {
+  if (error instanceof CopyTooLargeError) return error.shortage;
+
+  const failedCall = systemErrorOf(error);
+  if (failedCall?.path === undefined || !isOutOfSpace(failedCall)) return undefined;
+  return { path: failedCall.path, freeBytes: Number.POSITIVE_INFINITY, downloadBytes: 0 };
+}
 
 export interface Copy {
   /** Completes "not enough disk space to". */
@@ -77,6 +104,10 @@ export interface Copy {
   readonly keptBytes?: number | undefined;
   /** The data directory of a stopped member on the same disk. */
   readonly beside?: Inventory | undefined;
+  /** The data directory of a member that needs its reserve, for the remedy. Default: `beside`. */
+  readonly found?: Inventory | undefined;
+  /** Whether it comes over a link that may be metered. A restore counts its own transfers instead. */
+  readonly isDownload?: boolean | undefined;
 }
 
 /**
@@ -87,7 +118,7 @@ export interface Copy {
  * what was written.
  */
 export async function withSpaceFor<T>(
-  { purpose, dir, bytes, keptBytes = spaceForCopy(0), beside }: Copy,
+  { purpose, dir, bytes, keptBytes = spaceForCopy(0), beside, found = beside, isDownload }: Copy,
   build: (limits: CopyLimits) => Promise<T>,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<T> {
@@ -107,8 +138,11 @@ export async function withSpaceFor<T>(
         : `the ${humanBytes(free)} that were free in ${where} did not suffice for an estimated ${humanBytes(needed)}`;
     const reason = cause === undefined ? figures : `${figures} (${messageOf(cause)})`;
 
-    const remedy = `use a larger disk, or ${await howToFreeSpace(beside)}`;
-    return new CopyTooLargeError(`not enough disk space to ${purpose}: ${reason}; ${remedy}`, { cause });
+    const remedy = `use a larger disk, or ${await howToFreeSpace(found)}`;
+    const downloadBytes = isDownload && free >= keptBytes ? Math.min(bytes, free) : 0;
+    const shortage = { path: dirname(dir), freeBytes: free, downloadBytes };
+    const message = `not enough disk space to ${purpose}: ${reason}; ${remedy}`;
+    return new CopyTooLargeError(message, shortage, { cause });
   };
 
   if (free < keptBytes) throw await tooLarge();

@@ -54,7 +54,6 @@ export const layout = {
   sharedLogMarker: ["shared-log.json", "stores", "identity"],
   forcing: ["forcing", "stores", "identity"],
   forced: ["forced", "stores", "derived"],
-  failedTakeover: ["failed-takeover", "any", "derived"],
   reserve: ["reserve", "any", "derived"],
   lock: [lockFileName, "any", "derived"],
   lockHolder: [holderFileName, "any", "derived"],

@@ -53,30 +53,27 @@ it("the error for insufficient snapshot space names the data to remove", async (
   const config = configFromObject({ dataDir });
   const member = join(dataDir, "member");
   mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
-  await checkDiskSpaceForSnapshot(config, 5_000_000, async () => 7_100_000);
+  await checkDiskSpaceForSnapshot(config, async () => 2_100_000);
   await assert.rejects(
-    checkDiskSpaceForSnapshot(config, 5_000_000, async () => 7_000_000),
+    checkDiskSpaceForSnapshot(config, async () => 2_000_000),
     {
       message:
-        "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 7.1 MB are needed in " +
-        `${join(member, "snap", "etclite")}, and 7.0 MB are free there; free disk space there`,
+        "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 2.1 MB are needed in " +
+        `${join(member, "snap", "etclite")}, and 2.0 MB are free there; free disk space there`,
     },
   );
   const kept = join(member, "lost-20261223T190000Z");
   mkdirSync(kept);
   await assert.rejects(
-    checkDiskSpaceForSnapshot(config, undefined, async () => 0),
+    checkDiskSpaceForSnapshot(config, async () => 0),
     new RegExp(`if it is not needed: rm -r ${kept}$`),
   );
 });
 
-it("only a member that still serves needs space for the database in use", async () => {
+it("a member that cannot use its data needs no space for a database of the same size", async () => {
   const config = configFromObject({ dataDir: join(root, "second") });
   const store = join(config.dataDir, "member", "snap", "etclite", "store.2");
   mkdirSync(store, { recursive: true });
   writeFileSync(join(store, "store.db"), new Uint8Array(5_000_000));
-  const check = (inUseBytes?: number) => checkDiskSpaceForSnapshot(config, inUseBytes, async () => 4_000_000);
-  await check();
-  await assert.rejects(check(3_000_000), /about 5.1 MB/);
-  await check(1_000_000);
+  await checkDiskSpaceForSnapshot(config, async () => 4_000_000);
 });

@@ -11,7 +11,13 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
-import { describeShortage, type FreeBytes, freeOnDisk, howToFreeSpace } from "./copy-space.ts";
+import {
+  CopyTooLargeError,
+  describeShortage,
+  type FreeBytes,
+  freeOnDisk,
+  howToFreeSpace,
+} from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";
 import { type Entry, entriesOfKind, type Inventory, type Movable, takeInventory } from "./inventory.ts";
 import {
@@ -147,23 +153,22 @@ export async function freeQuarantineName(dirs: readonly string[], now: Date): Pr
 }
 
 /**
- * Checks that a new member fits beside the current data. The reserve does not count as free, because the
- * member creates it again before the copy arrives.
- * @param inUseBytes The estimated size of the copy. Without it, the copy is attempted.
- * @throws Error if there is not enough disk space. The message suggests what to remove.
+ * Checks that an empty member fits beside the current data. Its copy of the cluster's data is then attempted
+ * whatever its size.
+ * @throws CopyTooLargeError, whose message suggests what to remove.
  */
 export async function checkDiskSpaceForSnapshot(
   config: Config,
-  inUseBytes = 0,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<void> {
   if (config.storageBackend === "memory") return;
   const found = await takeInventory(dirsOf(config));
-  const needed = spaceToRun(inUseBytes);
+  const needed = spaceToRun(0);
   const free = await freeBytes(found.stores);
   if (free >= needed) return;
-  throw new Error(
+  throw new CopyTooLargeError(
     "this member cannot use its data, and lacks disk space for a copy of the cluster's: " +
       `about ${describeShortage(found.stores, needed, free)}; ${await howToFreeSpace(found)}`,
+    { path: found.stores, freeBytes: free, downloadBytes: 0 },
   );
 }

@@ -12,7 +12,9 @@ import {
   openSync,
   rmSync,
   statfsSync,
+  statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -83,7 +85,7 @@ class Site {
 type Copy = (site: Site) => Promise<() => Promise<string | undefined>>;
 
 const copies: Readonly<Record<string, Copy>> = {
-  "a takeover from etcd": takeOver,
+  "an import from etcd": importEtcd,
   "a leader's snapshot": (site) => catchUp(site, site.binary),
   "an etcd leader's snapshot": async (site) => catchUp(site, await etcdBinary()),
   "a rejoin": rejoin,
@@ -99,6 +101,28 @@ const copies: Readonly<Record<string, Copy>> = {
     const member = await site.member("small");
     await loadAndStop(member);
     return () => site.utl("repair", "--data-dir", member.dataDir);
+  },
+};
+
+/** Returns a stopped member whose next start makes a copy, and the flags for that. */
+type WaitingCopy = (site: Site) => Promise<readonly [ClusterMember, readonly string[]]>;
+
+const waitingCopies: Readonly<Record<string, WaitingCopy>> = {
+  async "an import"(site) {
+    await importEtcd(site);
+    return [site.members[0]!, flagsOf(site.members)];
+  },
+  async "an automatic restore"(site) {
+    const from = await backUp(site);
+    const member = await site.member("small");
+    return [member, flagsOf([member], ["--recovery=automatic", `--backup-to=${from}`])];
+  },
+  async "an automatic repair"(site) {
+    const member = await site.member("small");
+    await loadAndStop(member);
+    rmSync(reserveOf(member), { force: true });
+    zeroHeader(databaseOf(member.dataDir));
+    return [member, flagsOf([member])];
   },
 };
 
@@ -137,13 +161,12 @@ export async function spaceTrials(report: Report, options: { binary: string; dir
     const name = `a member serves reads, restarts and recovers after ${isShared ? "another program" : "it"} has used up its quota`;
     await trial(name, "btrfs", (site, disk) => exceedQuota(site, disk, isShared));
   }
-  await trial("a takeover that has not fitted is not repeated on the same space", "ext4", async (site) => {
-    const attempt = await takeOver(site);
-    await site.leaveFree(copyBytes);
-    for (let starts = 0; starts < 2; starts++) assert.match((await attempt()) ?? "", shortage);
-    assert.equal(site.members[0]!.log().match(/importing etcd data directory/g)?.length, 1);
-  });
-  await trial("a takeover copies nothing while the disk of its WAL is full", "ext4", lackWalSpace);
+  for (const [name, prepare] of Object.entries(waitingCopies)) {
+    await trial(`${name} that has not fitted waits, and continues when space is freed`, "ext4", (site) =>
+      waitForSpace(site, prepare),
+    );
+  }
+  await trial("an import copies nothing while the disk of its WAL is full", "ext4", lackWalSpace);
   await trial("root's drill leaves space to other users", "ext4 with reserved blocks", (site) =>
     fallShort(site, copies["a drill"]!),
   );
@@ -173,6 +196,32 @@ async function fallShort(site: Site, copy: Copy): Promise<void> {
 
   rmSync(join(site.mountPoint, "other"));
   assert.equal(await attempt(), undefined);
+}
+
+/** Only the later delays exceed the time in which a member must notice the space, so it fails twice first. */
+async function waitForSpace(site: Site, prepare: WaitingCopy): Promise<void> {
+  const [member, flags] = await prepare(site);
+  await site.leaveFree(copyBytes);
+  const from = member.log().length;
+  member.start(flags);
+
+  const freeFigures = () =>
+    new Set(
+      member
+        .log()
+        .slice(from)
+        .match(/[\d.]+ MB are free/g),
+    );
+  await eventually("the copy has failed", () => freeFigures().size === 1);
+  await eventually("the copy has been removed", () => site.freeBytes > copyBytes - 6 * MiB);
+
+  const other = join(site.mountPoint, "other");
+  truncateSync(other, statSync(other).size - 10 * MiB);
+  await eventually("it has failed with more space", () => freeFigures().size >= 2);
+
+  rmSync(other);
+  await member.ready(15_000);
+  assert.equal(await countKeys(member), keyCount);
 }
 
 const etcdBinary = async () => join(await etcdDir(), "etcd");
@@ -220,7 +269,7 @@ async function serveOrReport(member: ClusterMember, flags: readonly string[]): P
   return reported();
 }
 
-async function takeOver(site: Site): ReturnType<Copy> {
+async function importEtcd(site: Site): ReturnType<Copy> {
   const member = await site.member("small", await etcdBinary());
   await loadAndStop(member);
   member.binary = site.binary;
@@ -247,6 +296,15 @@ async function lackWalSpace(site: Site): Promise<void> {
   } finally {
     closeSync(directory);
   }
+
+  const problem = /^etclite_problem\w*\{.*kind="disk-full".*\} 1$/m;
+  const metrics = async () => (await fetch(`${member.url}/metrics`)).text();
+  await eventually("it reports a full disk", async () => problem.test(await metrics()), despiteErrors);
+  await assert.rejects(member.postPut("k", "v"), /halted by a lack of disk space/);
+
+  rmSync(join(site.mountPoint, "other"));
+  await member.ready();
+  assert.equal(await countKeys(member), 1);
 }
 
 const shortLog = ["--snapshot-count=10", "--snapshot-catchup-entries=2", "--max-wals=1"];

@@ -29,7 +29,6 @@ import {
   writeTempGuardFile,
 } from "../etcd-guard-file.ts";
 import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
-import { unlessFailedBefore } from "./failed-takeover.ts";
 import { importEtcd, isUnused } from "./import-etcd.ts";
 import type { EtcdPaths } from "./open-source.ts";
 
@@ -90,7 +89,7 @@ export async function adoptEtcdDataDir(
         `(${etcdPaths.join(", ")}): move away the data that should not be used`,
     );
   }
-  await unlessFailedBefore(member, () => takeOver(takeover, logger));
+  await takeOver(takeover, logger);
 }
 
 async function existing(paths: readonly string[]): Promise<string[]> {

@@ -1,14 +1,16 @@
 /** Members that are killed, paused, restarted or corrupted while the database works. */
 import assert from "node:assert/strict";
-import { rmSync, statfsSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { statfsSync } from "node:fs";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
+import { SmallDisk } from "../../../framework/cluster/small-disk.ts";
 import { corruptText, databaseOf, overwriteBytes } from "../../../framework/corrupt-files.ts";
 import { corruptRow, createRows, quarantinesOf, rowKinds } from "../../../framework/corrupt-rows.ts";
 import { freePort } from "../../../framework/ports.ts";
 import { retried, sleep } from "./client.ts";
 import { type Check, partOf, type SharedLogCluster } from "./shared-log-cluster.ts";
+
+const MiB = 1024 * 1024;
 
 const leaderKilled: Check = {
   name: "writes resume within 3 s of a kill of the leader",
@@ -139,28 +141,39 @@ async function corruptCache(scene: SharedLogCluster, corrupt: (database: string)
 }
 
 const cacheTooLarge: Check = {
-  name: "a corrupt cache is not downloaded again while a second one cannot fit",
+  name: "a member whose download does not fit beside its corrupt cache waits, and continues when space is freed",
   size: 1,
   async run(scene) {
-    const [member] = await scene.roles();
-    await member.server!.stop();
-    const store = join(member.dataDir, "member", "snap", "etclite", "store");
-    overwriteHeader(databaseOf(member.dataDir));
+    const [leader] = await scene.roles();
+    const hasSnapshot = async () => (await scene.select("SELECT count(*) FROM etclite.snapshot")) > 0;
+    for (let at = 0; !(await hasSnapshot()); at++)
+      await retried(() => leader.client.put(`k${at % 24}`, "v".repeat(MiB)));
 
-    // A sparse file makes the cache as large as its disk.
-    const padding = join(store, "padding");
-    const { blocks, bsize } = statfsSync(store);
-    writeFileSync(padding, "");
-    truncateSync(padding, blocks * bsize);
+    const member = await scene.cluster.addMember();
+    const disk = await SmallDisk.mount(member.dataDir, 300 * MiB);
     try {
-      await assert.rejects(scene.start(member), /lacks disk space for a copy/);
-      assert.equal(quarantinesOf(member).length, 0);
-    } finally {
-      rmSync(padding, { force: true });
-    }
+      await scene.start(member);
+      await member.stop();
+      overwriteHeader(databaseOf(member.dataDir));
+      await disk.fill(15 * MiB);
 
-    await scene.start(member);
-    assert.equal(quarantinesOf(member).length, 1);
+      await scene.cluster.startMember(member, "new");
+      const halts = () =>
+        member.log().match(/halted by a lack of disk space.*download the snapshot/g)?.length;
+      await eventually("the download has failed", () => halts() === 1);
+      assert.equal(quarantinesOf(member).length, 1);
+      const { bavail, bsize } = statfsSync(member.dataDir);
+      assert.ok(bavail * bsize > 10 * MiB, "the download was not removed");
+
+      // The delay after that download is over 3 minutes.
+      await disk.free();
+      await member.ready(30_000);
+      assert.equal(halts(), 1);
+      await scene.agreedKeys();
+    } finally {
+      await member.kill();
+      await disk.discard();
+    }
   },
 };
 
@@ -174,7 +187,8 @@ export const processFailures = partOf([
     size: 1,
     run: (scene) => corruptCache(scene, overwriteHeader),
   },
-  cacheTooLarge,
+  // Mounting a disk requires root.
+  ...(process.getuid?.() === 0 ? [cacheTooLarge] : []),
   // The member list is in the log, not in the cache.
   ...rowKinds
     .filter((kind) => kind !== "member")
