@@ -1,7 +1,9 @@
 /** Members that are killed, paused, restarted or corrupted while the database works. */
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
+import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
+import { names, storesDirOf } from "../../../../src/server/datadir/layout.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { SmallDisk } from "../../../framework/cluster/small-disk.ts";
 import { corruptText, databaseOf, overwriteBytes } from "../../../framework/corrupt-files.ts";
@@ -154,7 +156,7 @@ const cacheTooLarge: Check = {
     try {
       await scene.start(member);
       await member.stop();
-      overwriteHeader(databaseOf(member.dataDir));
+      overwriteHeader(join(storesDirOf(member.dataDir), names.secondDatabase, "store.db"));
       await disk.fill(15 * MiB);
 
       await scene.cluster.startMember(member, "new");
