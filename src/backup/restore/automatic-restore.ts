@@ -97,13 +97,11 @@ export async function restoreAutomatically(
   control: TaskControl,
 ): Promise<Restored | FailedRestore> {
   const attempt = new Attempt(options, control);
-  return attempt
-    .run()
-    .catch((error: unknown) => ({
-      reason: messageOf(error),
-      bytes: attempt.bytes,
-      shortage: shortageOf(error),
-    }));
+  return attempt.run().catch((error: unknown) => ({
+    reason: messageOf(error),
+    bytes: attempt.bytes,
+    shortage: shortageOf(error),
+  }));
 }
 
 class Attempt {

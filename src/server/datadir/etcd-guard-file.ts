@@ -76,8 +76,8 @@ export async function hasOnlyGuardFile(member: string): Promise<boolean> {
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
 export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;
 
-/** Returns true if an in-place conversion was started and has not finished. */
-export const isBeingAdopted = (member: string): Promise<boolean> => exists(importMarker(member));
+/** Returns true if an in-place import was started and has not finished. */
+export const isBeingImported = (member: string): Promise<boolean> => exists(importMarker(member));
 
 /**
  * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a

@@ -15,7 +15,7 @@ import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/check/lef
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/format/schema.ts";
 import { parseSegmentName, type SegmentName } from "../../storage/wal/segment-name.ts";
 import { readSegmentStart } from "../../storage/wal/segment-reader.ts";
-import { databaseIn, hasOnlyGuardFile, isBeingAdopted, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
+import { databaseIn, hasOnlyGuardFile, isBeingImported, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
 import {
   type DataPaths,
   databaseNames,
@@ -248,7 +248,7 @@ async function findGuard(member: string): Promise<Inventory["guard"]> {
 }
 
 async function findEtcd(member: string, hasOwnData: boolean): Promise<Inventory["etcd"]> {
-  if (await isBeingAdopted(member)) return "converting";
+  if (await isBeingImported(member)) return "converting";
   if (await isEtcdMember(member, hasOwnData)) return "data";
 
   if (!(await hasEtcdWal(walDirIn(member)))) return "none";

@@ -88,7 +88,7 @@ export interface OpenDataOptions {
 }
 
 /**
- * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
+ * Creates, locks and opens the data directory, importing it first if etcd wrote it. Nothing is left open on
  * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With
  * `--shared-log`, a new directory is marked as a cache of the cluster `cacheOf`.
  * @throws Error if the directory is unmounted, inaccessible, in use or incomplete, or if the WAL belongs to
@@ -362,7 +362,7 @@ function needsStoresDir(step: StartStep): boolean {
 }
 
 function needsWalLock({ action }: StartStep, found: Inventory): boolean {
-  // These steps take their own locks, and a conversion may choose another WAL directory.
+  // These steps take their own locks, and an import may choose another WAL directory.
   if (action === "discard restore" || action === "convert") return false;
 
   // Scripts take `member/wal` as proof that the member has bootstrapped or joined, so it appears only with
@@ -387,7 +387,7 @@ async function performStep(
     case "discard restore":
       return abandonAutomaticRestore(dirs);
     case "convert":
-      return adoptEtcdData(dirs, logger);
+      return importEtcdData(dirs, logger);
     case "finish repair": {
       const { finishRepair } = await import("./finish-repair.ts");
       await finishRepair(found);
@@ -440,18 +440,18 @@ async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promi
 }
 
 /**
- * Converts a data directory written by etcd. The conversion code is rarely needed and is loaded on demand.
+ * Imports a data directory written by etcd. That code is rarely needed and is loaded on demand.
  */
-async function adoptEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logger): Promise<void> {
+async function importEtcdData({ dataDir: dir, walDir }: MemberDirs, logger: Logger): Promise<void> {
   const member = memberDirOf(dir);
-  const { adoptEtcdDataDir } = await import("./etcd/adopt-etcd.ts");
+  const { importInPlace } = await import("./etcd/import-in-place.ts");
 
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const hasWalDir = walDir !== undefined && (await exists(walDir));
   const lock = hasWalDir ? await lockWalDir(walDir, member) : undefined;
   try {
-    await whileWorking(logger, "converting the data of etcd", () =>
-      adoptEtcdDataDir(dir, walDir, logger.at("datadir")),
+    await whileWorking(logger, "importing the data of etcd", () =>
+      importInPlace(dir, walDir, logger.at("datadir")),
     );
   } finally {
     lock?.release();

@@ -1,6 +1,6 @@
 /**
  * Data directory compatibility with etcd. etcd must fail to start on an etclite directory without modifying
- * it, and etclite must take over an etcd directory in place, even if parts of it are symlinks.
+ * it, and etclite must import an etcd directory in place, even if parts of it are symlinks.
  */
 import assert from "node:assert/strict";
 import {
@@ -92,7 +92,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
   });
 
   await report.check(
-    "etcd rejects a data directory that etclite took over, and can be rolled back to its own data",
+    "etcd rejects a data directory that etclite has imported, and can be rolled back to its own data",
     async () => {
       const etcdServer = await ready(etcd, "taken");
       await fill(etcdServer, 2);

@@ -202,7 +202,7 @@ async function start(site: Site): Promise<Operation> {
   return starting(site, member, [...flags, `--audit-log=${join(site.root, "audit.log")}`], keys);
 }
 
-async function takeover(site: Site): Promise<Operation> {
+async function importEtcd(site: Site): Promise<Operation> {
   const member = await site.addMember();
   const keys: Keys = new Map();
 
@@ -403,7 +403,7 @@ export const operations: Readonly<Record<string, (site: Site) => Promise<Operati
   "base from a peer": baseFromPeer,
   "repair with a base": repairWithBase,
   "snapshot installation": snapshotInstallation,
-  takeover,
+  import: importEtcd,
   start,
   restore,
   repair,

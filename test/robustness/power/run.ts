@@ -11,10 +11,10 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import { hungShare } from "./hung-share.ts";
+import { importTrials } from "./import-trials.ts";
 import { powerDiskUnsupportedReason } from "./power-disk.ts";
 import { type SingleOptions, singleTrials } from "./single-trials.ts";
 import { snapshotTrials } from "./snapshot-trials.ts";
-import { takeoverTrials } from "./takeover-trials.ts";
 import { toolTrials } from "./tool-trials.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
@@ -36,7 +36,7 @@ const parts: Readonly<Record<string, { readonly share: number; readonly trials: 
     trials: single({ flags: ["--snapshot-count=20", "--max-wals=1"], loadMs: 100, fillsLog: true }),
   },
   snapshot: { share: 15, trials: snapshotTrials },
-  takeover: { share: 15, trials: takeoverTrials },
+  import: { share: 15, trials: importTrials },
   tools: { share: 10, trials: toolTrials },
 };
 

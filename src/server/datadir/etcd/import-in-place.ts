@@ -1,5 +1,5 @@
 /**
- * Converts an etcd data directory in place when a server starts on it. etcd's files are not moved, because
+ * Imports an etcd data directory in place when a server starts on it. etcd's files are not moved, because
  * its directories may be symlinks or mount points. etclite's files are created next to them (layout.ts),
  * and etcd's database is then renamed.
  *
@@ -8,7 +8,7 @@
  *     member/snap/db.importing   exists while etclite's files may be incomplete
  *
  * Renaming the guard file to `db` is the commit point. A crash before it leaves files that etcd ignores and
- * the next start removes. A crash after it leaves a complete conversion.
+ * the next start removes. A crash after it leaves a complete import.
  */
 
 import { link, rmdir, stat } from "node:fs/promises";
@@ -22,7 +22,7 @@ import { fromNewDatabase } from "../../../storage/backend/errors.ts";
 import {
   databaseIn,
   importMarker,
-  isBeingAdopted,
+  isBeingImported,
   isEtcdMember,
   tempGuardPath,
   walDirIn,
@@ -32,7 +32,7 @@ import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDa
 import { importEtcd, isUnused } from "./import-etcd.ts";
 import type { EtcdPaths } from "./open-source.ts";
 
-interface Takeover {
+interface InPlacePaths {
   readonly from: EtcdPaths;
   /** The directory to create for etclite's database. */
   readonly stores: string;
@@ -41,33 +41,33 @@ interface Takeover {
 }
 
 /**
- * Converts the directory if it holds etcd's data. `walDir` is the value of `--wal-dir`, if set. The caller
+ * Imports the directory if it holds etcd's data. `walDir` is the value of `--wal-dir`, if set. The caller
  * must hold the lock on `member`.
- * @throws Error if the conversion fails; the directory is then still usable by etcd.
+ * @throws Error if the import fails; the directory is then still usable by etcd.
  */
-export async function adoptEtcdDataDir(
+export async function importInPlace(
   dataDir: string,
   walDir: string | undefined,
   logger: Logger,
 ): Promise<void> {
   const member = memberDirOf(dataDir);
   const { stores, log } = await resolveDataPaths(dataDir, walDir);
-  const takeover: Takeover = {
+  const paths: InPlacePaths = {
     from: { member, wal: walDir ?? walDirIn(member) },
     stores,
     // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
     log: etcliteSubdir(walDir ?? walDirIn(member)),
   };
 
-  if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
+  if (await isBeingImported(member)) await finalize(paths);
   if (!(await isEtcdMember(member))) return;
 
   const databases = databaseNames.map((name) => join(stores, name));
   const hasDatabase = (await existing(databases)).length > 0;
-  const ownDirs = [...(hasDatabase ? [stores] : []), ...(await existing([takeover.log]))];
+  const ownDirs = [...(hasDatabase ? [stores] : []), ...(await existing([paths.log]))];
   const hasEtcliteData = ownDirs.length > 0;
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
-  const from = hasEtcliteData && log === walDir ? { member, wal: walDirIn(member) } : takeover.from;
+  const from = hasEtcliteData && log === walDir ? { member, wal: walDirIn(member) } : paths.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
     logger.info("moved aside the database of an incomplete etcd bootstrap", { path });
@@ -89,7 +89,7 @@ export async function adoptEtcdDataDir(
         `(${etcdPaths.join(", ")}): move away the data that should not be used`,
     );
   }
-  await takeOver(takeover, logger);
+  await copyAndCommit(paths, logger);
 }
 
 async function existing(paths: readonly string[]): Promise<string[]> {
@@ -97,8 +97,8 @@ async function existing(paths: readonly string[]): Promise<string[]> {
   return paths.filter((_, at) => found[at]);
 }
 
-async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
-  const { from, stores, log } = takeover;
+async function copyAndCommit(paths: InPlacePaths, logger: Logger): Promise<void> {
+  const { from, stores, log } = paths;
   const database = databaseIn(from.member);
   const store = join(stores, names.database);
 
@@ -115,21 +115,21 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
     if (await isFileLocked(database)) throw new Error(`etcd was started on ${database} during the import`);
     preserved = await replaceDatabase(database);
   } catch (error) {
-    await finalizeTakeover(takeover).catch(() => {});
+    await finalize(paths).catch(() => {});
     throw fromNewDatabase(error, store);
   }
-  await finalizeTakeover(takeover);
+  await finalize(paths);
   logger.info("kept the original", { database: preserved, "wal-dir": from.wal });
 }
 
 /**
- * Cleans up after a conversion, whichever step it reached. The new files are kept only if the conversion was
+ * Cleans up after an import, whichever step it reached. The new files are kept only if the import was
  * committed.
  */
-async function finalizeTakeover(takeover: Takeover): Promise<void> {
-  const { member } = takeover.from;
+async function finalize(paths: InPlacePaths): Promise<void> {
+  const { member } = paths.from;
   const isCommitted = await hasCommitted(member);
-  if (!isCommitted) await removeLeftovers(takeover);
+  if (!isCommitted) await removeLeftovers(paths);
 
   await nodeDisk.remove(importMarker(member));
   await nodeDisk.syncDir(dirname(databaseIn(member)));
@@ -143,7 +143,7 @@ async function hasCommitted(member: string): Promise<boolean> {
   return exists(tempGuardPath(database));
 }
 
-async function removeLeftovers({ from: { member }, stores, log }: Takeover): Promise<void> {
+async function removeLeftovers({ from: { member }, stores, log }: InPlacePaths): Promise<void> {
   const store = join(stores, names.database);
   const guardFile = tempGuardPath(databaseIn(member));
 

@@ -8,7 +8,7 @@ import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
-export async function takeoverTrials(options: TrialOptions): Promise<string> {
+export async function importTrials(options: TrialOptions): Promise<string> {
   const { dataDir, model } = await killedEtcd(options);
   return firstStarts(options, {
     from: dataDir,

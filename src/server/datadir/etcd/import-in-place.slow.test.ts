@@ -24,9 +24,9 @@ import { openWal } from "../../../storage/wal/open.ts";
 import { isEtcdMember } from "../etcd-guard-file.ts";
 import { resolveDataPaths } from "../layout.ts";
 import { createEtcdDir, etcdMetadata } from "../testing/etcd-dir.ts";
-import { adoptEtcdDataDir } from "./adopt-etcd.ts";
+import { importInPlace } from "./import-in-place.ts";
 
-const root = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
+const root = mkdtempSync(join(tmpdir(), "etclite-in-place-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const logger = silentLogger;
 /** In milliseconds. Each test performs many fsyncs. */
@@ -68,7 +68,7 @@ describe("an etcd data directory", () => {
   it("is converted in place, preserving etcd's files", { timeout }, async () => {
     const dir = await etcdDir("plain");
     const before = filesIn(dir);
-    await adoptEtcdDataDir(dir, undefined, logger);
+    await importInPlace(dir, undefined, logger);
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [
       raftSnapshot,
@@ -77,7 +77,7 @@ describe("an etcd data directory", () => {
       "etclite",
     ]);
     await assertConverted(dir);
-    await adoptEtcdDataDir(dir, undefined, logger); // a second call changes nothing
+    await importInPlace(dir, undefined, logger); // a second call changes nothing
     await assertConverted(dir);
     // Follow the rollback instructions in the guard file.
     for (const name of ["snap/etclite", "wal/etclite"])
@@ -91,7 +91,7 @@ describe("an etcd data directory", () => {
     const walDir = join(root, "apart-wal");
     renameSync(join(dir, "member", "wal"), walDir);
     const before = filesIn(walDir);
-    await adoptEtcdDataDir(dir, walDir, logger);
+    await importInPlace(dir, walDir, logger);
     await assertConverted(dir, walDir);
     const after = filesIn(walDir);
     for (const [name, bytes] of before) assert.equal(after.get(name), bytes);
@@ -111,7 +111,7 @@ describe("an etcd data directory", () => {
       // On Windows, junctions need no privileges.
       symlinkSync(join(disk, to), join(dir, name), "junction");
     }
-    await adoptEtcdDataDir(dir, undefined, logger);
+    await importInPlace(dir, undefined, logger);
     await assertConverted(dir);
     assert.ok(existsSync(join(disk, "database", "etclite", "store", "store.db")));
     assert.equal(readdirSync(join(disk, "log", "etclite")).length, 1);
@@ -128,7 +128,7 @@ describe("an etcd data directory", () => {
       const dir = join(root, `stopped-${changes}`);
       cpSync(made, dir, { recursive: true });
       const restart = stopDiskAfter(changes);
-      done = await adoptEtcdDataDir(dir, undefined, logger).then(
+      done = await importInPlace(dir, undefined, logger).then(
         () => true,
         () => false,
       );
@@ -139,7 +139,7 @@ describe("an etcd data directory", () => {
           assert.equal(after.get(name), bytes, `${name} after ${changes} changes`);
         ends.add("etcd's");
       } else ends.add(done ? "done" : "etclite");
-      await adoptEtcdDataDir(dir, undefined, logger);
+      await importInPlace(dir, undefined, logger);
       await assertConverted(dir);
       assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [
         raftSnapshot,
@@ -173,7 +173,7 @@ describe("an etcd data directory", () => {
       await remove(path);
     };
     try {
-      await adoptEtcdDataDir(dir, undefined, logger);
+      await importInPlace(dir, undefined, logger);
     } finally {
       Object.assign(nodeDisk, { remove, syncDir });
     }
@@ -184,7 +184,7 @@ describe("an etcd data directory", () => {
   it("is converted again without overwriting an earlier preserved database", { timeout }, async () => {
     const dir = await etcdDir("twice");
     writeFileSync(`${databaseOf(dir)}.etcd`, "earlier");
-    await adoptEtcdDataDir(dir, undefined, logger);
+    await importInPlace(dir, undefined, logger);
     await assertConverted(dir);
     assert.equal(readFileSync(`${databaseOf(dir)}.etcd`, "latin1"), "earlier");
     assert.ok(existsSync(`${databaseOf(dir)}.etcd.2`));
@@ -195,7 +195,7 @@ describe("an etcd data directory", () => {
     const [name] = readdirSync(join(dir, "member", "wal"));
     writeFileSync(join(dir, "member", "wal", name!), new Uint8Array(100).fill(9));
     const before = filesIn(dir);
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /^Error|EtcdWalError/);
+    await assert.rejects(importInPlace(dir, undefined, logger), /^Error|EtcdWalError/);
     assert.deepEqual(filesIn(dir), before);
   });
 
@@ -204,7 +204,7 @@ describe("an etcd data directory", () => {
     const kept = join(dir, "member", "snap", "etclite", "lost-20261223T190000Z");
     mkdirSync(kept, { recursive: true });
     rmSync(join(dir, "member", "wal"), { recursive: true });
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no etcd WAL/);
+    await assert.rejects(importInPlace(dir, undefined, logger), /no etcd WAL/);
     assert.ok(existsSync(kept));
   });
 
@@ -212,7 +212,7 @@ describe("an etcd data directory", () => {
     const dir = await etcdDir("elsewhere");
     renameSync(join(dir, "member", "wal"), join(dir, "..", "elsewhere-wal"));
     const before = filesIn(dir);
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no etcd WAL in .*wal: .*--wal-dir/);
+    await assert.rejects(importInPlace(dir, undefined, logger), /no etcd WAL in .*wal: .*--wal-dir/);
     assert.deepEqual(filesIn(dir), before);
   });
 
@@ -222,14 +222,14 @@ describe("an etcd data directory", () => {
     mkdirSync(join(member, "snap"), { recursive: true });
     const row = { key: Buffer.from("storageVersion"), value: Buffer.from("3.6.0") };
     writeFileSync(join(member, "snap", "db"), databaseBytes([{ name: "meta", rows: [row] }]));
-    await adoptEtcdDataDir(dir, undefined, logger);
+    await importInPlace(dir, undefined, logger);
     assert.deepEqual(readdirSync(member), ["snap"]);
     assert.ok(!(await isEtcdMember(member)));
     // With a WAL, etcd counts as a member, so the error is reported.
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     mkdirSync(join(member, "wal"));
     writeFileSync(join(member, "wal", "0000000000000000-0000000000000000.wal"), "");
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no metadata record/);
+    await assert.rejects(importInPlace(dir, undefined, logger), /no metadata record/);
     assert.ok(await isEtcdMember(member));
   });
 
@@ -237,7 +237,7 @@ describe("an etcd data directory", () => {
     const dir = join(root, "empty");
     mkdirSync(join(dir, "member", "snap"), { recursive: true });
     writeFileSync(databaseOf(dir), "");
-    await adoptEtcdDataDir(dir, undefined, logger);
+    await importInPlace(dir, undefined, logger);
     assert.ok(!(await isEtcdMember(join(dir, "member"))));
   });
 
@@ -248,7 +248,7 @@ describe("an etcd data directory", () => {
       mkdirSync(join(path, "store.2"), { recursive: true });
 
       const namesPath = ({ message }: Error) => message.includes(`of both etclite (${path}) and etcd`);
-      await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), namesPath);
+      await assert.rejects(importInPlace(dir, undefined, logger), namesPath);
     }
   });
 
@@ -263,24 +263,21 @@ describe("an etcd data directory", () => {
 
     const expected = `of both etclite (${stores}, ${wal}) and etcd (${databaseOf(dir)}):`;
     const namesOwners = ({ message }: Error) => message.includes(expected);
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), namesOwners);
+    await assert.rejects(importInPlace(dir, undefined, logger), namesOwners);
   });
 
   it("does not replace existing etclite data", { timeout }, async () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");
     mkdirSync(join(member, "snap", "etclite", "store"), { recursive: true });
-    await assert.rejects(
-      adoptEtcdDataDir(dir, undefined, logger),
-      /contains data of both etclite .* and etcd/,
-    );
+    await assert.rejects(importInPlace(dir, undefined, logger), /contains data of both etclite .* and etcd/);
     assert.deepEqual(readdirSync(member).sort(), ["snap", "wal"]);
     // An etcd that failed at startup left no data to conflict with. etclite's WAL may be in a separate
     // directory.
     const walDir = join(root, "mixed-wal");
     renameSync(join(member, "wal"), walDir);
     writeFileSync(databaseOf(dir), databaseBytes([{ name: "meta", rows: [] }]));
-    await adoptEtcdDataDir(dir, walDir, logger);
+    await importInPlace(dir, walDir, logger);
     assert.ok(!(await isEtcdMember(member)));
     assert.deepEqual(readdirSync(member).sort(), ["snap"]);
   });
