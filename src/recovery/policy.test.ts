@@ -10,6 +10,10 @@ const auto = { initialClusterState: "auto" };
 const automatic = { recovery: "automatic" };
 
 describe("policyOf", () => {
+  it("leaves the process of an embedded server to its application", () => {
+    assert.equal(policyFor({ library: { isLoopbackOnly: true } }).ownsProcess, false);
+  });
+
   it("keeps stale data only with recovery off", () => {
     const expected = {
       onEmpty: "ignore",

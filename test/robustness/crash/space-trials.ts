@@ -115,14 +115,17 @@ const waitingCopies: Readonly<Record<string, WaitingCopy>> = {
   async "an automatic restore"(site) {
     const from = await backUp(site);
     const member = await site.member("small");
-    return [member, flagsOf([member], ["--recovery=automatic", `--backup-to=${from}`])];
+    return [
+      member,
+      flagsOf([member], ["--recovery=automatic", `--backup-to=${from}`, "--backup-delay=200ms"]),
+    ];
   },
-  async "an automatic repair"(site) {
-    const member = await site.member("small");
-    await loadAndStop(member);
+  async "a repair from the backup"(site) {
+    const from = await backUp(site, "small");
+    const member = site.members[0]!;
     rmSync(reserveOf(member), { force: true });
     zeroHeader(databaseOf(member.dataDir));
-    return [member, flagsOf([member])];
+    return [member, flagsOf([member], [`--backup-to=${from}`])];
   },
 };
 
@@ -198,7 +201,7 @@ async function fallShort(site: Site, copy: Copy): Promise<void> {
   assert.equal(await attempt(), undefined);
 }
 
-/** Only the later delays exceed the time in which a member must notice the space, so it fails twice first. */
+/** The member fails twice, because only its second delay, of at least 40 s, exceeds the time limit. */
 async function waitForSpace(site: Site, prepare: WaitingCopy): Promise<void> {
   const [member, flags] = await prepare(site);
   await site.leaveFree(copyBytes);
@@ -220,7 +223,7 @@ async function waitForSpace(site: Site, prepare: WaitingCopy): Promise<void> {
   await eventually("it has failed with more space", () => freeFigures().size >= 2);
 
   rmSync(other);
-  await member.ready(15_000);
+  await member.ready(30_000);
   assert.equal(await countKeys(member), keyCount);
 }
 
@@ -337,8 +340,8 @@ async function rejoin(site: Site): ReturnType<Copy> {
 }
 
 /** Resolves with the directory of a backup whose snapshot has all keys. */
-async function backUp(site: Site): Promise<string> {
-  const member = await site.member("source");
+async function backUp(site: Site, name = "source"): Promise<string> {
+  const member = await site.member(name);
   await loadAndStop(member);
 
   const target = join(site.dir, "backup");
