@@ -130,8 +130,8 @@ export interface CloseStep {
 }
 
 /**
- * Reports `error` on the client ports for `forMs` or until `shortage` has eased, and with `needsDatabase` also
- * while the corrupt file is missing.
+ * Reports `error` on the client ports for `forMs` or until `shortage` has eased, and with `needsDatabase`
+ * also while the corrupt file is missing.
  */
 export interface HaltStep {
   readonly action: "halt";
@@ -144,8 +144,8 @@ export interface HaltStep {
 }
 
 /**
- * Waits with the data directory closed, for `forMs`, until `shortage` has eased, or until an operator or a peer
- * supplies data.
+ * Waits with the data directory closed, for `forMs`, until `shortage` has eased, or until an operator or a
+ * peer supplies data.
  */
 export interface WaitStep {
   readonly action: "wait";

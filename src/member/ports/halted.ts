@@ -50,7 +50,10 @@ function failingHandler(error: EtcdError): GrpcHandler {
 
 type Halt = Pick<HaltStep, "error" | "forMs" | "lacksOnlySpace">;
 
-/** Logs the halt, and returns its summary for clients. They are not authenticated here, so it omits the cause. */
+/**
+ * Logs the halt, and returns its summary for clients. That omits the cause, because it may contain a key, and
+ * clients are not authenticated here.
+ */
 function announce({ config, logger }: HaltedMember, { error, forMs, lacksOnlySpace }: Halt): string {
   if (lacksOnlySpace) {
     const remedy = "free disk space; the member then continues by itself";

@@ -64,7 +64,7 @@ describe("the wait after a copy that has not fitted", () => {
     }
   });
 
-  it("ends when another program returns what it took during the attempt, but only once per delay", async () => {
+  it("ends when another process returns what it took during the attempt, but only once per delay", async () => {
     const free = { data: 0 };
     const { after } = setUp(free);
     const returnSpace = async () => {
@@ -75,7 +75,7 @@ describe("the wait after a copy that has not fitted", () => {
     };
     assert.equal((await returnSpace()).end, "space freed");
 
-    // A disk that frees the failed copy late looks the same.
+    // A disk that frees the failed copy late gives the same figures.
     const second = await returnSpace();
     assert.equal(second.end, undefined);
     assert.equal(await second.advance(forMs), "timed out");

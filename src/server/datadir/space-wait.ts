@@ -52,7 +52,7 @@ export class SpaceWait {
     if (bytes === undefined) return false;
 
     if (this.#known?.shortage !== shortage) {
-      // Another program may have taken the space during the attempt. But Btrfs and ZFS also free the failed
+      // Another process may have taken the space during the attempt. But Btrfs and ZFS also free the failed
       // copy late, so each early attempt needs more than the previous one had, or they would never end.
       const previousBytes = this.#freed?.path === path ? this.#freed.bytes : 0;
       this.#known = { shortage, bytes: Math.max(Math.min(shortage.freeBytes, bytes), previousBytes) };

@@ -23,8 +23,8 @@ export interface EtcdLog {
   /** Snapshot records in write order, without those that a crash has left unconfirmed. */
   readonly snapshots: readonly SnapshotMetadata[];
   /**
-   * The entries up to `from` that match the `AppliedEntryFilter`. Undefined if the WAL does not reach back that
-   * far, because etcd has purged it or installed a leader's snapshot.
+   * The entries up to `from` that match the `AppliedEntryFilter`. Undefined if the WAL does not reach back
+   * that far, because etcd has purged it or installed a leader's snapshot.
    */
   readonly applied: readonly Entry[] | undefined;
   /** Term of the entry at `from`, or undefined if that entry was not read. */

@@ -120,7 +120,7 @@ async function openDatabase(
 interface Database {
   readonly file: DatabaseFile;
   readonly stored: FilePosition;
-  /** The applied index. It is above the stored one if a leader's snapshot has no record of its last entries. */
+  /** The applied index. In a leader's snapshot, it may be above the stored one. */
   readonly index: RaftIndex;
   /** The voters and learners according to the member rows. */
   readonly listed: ConfState;
