@@ -101,16 +101,18 @@ async function openDatabase(
     checkStorageVersion(path, stored.storageVersion);
 
     const index = Math.max(stored.index, minIndex) as RaftIndex;
-    const database = { file, stored, index, listed: await confStateOfMembers(file) };
+    const database = { file, stored, index };
 
     const version = parseVersion(stored.storageVersion ?? "");
     const isRecent = version !== undefined && !isBefore(version, firstWithoutSnapFiles);
+    const listed = isRecent ? await confStateOfMembers(file) : emptyConfState;
+
     // There are no members before the first entry is applied.
-    if (!isRecent || database.listed.voters.length === 0) return await withReplay(from, database, logger);
+    if (listed.voters.length === 0) return await withReplay(from, database, logger);
 
     // The last applied entry shows that the WAL belongs to this database.
     const filter = { after: Math.max(index - 1, 0) as RaftIndex, matches: () => false };
-    return withMemberRows(database, await readEtcdLog(nodeDisk, from.wal, index, filter));
+    return withMemberRows(database, listed, await readEtcdLog(nodeDisk, from.wal, index, filter));
   } catch (error) {
     await file.close();
     throw error;
@@ -122,8 +124,6 @@ interface Database {
   readonly stored: FilePosition;
   /** The applied index. In a leader's snapshot, it may be above the stored one. */
   readonly index: RaftIndex;
-  /** The voters and learners according to the member rows. */
-  readonly listed: ConfState;
 }
 
 /** @see etcd's `buildConfStateFromV3store`. */
@@ -141,7 +141,7 @@ async function confStateOfMembers(file: DatabaseFile): Promise<ConfState> {
   return { ...emptyConfState, voters: voters.sort(compareIds), learners: learners.sort(compareIds) };
 }
 
-function withMemberRows({ file, stored, index, listed }: Database, log: EtcdLog): Source {
+function withMemberRows({ file, stored, index }: Database, listed: ConfState, log: EtcdLog): Source {
   const options = { index, term: log.term ?? stored.term, rows: [confStateRow(listed)] };
   return { file, options, confState: listed, log };
 }
@@ -154,10 +154,7 @@ async function withReplay(from: EtcdPaths, database: Database, logger: Logger): 
   const log = await readEtcdLog(nodeDisk, from.wal, index, { after, matches: concernsMembers });
 
   // Only etcd 3.7 or later starts on such a directory. Its storage version follows the cluster's.
-  if (log.applied === undefined) {
-    await requireCurrentRows(from, database);
-    return withMemberRows(database, log);
-  }
+  if (log.applied === undefined) return withMemberRows(database, await currentMembers(from, file), log);
 
   const ids = decodeLogMetadata(log.metadata);
   const row = await readFileRow(file, metaBucket, confStateKey);
@@ -182,11 +179,12 @@ async function withReplay(from: EtcdPaths, database: Database, logger: Logger): 
   return { file, options: { index, term, rows, skipBuckets: memberBuckets }, confState, log };
 }
 
-/** A row that still shows a voter as a learner would shrink the quorum. */
-async function requireCurrentRows(from: EtcdPaths, { file, listed }: Database): Promise<void> {
+/** @throws Error if the member rows may be stale. One that shows a voter as a learner shrinks the quorum. */
+async function currentMembers(from: EtcdPaths, file: DatabaseFile): Promise<ConfState> {
+  const listed = await confStateOfMembers(file);
   const version = await clusterVersionOf(file);
   const mayBeStale = version !== undefined && isBefore(version, firstWithCurrentRows);
-  if (!mayBeStale && listed.voters.length > 0) return;
+  if (!mayBeStale && listed.voters.length > 0) return listed;
 
   throw new Error(
     `etcd before 3.6 keeps its members in a .snap file, and ${snapDirIn(from.member)} has none that the WAL continues: ` +
