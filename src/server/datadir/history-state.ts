@@ -90,7 +90,10 @@ export function newGeneration(id: string, backupRevision = 0): HistoryState {
  */
 export function afterBump(state: HistoryState, made: RevisionBump, generationId: string): HistoryState {
   const { index, revision, raisedTo } = made;
-  const end = state.since ?? { index, revision, idleRevision: revision };
+
+  // Data that has lost entries since the record lacks them in the comparison too.
+  const reachesRecord = state.since !== undefined && state.since.index <= index;
+  const end = reachesRecord ? state.since : { index, revision, idleRevision: revision };
 
   // The jump is not a write, but must not hide an earlier one.
   const hasWritten = revision > end.idleRevision;
