@@ -253,29 +253,6 @@ it("reports a failure of its maintenance without a further request", movesOpenDi
   await store.close();
 });
 
-for (const isReopened of [false, true]) {
-  it(
-    `writes no more once ${isReopened ? "an older" : "its new"} value file is deleted`,
-    movesOpenDirs,
-    async () => {
-      const dir = mkdtempSync(join(tempDir, "cleaned-"));
-      const history = new HistoryBuilder();
-      let store = await openSqliteBackend({ dir, sync: false });
-      await store.write(history.put("large", "v".repeat(100_000)).memtable());
-      if (isReopened) {
-        await store.close();
-        store = await openSqliteBackend({ dir, sync: false });
-      }
-
-      rmSync(join(dir, "store.values"));
-      const written = store.write(history.put("small").memtable());
-      await assert
-        .rejects(written, /store\.values was moved, deleted or replaced/)
-        .finally(() => store.close());
-    },
-  );
-}
-
 it("names the file in the error of a call on a descriptor", () => {
   const cause = Object.assign(new Error("EIO: i/o error, fsync"), { code: "EIO", syscall: "fsync" });
   const error = toBackendError(cause, "store.db");

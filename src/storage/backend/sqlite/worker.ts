@@ -14,7 +14,6 @@ import { CheckControl } from "./check/check-control.ts";
 import { confirmStoreRead, recoverWal } from "./check/confirm.ts";
 import { DatabaseFiles } from "./check/pages/database-pages.ts";
 import { isCorrupt, toBackendError, toFailure } from "./format/failures.ts";
-import { valueFileOf } from "./format/value-file.ts";
 import { asCommit, handleRequest, statusOf } from "./handle-request.ts";
 import type {
   CheckDue,
@@ -104,7 +103,6 @@ async function open(message: WorkerStart): Promise<void> {
   }
   claim = new DirClaim([dirname(start.file)]);
   claim.pin(start.file);
-  claim.pin(valueFileOf(start.file));
   send(checkReply(writer, check));
   if (!start.options.isBulkLoad) runMaintenance(() => writer?.resealIfOutdated());
   for (const request of pending.splice(0)) handle(request);

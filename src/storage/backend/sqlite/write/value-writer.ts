@@ -12,7 +12,6 @@ import { dirname } from "node:path";
 import { crc32c } from "../../../../lib/crc32c.ts";
 import { isNoSpaceError } from "../../../../lib/disk.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
-import { claimOf } from "../../../../lib/runtime/disk/dir-claim.ts";
 import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { fenceAllOnNfs } from "../../../../lib/runtime/disk/nfs-fence.ts";
 import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
@@ -317,7 +316,6 @@ export class ValueWriter {
   #open(): number {
     if (this.#descriptor === undefined) {
       this.#descriptor = openValueFile(this.#path, constants.O_RDWR | constants.O_CREAT);
-      claimOf(this.#path)?.pin(this.#path);
       fenceAllOnNfs(this.#path);
       suspendAccessTime(this.#path);
       if (this.#options.sync) syncDirBlocking(dirname(this.#path));
