@@ -17,6 +17,11 @@ export function waysOutOfEmpty(config: Config): WaysOut {
   return { action };
 }
 
+/** For a restore that has not fitted. A restore by hand would need the same space. */
+export const waysOutOfShortage: WaysOut = {
+  action: "free disk space; the member then continues by itself. To start empty, set --recovery=off once",
+};
+
 /**
  * For a sole or forced voter. It has closed its data directory, and continues by itself after either command.
  */

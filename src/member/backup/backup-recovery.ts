@@ -18,7 +18,7 @@ import { compareAtStart, readPosition } from "../../recovery/ask-backup.ts";
 import type { Comparison, RestoreFailure } from "../../recovery/facts.ts";
 import type { Supervised } from "../../recovery/host.ts";
 import type { WaitStep } from "../../recovery/steps.ts";
-import { waysOutOfEmpty, waysOutOfStale } from "../../recovery/ways-out.ts";
+import { waysOutOfEmpty, waysOutOfShortage, waysOutOfStale } from "../../recovery/ways-out.ts";
 import { supervise, type TaskControl } from "../../replication/raft/auto/supervise.ts";
 import type { VoterData } from "../../replication/raft/start/bootstrap.ts";
 import { type HistoryState, readHistoryState } from "../../server/datadir/history-state.ts";
@@ -107,8 +107,10 @@ export class BackupRecovery {
     const { config } = this.#environment;
     const fields = { target: config.backupTo, error: reason, "retry-after-seconds": Math.ceil(forMs / 1000) };
 
+    const waysOut = shortage === undefined ? waysOutOfEmpty(config) : waysOutOfShortage;
+
     const task: Task<WaitEnd> = async ({ report, signal }) => {
-      if (data === "empty") report("waiting to restore the backup", { ...fields, ...waysOutOfEmpty(config) });
+      if (data === "empty") report("waiting to restore the backup", { ...fields, ...waysOut });
       else report(staleMessage, { ...fields, "data-dir": this.#dirs.dataDir, ...waysOutOfStale(config) });
       const end = await space.wait(forMs, shortage, signal);
 
