@@ -54,12 +54,17 @@ type Halt = Pick<HaltStep, "error" | "forMs" | "lacksOnlySpace">;
  * Logs the halt, and returns its summary for clients. That omits the cause, because it may contain a key, and
  * clients are not authenticated here.
  */
-function announce({ config, logger }: HaltedMember, { error, forMs, lacksOnlySpace }: Halt): string {
+export function announceHalt(
+  { config, logger }: HaltedMember,
+  { error, forMs, lacksOnlySpace }: Halt,
+): string {
   if (lacksOnlySpace) {
     const remedy = "free disk space; the member then continues by itself";
     const fields = { error: error.message, remedy, "retry-after-seconds": Math.ceil(forMs / 1000) };
     logger.at("datadir").error("member halted by a lack of disk space", fields);
-    logger.status?.halted(`halted by a lack of disk space: ${remedy}`);
+
+    // `halted` would report readiness, and a rolling migration would continue with the next member.
+    logger.status?.waiting(`halted by a lack of disk space: ${remedy}`);
     return `etclite: member halted by a lack of disk space (see its log); ${remedy}`;
   }
 
@@ -77,7 +82,7 @@ export async function serveHalted<End>(
   untilStart: () => Promise<End>,
 ): Promise<End> {
   const { config, logger } = member;
-  const error = new EtcdError(GrpcCode.unavailable, announce(member, halt));
+  const error = new EtcdError(GrpcCode.unavailable, announceHalt(member, halt));
   const isCorrupt = !halt.lacksOnlySpace;
   const kind = isCorrupt ? "corruption" : "disk-full";
   const reason = isCorrupt ? "halted" : "disk-full";
