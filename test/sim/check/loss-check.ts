@@ -19,7 +19,7 @@ import {
 } from "./readable.ts";
 import { Violation } from "./violation.ts";
 
-export const exceptions = [
+const exceptions = [
   /** Revisions may repeat if nothing that is readable shows that there were later entries. */
   "unseen loss",
   /** Writes may be lost if they depend on a copy that was unreachable when a member asked for it. */
@@ -323,7 +323,10 @@ export class LossCheck {
 
   #bases(copies: readonly Copy[]): Base[] {
     const databases = copies.flatMap((copy) => copy.databases).filter(({ isTorn }) => !isTorn);
-    return [emptyDatabase, ...databases, ...basesOf(this.#backup)];
+
+    // Only a single member bumps by itself.
+    const replayed = copies.length === 1 ? copies.flatMap((copy) => copy.replayed ?? []) : [];
+    return [emptyDatabase, ...replayed, ...databases, ...basesOf(this.#backup)];
   }
 
   #provenFor(copy: Copy, bases: readonly Base[]): Base[] {

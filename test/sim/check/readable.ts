@@ -7,6 +7,7 @@
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
 import { EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
+import { jumpRevisions } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
@@ -51,6 +52,8 @@ export interface Copy {
   readonly member: SimMember;
   readonly databases: readonly Base[];
   readonly log: ReadonlyMap<number, LogEntry>;
+  /** The state after the last bump, if the WAL has every entry before that. Without one, the empty state. */
+  readonly replayed: Base | undefined;
   /** The last entry in the WAL, readable or not. */
   readonly endIndex: number;
   /** Whether an unreadable frame follows the last readable entry, or the last readable hard state. */
@@ -153,13 +156,17 @@ export class Marks {
     const frames = await this.#framesOf(member.disk);
     let endIndex = 0;
     let followsMark = false;
+    let replayed: Base | undefined = emptyDatabase;
     for (const frame of frames) {
       const { entries, snapshotIndex } = frame;
       const isReadable = this.#isReadable(frame);
       followsMark ||= !isReadable;
 
-      // A leader's snapshot replaces the log.
-      if (snapshotIndex > endIndex) log.clear();
+      // A leader's snapshot or a bump replaces the log.
+      if (snapshotIndex > endIndex) {
+        replayed = followsMark ? undefined : bumpedFrom(replayed, log, snapshotIndex);
+        log.clear();
+      }
       endIndex = Math.max(endIndex, snapshotIndex);
 
       for (const entry of entries) {
@@ -181,7 +188,7 @@ export class Marks {
     const hidesHardState =
       lastMark > frames.findLastIndex((frame) => frame.hasHardState && this.#isReadable(frame));
     const endsWithMark = followsMark || hidesHardState;
-    return { member, databases, log, endIndex, endsWithMark, hasIdentity, history };
+    return { member, databases, log, replayed, endIndex, endsWithMark, hasIdentity, history };
   }
 
   async #framesOf(live: FaultDisk): Promise<Frame[]> {
@@ -250,6 +257,15 @@ export class Marks {
   }
 }
 
+/** Returns the state at `index`, if that is a bump of the one after `start` and all of `log`. */
+function bumpedFrom(start: Base | undefined, log: Copy["log"], index: number): Base | undefined {
+  if (start === undefined) return undefined;
+
+  const reach = reachOf(start, { log, history: undefined });
+  const isBump = index === reach.index + 1 + jumpRevisions;
+  return isBump ? { ...start, index, keys: reach.keys } : undefined;
+}
+
 /** A database with a stale page, or without its members or users, is as useless as one without a header. */
 export const isUnloadable = ({ startError }: SimMember, { corruptBucket, staleKey }: StoreImage): boolean =>
   startError !== undefined || corruptBucket !== undefined || staleKey !== undefined;
@@ -293,7 +309,7 @@ export interface Reach {
   readonly keys: ReadonlySet<string>;
 }
 
-export function reachOf(base: Base, copy: Copy | undefined): Reach {
+export function reachOf(base: Base, copy: Pick<Copy, "log" | "history"> | undefined): Reach {
   const isSameHistory = copy !== undefined && base.keys.isSubsetOf(copy.history ?? base.keys);
   const added: string[] = [];
   let { index } = base;
