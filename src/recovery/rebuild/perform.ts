@@ -285,7 +285,9 @@ export function announce<Failure extends RepairFailure | RebaseFailure>(
   if ("kind" in result) return result;
 
   const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision } = result;
-  const reach = hasPeers ? { "wal-kept-up-to-entry": result.recoveredIndex } : { revision };
+  const reach = hasPeers
+    ? { "wal-kept-up-to-entry": result.recoveredIndex }
+    : { revision, "recovered-revision": recoveredRevision };
   logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, "wal-loss": walLoss });
 
   // A member of a cluster may still get the entries from its peers.

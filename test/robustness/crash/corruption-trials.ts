@@ -221,8 +221,8 @@ async function outcomeOf(
   const api = new Api(server.url);
   try {
     if ((await api.revision()) < jumpRevisions) return await compare(api, model);
-    // The server has continued from its database, and must have reported where its history ends.
-    const warning = /any writes after revision (\d+) are lost/;
+    // The server has bumped its revision, and must have reported where its history ends.
+    const warning = /(?:any writes after revision |"recovered-revision":)(\d+)/;
     await server.logged(warning);
     return await compare(api, model, Number(warning.exec(server.log())![1]));
   } catch (error) {
