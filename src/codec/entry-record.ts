@@ -17,6 +17,14 @@ export interface EntryRun {
   readonly lastIndex: RaftIndex;
 }
 
+/** The requested entries are no longer in the WAL: they were released or replaced by a leader's snapshot. */
+export class EntriesGoneError extends Error {
+  constructor(after: number) {
+    super(`wal: entries after ${after} are no longer available`);
+    this.name = "EntriesGoneError";
+  }
+}
+
 export interface EntrySink {
   /**
    * The entry's data is `payload[from, to)` and its complete record is `payload[start, to)`. Passing offsets

@@ -162,8 +162,8 @@ export function shortfallOf(
 }
 
 /**
- * The failure of a repair that has not read the rows, because its WAL is incomplete. A base must then have all
- * entries of the member's own files, so their users and revision do not matter.
+ * The failure of a repair that has not read the rows, because its WAL is incomplete. A base must then have
+ * all entries of the member's own files, so their users and revision do not matter.
  * @param own `index` is the last entry that those files reach, and `message` says what the WAL lacks.
  * @param walEnd The last readable entry of the WAL.
  */

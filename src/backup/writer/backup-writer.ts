@@ -3,12 +3,12 @@
  * the log, and a slow target only increases the part of the log that is retained.
  */
 
+import { EntriesGoneError } from "../../codec/entry-record.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
+import { LostDataError } from "../../lib/lost-data-error.ts";
 import type { Fault } from "../../lib/problems.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
-import { EntriesGoneError } from "../../storage/wal/entry-runs.ts";
-import { WalCorruptError } from "../../storage/wal/wal.ts";
 import {
   type BackupPosition,
   decodePosition,
@@ -511,7 +511,7 @@ export class BackupWriter {
       error: error.message,
     });
 
-    const isLasting = error instanceof EntriesGoneError || error instanceof WalCorruptError;
+    const isLasting = error instanceof EntriesGoneError || error instanceof LostDataError;
     if (isLasting) this.#logGap = { afterIndex: timeline.sentIndex, reason: error.message };
 
     // The points may name entries that a shared log has lost, which would end the next timeline as well.

@@ -36,7 +36,7 @@ type TimelineStart =
 
 const newSnapshot = (reason: string): TimelineStart => ({ kind: "new snapshot", reason });
 
-/** The log has failed for good at some entry after `afterIndex`. Opening a reader there does not show that. */
+/** An entry after `afterIndex` is missing or corrupt. Opening a reader there does not show that. */
 export interface LogGap {
   readonly afterIndex: RaftIndex;
   readonly reason: string;

@@ -2,11 +2,11 @@
  * Performs the Raft core's reads of the WAL (`Ready.logReads`), with one cursor for each follower that is
  * catching up.
  */
+import { EntriesGoneError } from "../../codec/entry-record.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { LogRead, LogReadResult } from "../../raft/log/raft-log.ts";
 import { formatId } from "../../state/membership/member.ts";
-import { EntriesGoneError } from "../../storage/wal/entry-runs.ts";
 import type { EntryCursor, Wal } from "../../storage/wal/wal.ts";
 
 /** Raft ticks after which an unused cursor and its buffer are released. */

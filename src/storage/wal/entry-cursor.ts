@@ -1,9 +1,8 @@
 /** Reads committed entries from the segments of an open WAL, for a follower that is catching up. */
 
-import { decodeEntries, type EntryRun } from "../../codec/entry-record.ts";
+import { decodeEntries, EntriesGoneError, type EntryRun } from "../../codec/entry-record.ts";
 import type { Entry, LogPosition } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { EntriesGoneError } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
 import type { SegmentFile } from "./segment-writer.ts";
 import type { EntryCursor } from "./wal.ts";

@@ -7,18 +7,10 @@
  * its own entries (Raft paper, section 5.3).
  */
 
-import type { EntryRun } from "../../codec/entry-record.ts";
+import { EntriesGoneError, type EntryRun } from "../../codec/entry-record.ts";
 import type { EntryType, HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { type RecordSink, readRecords } from "./records.ts";
-
-/** The requested entries are no longer in the WAL: they were released or replaced by a leader's snapshot. */
-export class EntriesGoneError extends Error {
-  constructor(after: number) {
-    super(`wal: entries after ${after} are no longer available`);
-    this.name = "EntriesGoneError";
-  }
-}
 
 /** Adjacent entry records with the same term in one frame. */
 interface Run {

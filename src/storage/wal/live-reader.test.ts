@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EntriesGoneError } from "../../codec/entry-record.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { EntriesGoneError } from "./entry-runs.ts";
 import { LiveReader } from "./live-reader.ts";
 import { EntryCollector } from "./testing/entry-collector.ts";
 import {

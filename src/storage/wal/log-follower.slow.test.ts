@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EntriesGoneError } from "../../codec/entry-record.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
-import { EntriesGoneError } from "./entry-runs.ts";
 import { LogFollower } from "./log-follower.ts";
 import { openWal } from "./open.ts";
 import type { RecentOptions } from "./recent-entries.ts";

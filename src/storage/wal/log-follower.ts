@@ -1,8 +1,7 @@
 /** Tails the WAL for backups. Recent entries come from memory and older ones from the segment files. */
-import type { EntryRun } from "../../codec/entry-record.ts";
+import { EntriesGoneError, type EntryRun } from "../../codec/entry-record.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { EntriesGoneError } from "./entry-runs.ts";
 import { RecentEntries, type RecentOptions } from "./recent-entries.ts";
 import type { Wal, WalReader } from "./wal.ts";
 
