@@ -116,7 +116,7 @@ export async function buildFromOwnFiles(
 ): Promise<Rebuilt> {
   const { files } = site;
   const bumps = wal?.bumps ?? [];
-  const hasFirstEntry = bumps.length > 0 || (wal?.baseIndexes.includes(0) === true && wal.end.index > 0);
+  const hasFirstEntry = wal !== undefined && wal.end.index > 0 && startsAtFirstEntry(wal);
   const isEndConfirmed = await confirmsEnd(site);
   const old = await site.openOld().catch((error: Error) => {
     if (!hasFirstEntry || !(error instanceof BackendCorruptError)) throw error;
@@ -142,7 +142,8 @@ export async function buildFromOwnFiles(
 
       // This ends the bulk load.
       await target.sync();
-      await applyFromStart(target, site, bumps);
+      await repeatBumps(target, files, bumps);
+      await applyCommitted(target, site);
 
       const log = await salvageWal(files, appliedPosition(target.position));
       return replayInto(target, site, { ...common, log });
@@ -166,21 +167,21 @@ async function termAt(
   return start.index === index ? start.term : salvageTerm(files, start, index);
 }
 
-/** Applies the committed entries to an empty database, and repeats the bumps between them. */
-async function applyFromStart(
-  target: Backend,
-  site: RepairSite,
-  bumps: readonly LogPosition[],
-): Promise<void> {
-  await applyCommitted(target, site);
+/** Where a replay from an empty database continues after its last bump. */
+const replayStartOf = ({ bumps }: WalSurvey): LogPosition => bumps.at(-1) ?? logStart;
 
+const startsAtFirstEntry = (wal: WalSurvey): boolean => wal.baseIndexes.includes(replayStartOf(wal).index);
+
+/** Brings an empty database to the last of `bumps`. A bump keeps no WAL that has rejected entries. */
+async function repeatBumps(target: Backend, files: WalFiles, bumps: readonly LogPosition[]): Promise<void> {
   for (const { index, term } of bumps) {
+    await applyCommitted(target, { files, rejected: [] });
+
     const lastIndex = target.position.appliedIndex;
     if (index !== indexAfterBump(lastIndex)) return;
 
     await moveBeyond(target, lastIndex, term);
     await bumpRevision(target, term, { electedTerm: term }, lastIndex);
-    await applyCommitted(target, site);
   }
 }
 
@@ -335,13 +336,19 @@ export interface BaseOptions {
 /** Any WAL that starts at the first entry continues an empty database. */
 const emptyBase: BaseSource = {
   name: "an empty database",
-  async fetch({ wal, indexMin }, staging) {
-    if (!wal.baseIndexes.includes(0)) throw new UnfitBaseError("the WAL does not start at the first entry");
-    if (indexMin > 0) throw new UnfitBaseError(`a base must reach entry ${indexMin}`);
+  async fetch({ files, wal, indexMin }, staging) {
+    if (!startsAtFirstEntry(wal)) throw new UnfitBaseError("the WAL does not start at the first entry");
+    if (indexMin > replayStartOf(wal).index) throw new UnfitBaseError(`a base must reach entry ${indexMin}`);
 
     const backend = await staging.createBackend();
-    await backend.sync();
-    return backend;
+    try {
+      await backend.sync();
+      await repeatBumps(backend, files, wal.bumps);
+      return backend;
+    } catch (error) {
+      await backend.close();
+      throw error;
+    }
   },
 };
 
@@ -472,7 +479,11 @@ async function continueBase(
 }
 
 /** Applies the entries while it reads them, because those that a base lacks may not fit into memory. */
-function applyCommitted(base: Backend, { files, rejected }: RepairSite, maxLearners?: number): Promise<void> {
+function applyCommitted(
+  base: Backend,
+  { files, rejected }: Pick<RepairSite, "files" | "rejected">,
+  maxLearners?: number,
+): Promise<void> {
   const withoutRejected = emptying(rejected);
   const replay = new Replay({ backend: base, clock: files.clock, logger: silentLogger, maxLearners });
   const apply = (entry: Entry) => replay.apply(withoutRejected(entry));
