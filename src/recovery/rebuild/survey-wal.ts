@@ -160,7 +160,9 @@ class Surveyor implements SalvageSink {
   #continueAfter(index: number, term: Term): void {
     const jumps = index > this.#end.index;
     const followsGap = jumps || (this.#followsUnreadable && term !== this.#end.term);
-    const hasEntries = this.#end.index > this.#runAfter;
+
+    // The entries before a bump belong to the run that follows it.
+    const hasEntries = this.#end.index > this.#runAfter || this.#runAfter === this.#bumps.at(-1)?.index;
     if (followsGap && hasEntries) this.#earlierRuns.push(this.#runAfter);
 
     // An intact WAL jumps at a leader's snapshot, which replaces everything before it.

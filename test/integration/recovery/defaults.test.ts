@@ -1,6 +1,6 @@
 /** With the default settings, a single member makes every repair that loses nothing, and no other. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -8,6 +8,8 @@ import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { frameHeaderBytes } from "../../../src/storage/wal/format.ts";
+import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
 import {
   corruptText,
   revertLeaf,
@@ -91,6 +93,26 @@ describe("a torn database", () => {
 
     await utl("repair", "--data-dir", site.dataDir);
     assert.ok((await put(site, "c")) > revision);
+  });
+
+  it("keeps the writes before a bump if the first frame after it is corrupt", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await put(site, "a");
+    site.zeroDatabaseHeader();
+    await put(site, "b");
+
+    const segment = segmentsOf(site.dataDir).at(-1)!;
+    const content = readFileSync(segment);
+    const publication = content.lastIndexOf("http://", content.indexOf("value of b"));
+    const [ofNewTerm] = frameStarts(content)
+      .filter((start) => start < publication)
+      .slice(-2);
+    content[ofNewTerm! + frameHeaderBytes]! ^= 1;
+    writeFileSync(segment, content);
+    site.zeroDatabaseHeader();
+
+    await utl("repair", "--data-dir", site.dataDir);
+    assert.deepEqual(await keysAfterStart(site), ["a"]);
   });
 
   it("repairs a corrupt value from a WAL with a bump, and does not bump again", slow, async () => {
