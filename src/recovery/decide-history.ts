@@ -86,15 +86,21 @@ const serve: ServeStep = {
 
 /** Decides whether a voter with usable data may start Raft. */
 export function decideLoaded(facts: Facts, data: VoterData): Step {
-  if (data.isSoleVoter) return decideSoleVoter(facts, data);
+  // The election holds only for the log that has won it.
+  const { bump } = facts.attempts;
+  const isElected = bump?.isDue === true && bump.lastIndex === data.index;
+
+  if (data.isSoleVoter) {
+    // One that has a learner keeps its WAL in a repair, and so notices a known loss only in its election.
+    const step = decideSoleVoter(facts, data);
+    return isElected && step.action === "serve" ? { ...step, mustBump: true } : step;
+  }
 
   // Its peers may have the writes that it lacks, so it starts at once, and `decideElections` continues.
   const compares = facts.backup.state !== "disabled" && facts.policy.onStale === "wait";
   const requiredIndex = compares ? noElections : 0;
 
-  // The election holds only for the log that has won it. To the backup, the bump is like a leader's snapshot.
-  const { bump } = facts.attempts;
-  const isElected = bump?.isDue === true && bump.lastIndex === data.index;
+  // To the backup, the bump is like a leader's snapshot.
   return isElected
     ? { ...serve, requiredIndex, mustBump: true, historyAfterBump: "unchanged" }
     : { ...serve, requiredIndex };

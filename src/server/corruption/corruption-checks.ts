@@ -327,7 +327,9 @@ export class CorruptionChecks {
     const mustLeave = (outvoted ?? this.#finalCause) !== undefined;
     const lastResort = this.#lastResortOf(mustLeave);
 
-    if (lastResort !== undefined || server.corruption.blocking) await stepDown(deps);
+    // A leader with a corrupt row cannot send the snapshot that a peer may need before this member can stop.
+    const { blocking, lasting } = server.corruption;
+    if (lastResort !== undefined || blocking || lasting) await stepDown(deps);
     if (!mayTakeBase && lastResort === undefined) return undefined;
 
     // If reads fail on every member, their storage is more likely to be down than their databases corrupt.

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { isLostData } from "../../../src/recovery/failure.ts";
 import { membershipBuckets } from "../../../src/state/membership/cluster.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
-import type { StoreImage } from "../world/durable-store.ts";
+import type { DurableStore, StoreImage } from "../world/durable-store.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { type ClusterClient, startedCluster } from "./cluster-client.ts";
@@ -291,6 +292,45 @@ function cutLastFrame(member: SimMember): void {
   const content = member.disk.contentOf(path).slice();
   member.disk.put(path, content.fill(0, frameStarts(content).at(-1)));
 }
+
+describe("a leader with a corrupt row", { timeout: 120_000 }, () => {
+  it("hands over its leadership, so that a recovering peer gets a snapshot", async () => {
+    const onFatal = (member: SimMember, error: Error) => {
+      if (!isLostData(error)) cluster.fatal.push({ member, error });
+    };
+    const { cluster, client, leader, followers } = await startedCluster({ settings, hooks: { onFatal } });
+    const [lagging] = followers;
+    await write(client, leader, "early", 8);
+    await client.put(leader, "corrupt", "intact");
+    corruptFrame(lagging, 4);
+    await write(client, leader, "late", 150);
+    await cluster.run(10_000);
+
+    (leader.stores!.current as DurableStore).corrupt("corrupt");
+    leader.server!.store.dropCaches();
+    lagging.start();
+    await cluster.until("a repair", () => !leader.hasUnusableData, 60_000);
+
+    await untilRecovered(cluster);
+    assert.equal(await client.get(lagging, "corrupt"), "intact");
+  });
+});
+
+describe("a corrupt frame in the WAL of a sole voter with a learner", { timeout: 120_000 }, () => {
+  it("raises the revision", async () => {
+    const { cluster, client, leader } = await startedCluster({ size: 1, isAuto: true });
+    await client.call(leader, "memberAdd", { peerURLs: ["http://m2:2380"], isLearner: true });
+    await cluster.run(10_000);
+    const before = await write(client, leader, "lost", 8);
+
+    corruptFrame(leader, 4);
+    leader.start();
+    await untilRecovered(cluster);
+
+    const after = await write(client, leader, "next", 1);
+    assert.ok(after > before, `revision ${after} follows ${before}`);
+  });
+});
 
 describe("a corrupt frame in the WAL of a solo leader", { timeout: 120_000 }, () => {
   async function revisionsAround(back: number) {
