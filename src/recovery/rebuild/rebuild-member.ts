@@ -75,10 +75,10 @@ export interface Rebuilt extends Candidate {
   readonly bump?: RevisionBump | undefined;
   /** Replaces the WAL after the commit. */
   readonly replacement?: ReplacementLog | undefined;
-  /** Set if the WAL stays, and gets `replacement` after this entry. */
-  readonly keptUpTo?: RaftIndex | undefined;
   /** Changes the WAL before the commit, in a way that suits the old database too. */
   readonly prepareWal?: () => Promise<void>;
+  /** Changes the WAL after the commit. After a crash before that, the next start replaces the WAL. */
+  readonly continueWal?: () => Promise<void>;
 }
 
 /** The data belongs to a cluster of several members. */
@@ -140,8 +140,6 @@ export async function buildFromOwnFiles(
       if (source === "database")
         return replayInto(target, site, { ...common, log: await salvageWal(files, applied!), salvage: old });
 
-      // This ends the bulk load.
-      await target.sync();
       await repeatBumps(target, files, bumps);
       await applyCommitted(target, site);
 
@@ -174,6 +172,9 @@ const startsAtFirstEntry = (wal: WalSurvey): boolean => wal.baseIndexes.includes
 
 /** Brings an empty database to the last of `bumps`. A bump keeps no WAL that has rejected entries. */
 async function repeatBumps(target: Backend, files: WalFiles, bumps: readonly LogPosition[]): Promise<void> {
+  // This ends the bulk load.
+  await target.sync();
+
   for (const { index, term } of bumps) {
     await applyCommitted(target, { files, rejected: [] });
 
@@ -198,15 +199,12 @@ export async function install(
   rebuilt: Rebuilt,
   isAutomatic: boolean,
 ): Promise<RepairReport> {
-  const { report, bump, keptUpTo } = rebuilt;
-  const replacement = keptUpTo === undefined ? rebuilt.replacement : undefined;
+  const { report, bump, replacement } = rebuilt;
   const lostNothing = lossOf(report) === "nothing" && report.historyBefore === undefined;
 
   await rebuilt.prepareWal?.();
   const quarantine = await site.install({ bump, replacement, isAutomatic, lostNothing });
-
-  // After a crash before this, the start continues from the database, and replaces the WAL.
-  if (keptUpTo !== undefined) await appendBump(site, keptUpTo, rebuilt.replacement!);
+  await rebuilt.continueWal?.();
   return { ...report, quarantine };
 }
 
@@ -252,11 +250,8 @@ export async function confirmsEnd(site: RepairSite): Promise<boolean> {
 }
 
 /** Applies a single member's log, all of which counts as committed. */
-async function replayInto(
-  target: Backend,
-  { files, rejected }: RepairSite,
-  replayed: Replayed,
-): Promise<Rebuilt> {
+async function replayInto(target: Backend, site: RepairSite, replayed: Replayed): Promise<Rebuilt> {
+  const { files, rejected } = site;
   const { log, salvage, origin } = replayed;
   const { losses, ...outcome } = await rebuildStore(target, {
     salvage,
@@ -307,9 +302,11 @@ async function replayInto(
   if (mayLackWrites) await bumpRevision(target, term, { onBump, issuedRevision }, log.last.index);
 
   const replacement = replacementOf(target, log, metadata);
-  const keptUpTo = isResultOfWal && origin.source === "wal" ? log.last.index : undefined;
-  const { revision } = target.position;
-  return { ...candidate, report: { ...report, revision }, bump, replacement, keptUpTo };
+  const moved = { ...candidate, report: { ...report, revision: target.position.revision }, bump };
+
+  const keepsWal = isResultOfWal && origin.source === "wal";
+  if (!keepsWal) return { ...moved, replacement };
+  return { ...moved, continueWal: () => appendBump(site, log.last.index, replacement) };
 }
 
 export interface BaseOptions {
@@ -342,7 +339,6 @@ const emptyBase: BaseSource = {
 
     const backend = await staging.createBackend();
     try {
-      await backend.sync();
       await repeatBumps(backend, files, wal.bumps);
       return backend;
     } catch (error) {
