@@ -147,8 +147,6 @@ export class HealingSimulation {
   #nextUploadMs = 0;
   /** Until then, a fault keeps a member down. */
   #downUntilMs = 0;
-  /** Set once the data has looked like an old image. That holds after a repair, whose bump hides it. */
-  #looksStale = false;
   #isCalm = false;
   #isComparing = false;
 
@@ -283,7 +281,7 @@ export class HealingSimulation {
     this.#attempts.onStop(member, this.cluster.members.some(isOut) || this.#backup?.isReachable === false);
 
     // An earlier fault may have left no base until the backup has caught up.
-    if (!(await this.check.hasCompleteCopy())) this.#attempts.onFault();
+    if (!(await this.check.hasBaseFor(member))) this.#attempts.onFault();
   }
 
   /** Checks a database that a single member has installed by itself. */
@@ -417,9 +415,7 @@ export class HealingSimulation {
     this.#operator.forget();
     this.#learners.clear();
     this.#operator.hasSeenRollback = false;
-    this.#looksStale = false;
-    check.hasLostWrites = false;
-    check.hasLostUpload = false;
+    check.forgetFaults();
   }
 
   /** The steps of the backup writer, and of recovery/backup-history.ts. */
@@ -500,7 +496,8 @@ export class HealingSimulation {
 
     // The voters do not wait for a learner, which may then be left with entries that they have lost.
     const { withLaterWrites } = this.#operator;
-    if (withLaterWrites !== undefined && this.#learners.has(withLaterWrites)) {
+    const wasLearner = (member: SimMember) => this.#learners.has(member) || this.check.hasLostPromotion;
+    if (withLaterWrites !== undefined && wasLearner(withLaterWrites)) {
       this.check.used.add("learner");
       this.#progressMs = events.nowMs;
       return this.#operator.moveDataAside(withLaterWrites);
@@ -508,13 +505,12 @@ export class HealingSimulation {
 
     const { recovery, staleReason } = members[0]!;
     const isAutomatic = recovery === "automatic" || recovery === "default";
-    const mayBeStale = this.#operator.hasSeenRollback || this.#looksStale;
+    const mayBeStale = this.#operator.hasSeenRollback || this.check.hasLookedStale;
     const isStale = mayBeStale && staleReason !== undefined;
     if (isAutomatic && !isStale) {
       const excuse = await this.check.excuseOperator(this.#attempts.hasSpentAttempt);
       if (excuse === undefined) return;
 
-      this.#looksStale ||= excuse === "stale data";
       this.#log(`an operator is needed: ${excuse}`);
     }
 

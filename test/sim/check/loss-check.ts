@@ -47,6 +47,7 @@ const exceptions = [
   "lost disk",
   /**
    * An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead.
+   * In a pair, that also holds if the lost entries include its promotion.
    */
   "learner",
   /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
@@ -78,6 +79,10 @@ export class LossCheck {
   hasLostWrites = false;
   /** Whether the last copy of an entry has been in a corrupt file of the backup since then. */
   hasLostUpload = false;
+  /** Whether the data has looked like an old image since then. The bump of a repair hides that. */
+  hasLookedStale = false;
+  /** Whether a member of a pair has lost the promotion of its peer since then. */
+  hasLostPromotion = false;
   /** The writes whose loss a readable entry shows, until a member starts. */
   knownLosses: ReadonlySet<string> = new Set();
   readonly used = new Set<Exception>();
@@ -125,8 +130,30 @@ export class LossCheck {
     await fault();
     await this.#excuseUnreadable(new Set());
 
+    const copies = await this.#copies();
+    this.hasLookedStale ||= copies.every((copy) => !isWiped(copy) && this.#looksLikeOldImage(copy));
+    this.#excuseLostPromotion(copies);
+
     const ignoresBackup = this.#backup !== undefined && this.#members[0]!.recovery === "off";
     if (ignoresBackup) await this.excuseCopies(new Set([this.#backup]), "ignored backup");
+  }
+
+  /** A member that takes its only peer for a learner continues with what it can read itself. */
+  #excuseLostPromotion(copies: readonly Copy[]): void {
+    const unaware = copies.length === 2 ? copies.find(hasLostPromotion) : undefined;
+    if (unaware === undefined) return;
+
+    this.used.add("learner");
+    this.hasLostPromotion = true;
+    this.keepOnly(unionOf(this.#reaches([unaware])));
+  }
+
+  /** Call it when the cluster is intact again. */
+  forgetFaults(): void {
+    this.hasLostWrites = false;
+    this.hasLostUpload = false;
+    this.hasLookedStale = false;
+    this.hasLostPromotion = false;
   }
 
   /** Excuses the writes that depend on the bases of `owners`. */
@@ -214,6 +241,7 @@ export class LossCheck {
 
     const exception = hasSpentAttempt ? "spent attempt" : this.#exceptionFor(copies);
     if (exception !== undefined) this.used.add(exception);
+    this.hasLookedStale ||= exception === "stale data";
     return exception;
   }
 
@@ -239,6 +267,7 @@ export class LossCheck {
     if (copies.some(isWiped)) return "lost disk";
     if (voters.length < copies.length) return "learner";
     if (copies.every((copy) => this.#looksLikeOldImage(copy))) return "stale data";
+    if (this.hasLostUpload) return "corrupt backup";
 
     if (voters.some((copy) => blocksCatchUp(copy, voters) || isNeededInPair(copy, voters)))
       return "corrupt rows";
@@ -262,6 +291,7 @@ export class LossCheck {
     if (!lacksBase(copy, bases)) {
       if (!lacksWholeWal(copy, bases)) return undefined;
       if (!mayLose) return "possible loss";
+      if (hasLaterRows(copy, bases)) return "no base";
       return this.#backup?.isEmpty ? "corrupt backup" : undefined;
     }
     return this.#exceptionForRestore(copy, mayLose);
@@ -269,9 +299,8 @@ export class LossCheck {
 
   #exceptionForRestore(copy: Copy, mayLose: boolean): Exception | undefined {
     // The rows beside a stale page may have later writes, which only an operator gives up for a restore.
-    const hasStalePage = copy.member.images.stores.some(({ staleKey }) => staleKey !== undefined);
     const latestPoint = this.#backup?.points.at(-1);
-    if (latestPoint === undefined || !mayLose || hasStalePage) return "no base";
+    if (latestPoint === undefined || !mayLose || hasStalePage(copy)) return "no base";
     if (latestPoint.isCorrupt) return "corrupt backup";
 
     const hasRecord = isWiped(copy) || copy.member.backupPosition?.history === this.#backup!.position.history;
@@ -301,8 +330,11 @@ export class LossCheck {
     return lost;
   }
 
-  async hasCompleteCopy(): Promise<boolean> {
-    return this.#isComplete(await this.#copies());
+  /** Whether there is a complete copy, and an intact base that the member's WAL continues. */
+  async hasBaseFor(member: SimMember): Promise<boolean> {
+    const copies = await this.#copies();
+    const own = copies.find((copy) => copy.member === member)!;
+    return this.#isComplete(copies) && !lacksBase(own, this.#bases(copies).filter(isIntact));
   }
 
   /** Whether one intact base and one log have every write that must be served. */
@@ -371,6 +403,21 @@ const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flat
 
 const hasCorruptRow = ({ databases }: Copy): boolean =>
   databases.some(({ corruptKeys }) => corruptKeys.size > 0);
+
+const hasStalePage = ({ member }: Copy): boolean =>
+  member.images.stores.some(({ staleKey }) => staleKey !== undefined);
+
+/** Whether the rows beside a stale page have entries that no base and no WAL has. */
+function hasLaterRows(copy: Copy, bases: readonly Base[]): boolean {
+  const reached = Math.max(...bases.map((base) => reachOf(base, copy).index));
+  return hasStalePage(copy) && copy.databases.some(({ index }) => index > reached);
+}
+
+function hasLostPromotion({ log, databases }: Copy): boolean {
+  const isApplied = (index: number) => databases.some((base) => !base.isTorn && base.index >= index);
+  const unreadable = [...log.values()].filter(({ isReadable }) => !isReadable);
+  return unreadable.some(({ index, isPromotion }) => isPromotion && !isApplied(index));
+}
 
 /**
  * Whether the peers may all need a snapshot of a database with a corrupt row, so that its member must stay.

@@ -19,6 +19,7 @@ import { ignoringSink } from "../../../src/storage/wal/salvage.ts";
 import { listSegments } from "../../../src/storage/wal/segment-list.ts";
 import { readFrame } from "../../../src/storage/wal/segment-reader.ts";
 import { viewOf } from "../../../src/storage/wal/tail.ts";
+import { textOf } from "../../framework/test-client.ts";
 import type { StoreImage } from "../world/durable-store.ts";
 import type { SimBackup } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -39,6 +40,8 @@ interface LogEntry {
   readonly term: number;
   /** The key that it creates. */
   readonly key: string | undefined;
+  /** Whether it makes a learner a voter. */
+  readonly isPromotion: boolean;
   readonly isReadable: boolean;
   /**
    * Whether it starts a term right after an unreadable frame. Nothing then shows that this frame has not
@@ -73,7 +76,7 @@ interface Frame {
   readonly bytes: number;
   /** The checksum of its header, which identifies it. */
   readonly checksum: number;
-  readonly entries: readonly Pick<LogEntry, "index" | "term" | "key">[];
+  readonly entries: readonly Pick<LogEntry, "index" | "term" | "key" | "isPromotion">[];
   /** The index of its snapshot record, or 0. */
   readonly snapshotIndex: number;
   readonly hasMetadata: boolean;
@@ -240,6 +243,7 @@ export class Marks {
           index,
           term,
           key: type === EntryType.normal ? keyIn(payload.subarray(from, to)) : undefined,
+          isPromotion: type === EntryType.confChange && isPromotion(payload.subarray(from, to)),
         }),
     });
     const bytes = frameHeaderBytes + read.payload.length;
@@ -277,6 +281,8 @@ function keyIn(data: Uint8Array): string | undefined {
   const request = body.kind === "request" && body.field === put.field ? put.decode(body.bytes) : undefined;
   return request && !request.ignoreValue ? toBinaryKey(request.key) : undefined;
 }
+
+const isPromotion = (data: Uint8Array): boolean => textOf(data).includes('"isPromote":true');
 
 function baseOf({ written, corruptKeys }: StoreImage, owner: Base["owner"]): Base {
   const memtables = written.flatMap((step) => ("memtable" in step ? [step.memtable] : []));
