@@ -8,6 +8,17 @@ import { healingBugs } from "./healing-bugs.ts";
 const limitMs = 300_000;
 const seedsMax = 100;
 
+/** These reproduce their bugs only while the order of random draws is unchanged. */
+const seedsWithBugs = {
+  "a read fails while a repair replays the entries before a bump": 1124097,
+  "only a base shows an operator's repair that its member has peers": 1124695,
+};
+
+describe("the simulation of healing loses nothing if", () => {
+  for (const [name, seed] of Object.entries(seedsWithBugs))
+    it(`${name} (seed ${seed})`, { timeout: limitMs }, () => new HealingSimulation({ seed }).run());
+});
+
 describe("the simulation of healing detects that", () => {
   for (const { name, recovery, size, faults, patchHost, found, firstSeed } of healingBugs) {
     it(name, { timeout: limitMs }, async () => {

@@ -24,11 +24,11 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
 
   let tried: Tried = {};
   for (;;) {
-    const { repair } = tried;
-    const step =
-      repair?.kind === "has peers"
-        ? baseInCluster()
-        : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
+    const { repair, rebase } = tried;
+    const hasPeers = repair?.kind === "has peers" || rebase?.hasPeers;
+    const step = hasPeers
+      ? baseInCluster()
+      : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
 
     // A restore is a command of its own, which the error of a repair without a result advises.
     if (step === undefined || step.action === "replace") throw (repair as { error?: Error }).error;
@@ -40,14 +40,14 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
 }
 
 async function perform(step: RepairStep | RebaseStep, options: OperatorOptions): Promise<Outcome> {
-  if (step.action === "rebase") return rebase(step, options);
+  if (step.action === "rebase") return takeBase(step, options);
 
   const result = await tryRepair(step, options);
   return "kind" in result ? { repair: result } : { report: result };
 }
 
 /** @throws Error if there is no base, and the repair must not continue without one. */
-async function rebase(step: RebaseStep, options: OperatorOptions): Promise<Outcome> {
+async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Outcome> {
   const result = await tryRebase(step, options, await options.sourcesOf(!step.isSingle));
   if (!("kind" in result)) return { report: result };
 
@@ -58,7 +58,7 @@ async function rebase(step: RebaseStep, options: OperatorOptions): Promise<Outco
         "If no member has better data, start this one with --force-new-cluster, and repair it then",
     );
   }
-  if (!options.hasBackup) return { rebase: result };
+  if (!options.hasBackup || result.hasPeers) return { rebase: result };
 
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked") {

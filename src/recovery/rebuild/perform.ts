@@ -221,6 +221,9 @@ async function baseOptionsOf(
     const objection = objectionTo(step, candidate, old);
     if (objection !== undefined) throw new UnfitBaseError(objection);
 
+    // An operator's repair then asks the peers, which may have a better base.
+    if (operator && step.isSingle && candidate.report.hasPeers) throw new ClusterMemberError();
+
     if (operator === undefined) requirePermitted(step, candidate, old);
     else if (disablesAuth(candidate, old)) operator.onWarning(withoutAuth);
 

@@ -178,8 +178,15 @@ async function repeatBumps(target: Backend, files: WalFiles, bumps: readonly Log
   for (const { index, term } of bumps) {
     await applyCommitted(target, { files, rejected: [] });
 
-    const lastIndex = target.position.appliedIndex;
+    // That ends early if a read fails, which must not cost the entries after the bump.
+    const { entries, last } = await salvageWal(files, appliedPosition(target.position));
+    const lastIndex = last.index;
     if (index !== indexAfterBump(lastIndex)) return;
+
+    const replay = new Replay({ backend: target, clock: files.clock, logger: silentLogger });
+    await replay.run(async () => {
+      for (const entry of entries) await replay.apply(entry);
+    });
 
     await moveBeyond(target, lastIndex, term);
     await bumpRevision(target, term, { electedTerm: term }, lastIndex);
@@ -397,10 +404,17 @@ export async function buildFromBase(
     if (!areAllUnfit() && !options.ignoresFailures) break;
   }
 
+  return { kind: areAllUnfit() ? "unfit" : "blocked", hasCopied, ...findingsIn(errors) };
+}
+
+/** @param errors By the name of their source. */
+function findingsIn(
+  errors: ReadonlyMap<string, unknown>,
+): Pick<RebaseFailure, "reason" | "shortage" | "hasPeers"> {
   const reasons = [...errors].map(([name, error]) => `${name}: ${messageOf(error)}`);
   const shortage = [...errors.values()].map(shortageOf).find((found) => found !== undefined);
-  const kind = areAllUnfit() ? "unfit" : "blocked";
-  return { kind, reason: reasons.join("; "), hasCopied, ...(shortage && { shortage }) };
+  const hasPeers = [...errors.values()].some((error) => error instanceof ClusterMemberError);
+  return { reason: reasons.join("; "), ...(shortage && { shortage }), ...(hasPeers && { hasPeers }) };
 }
 
 /** In order of preference. */
