@@ -83,6 +83,26 @@ describe("the key-value API", { timeout: 60_000 }, () => {
     });
   }
 
+  it("reads the TTL of a key whose lease is replaced meanwhile", async () => {
+    await using other = await connect(etcd.endpoint);
+    await other.kv.put("replaced", "v", { ttlSeconds: 60 });
+    await using client = await connect(etcd.endpoint);
+    intercept(client, "LeaseTimeToLive", 1, (send) => other.kv.expire("replaced", 6_000).then(send));
+
+    assert.ok((await client.kv.ttl("replaced"))! > 60);
+  });
+
+  it("leaves neither a key nor a lease if the key is deleted during `expire`", async () => {
+    await etcd.client.kv.put("deleted", "v");
+    const earlier = await leaseIds();
+    await using client = await connect(etcd.endpoint);
+    intercept(client, "Put", 1, (send) => etcd.client.kv.delete("deleted").then(send));
+
+    assert.equal(await client.kv.expire("deleted", 60), false);
+    assert.equal(await client.kv.get("deleted"), undefined);
+    assert.deepEqual(await leaseIds(), earlier);
+  });
+
   for (const compacts of [false, true]) {
     it(`reads one revision in batches that the server accepts, ${compacts ? "with" : "without"} a compaction`, async () => {
       const { kv } = etcd.client;

@@ -59,13 +59,16 @@ export async function withAnyLease<Result>(tryPut: Attempt<Result>): Promise<Res
 export const randomLeaseId = (key: Uint8Array): bigint =>
   leaseIdOf(LeaseKind.key, key, 1 + Math.floor(Math.random() * payloadMax));
 
+/** The fields of a `PutRequest` that set the value, or keep it. */
+export const valueFields = (value: Uint8Array | undefined) => (value ? { value } : { ignore_value: true });
+
 export async function putWithNewLease(
   space: Keyspace,
   { key, value, ttlSeconds }: ExpiringWrite,
   lease: bigint,
   call: RequestOptions,
 ): Promise<Written> {
-  const send = (prev_kv: boolean) => space.call(put, { key, value, lease, prev_kv }, call);
+  const send = (prev_kv: boolean) => space.call(put, { key, ...valueFields(value), lease, prev_kv }, call);
   const write = () =>
     send(true).catch((error: unknown) => {
       // A user who may only write cannot request the previous key.

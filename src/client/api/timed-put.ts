@@ -4,7 +4,14 @@
  * this.
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import { isInPayloadRange, LeaseKind, leaseIdOf, timedPayloadOf } from "../../codec/lease-id.ts";
+import {
+  expiryMsOf,
+  isInPayloadRange,
+  isLeaseOf,
+  LeaseKind,
+  leaseIdOf,
+  timedPayloadOf,
+} from "../../codec/lease-id.ts";
 import { CallQueue, type Ticket } from "../concurrency/call-queue.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";
 import { txn } from "../methods/kv.ts";
@@ -12,7 +19,7 @@ import { leaseTimeToLive } from "../methods/lease.ts";
 import { type RequestOptions, throwIfContextDone } from "../rpc-client.ts";
 import { toByteString } from "../text.ts";
 import { pause, remainingMs } from "../waiting.ts";
-import { putWithNewLease, randomLeaseId, withAnyLease } from "./expiring-put.ts";
+import { putWithNewLease, randomLeaseId, valueFields, withAnyLease } from "./expiring-put.ts";
 import type { ExpiringWrite, Expiry, Keyspace, Written } from "./keyspace.ts";
 
 /** The LEASE value of `Compare.CompareTarget`. */
@@ -124,6 +131,12 @@ export function timedLeaseId({ key, ttlSeconds }: Expiry, attempt: number): bigi
   return leaseIdOf(LeaseKind.timedKey, key, timedPayloadOf(expiryMs));
 }
 
+/** @see Embedding.isOverdue */
+export function isOverdue(key: Uint8Array, lease: bigint): boolean {
+  const nowMs = Date.now();
+  return isLeaseOf(LeaseKind.timedKey, key, lease) && isInPayloadRange(nowMs) && expiryMsOf(lease) <= nowMs;
+}
+
 /** Returns undefined, and writes nothing, if the lease exists and this put cannot share it. */
 async function putWithTimedLease(
   space: Keyspace,
@@ -182,7 +195,7 @@ async function putIfKeyHasLease(
   call: RequestOptions,
 ): Promise<Written | undefined> {
   const compare = [{ key, target: leaseTarget, lease }];
-  const success = [{ request_put: { key, value, lease } }];
+  const success = [{ request_put: { key, ...valueFields(value), lease } }];
   const response = await unlessDenied(space.call(txn, { compare, success }, call));
   return response?.succeeded ? response : undefined;
 }

@@ -19,6 +19,9 @@ const times = <T>(count: number, make: (at: number) => T): T[] =>
   Array.from({ length: count }, (_, at) => make(at));
 const textOf = ({ items }: Page): string => items.map(({ key }) => key).join(" ");
 const numberIn = (found: KeyValue | undefined): number => Number(found?.value ?? 0);
+/** Allows for a slow host, and for the time that an election adds. */
+const isAlmost = (seconds: number | undefined, ttlSeconds: number): boolean =>
+  seconds !== undefined && seconds > ttlSeconds - 100 && seconds < ttlSeconds + 10;
 const putAll = ({ kv }: Namespace, keys: readonly (string | Uint8Array)[], value = "v") =>
   kv
     .txn()
@@ -79,6 +82,54 @@ export const applicationCases: Cases = {
     await kv.put("attached", "v", { lease: (await kv.get("k"))!.lease });
     await kv.put("k", "3", { ttlSeconds: 60 });
     equal((await kv.get("attached"))?.value, "v");
+  },
+
+  async "tells the TTL of a key from that of a permanent or missing one"({ kv, lease }) {
+    await kv.put("permanent", "v");
+    await kv.put("expiring", "v", { ttlSeconds: 600 });
+    await kv.put("attached", "v", { lease: await lease.grant(6_000) });
+
+    equal(await kv.ttl("missing"), undefined);
+    ok((await kv.ttl("permanent")) === Number.POSITIVE_INFINITY, "a permanent key has an infinite TTL");
+    ok(isAlmost(await kv.ttl("expiring"), 600), "the key has the TTL of its put");
+    ok(isAlmost(await kv.ttl("attached"), 6_000), "the key has the TTL of its lease");
+  },
+
+  async "replaces the TTL of a key, and keeps its value"({ kv, lease }) {
+    await kv.put("k", "v");
+    for (const ttlSeconds of [6_000, 600, 600, 60_000]) {
+      const replaced = (await kv.get("k"))!.lease;
+      equal(await kv.expire("k", ttlSeconds), true);
+      ok(isAlmost(await kv.ttl("k"), ttlSeconds), `the key has a TTL of ${ttlSeconds} s`);
+
+      const found = (await kv.get("k"))!;
+      equal(found.value, "v");
+      if (replaced === undefined || replaced === found.lease) continue;
+      await eventually("the replaced lease is revoked", async () => (await lease.timeToLive(replaced)) < 0);
+    }
+
+    await rejection(kv.expire("k", 0), TypeError, /ttlSeconds must be a positive/);
+  },
+
+  async "creates no key by giving it a TTL"({ kv }) {
+    equal(await kv.expire("k", 600), false);
+
+    for (let round = 0; round < 5; round++) {
+      await kv.put("k", "v", { ttlSeconds: 600 });
+      await Promise.all([kv.expire("k", 600 + round), kv.delete("k")]);
+      equal(await kv.get("k"), undefined);
+    }
+  },
+
+  async "takes only its own key from a lease by giving it a TTL"({ kv, lease }) {
+    const granted = await lease.grant(6_000);
+    await kv.put("k", "v", { lease: granted });
+    await kv.put("other", "v", { lease: granted });
+
+    equal(await kv.expire("k", 600), true);
+    ok(isAlmost(await kv.ttl("other"), 6_000), "the other key keeps its TTL");
+    await lease.revoke(granted);
+    equal([(await kv.get("k"))?.value, await kv.get("other")], ["v", undefined]);
   },
 
   async "reads more keys than a transaction allows at one revision"(space) {

@@ -1,0 +1,47 @@
+/** Reads and replaces the TTL of a key, which is that of its lease. */
+import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { range } from "../methods/kv.ts";
+import { leaseTimeToLive } from "../methods/lease.ts";
+import type { RequestOptions } from "../rpc-client.ts";
+import { putExpiring } from "./expiring-put.ts";
+import type { Expiry, Keyspace } from "./keyspace.ts";
+
+/** @see KeyValues.ttl */
+export async function readTtl(
+  space: Keyspace,
+  key: Uint8Array,
+  call: RequestOptions,
+): Promise<number | undefined> {
+  /** The revision of the key when its lease was found to have ended. */
+  let endedRevision: bigint | undefined;
+
+  for (;;) {
+    // etcd omits the lease from a response with `keys_only`.
+    const [found] = (await space.call(range, { key }, call)).kvs;
+    if (found === undefined || found.mod_revision === endedRevision) return undefined;
+    if (found.lease === 0n) return Number.POSITIVE_INFINITY;
+
+    const { TTL } = await space.call(leaseTimeToLive, { ID: found.lease }, call);
+    // Version 0.3.0 reports 0 until it has revoked an expired lease, which can take many seconds.
+    const isOverdue = TTL === 0n && space.connection.embedding?.isOverdue(key, found.lease) === true;
+    if (TTL >= 0n && !isOverdue) return Number(TTL);
+
+    // The lease also ends if a concurrent write gives the key another one.
+    endedRevision = found.mod_revision;
+  }
+}
+
+/** @see KeyValues.expire */
+export async function replaceTtl(space: Keyspace, expiry: Expiry, call: RequestOptions): Promise<boolean> {
+  // A key stays in the store for a while after its time, and the put would revive it.
+  const remainingSeconds = await readTtl(space, expiry.key, call);
+  if (remainingSeconds === undefined) return false;
+
+  try {
+    await putExpiring(space, { ...expiry, value: undefined }, call);
+    return true;
+  } catch (error) {
+    if (hasReason(error, "keyNotFound")) return false;
+    throw error;
+  }
+}
