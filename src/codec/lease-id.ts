@@ -42,6 +42,10 @@ export function isLeaseOf(kind: LeaseKind, subject: Uint8Array, id: bigint): boo
   return payload > 0 && id === leaseIdOf(kind, subject, payload);
 }
 
+/** Whether a put of `key` with a TTL has granted the lease. */
+export const belongsToKey = (key: Uint8Array, id: bigint): boolean =>
+  isLeaseOf(LeaseKind.key, key, id) || isLeaseOf(LeaseKind.timedKey, key, id);
+
 /** Returns the payload for a Unix time in milliseconds, which is rounded up to a whole second. */
 export const timedPayloadOf = (wallMs: number): number => Math.ceil((wallMs - epochMs) / 1000);
 

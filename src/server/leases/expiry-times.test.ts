@@ -6,7 +6,8 @@ import {
   type TestServerOptions,
   testSettings,
 } from "../../../test/framework/test-server.ts";
-import { LeaseKind, leaseIdOf, timedPayloadOf } from "../../codec/lease-id.ts";
+import { errors } from "../../codec/errors/table.ts";
+import { LeaseKind, leaseIdOf, payloadMax, timedPayloadOf } from "../../codec/lease-id.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 
@@ -85,6 +86,18 @@ describe("a lease with a time of expiry", () => {
     assert.deepEqual(test.existing("k"), []);
   });
 
+  it("has a negative TTL from its deadline until its revocation, but only if embedded", async () => {
+    for (const hasExpiryTimes of [true, false]) {
+      const test = await setUp({ settings: { ...testSettings, hasExpiryTimes } });
+      const id = await test.putTimed("k", 60);
+      test.server.lessor.shorten(id, test.server.leases.nowMs());
+
+      const times = test.server.leaseCalls.timesHere(id, false);
+      await test.run();
+      assert.equal((await times).remainingSeconds, hasExpiryTimes ? -1 : 0);
+    }
+  });
+
   it("is an ordinary lease in a server that is not embedded", async () => {
     const test = await setUp({ settings: testSettings });
     await test.putTimed("k", 60);
@@ -132,6 +145,56 @@ describe("a lease with a time of expiry", () => {
     assert.equal(hasStarted, false);
     await test.pass(100);
     assert.equal(hasStarted, true);
+  });
+});
+
+describe("a mass expiry", () => {
+  const count = 3000;
+
+  /** Creates `count` keys that expire after 5 s, and the key "token", which expires 1 s later. */
+  async function setUpMany(idOf: (key: string, at: number) => bigint, options?: TestServerOptions) {
+    const test = await setUp(options);
+    const keys = Array.from({ length: count }, (_, at) => `k${at}`);
+    await Promise.all(keys.map((key, at) => test.grant(idOf(key, at), 5)));
+    await Promise.all(keys.map((key, at) => test.put(key, "v", idOf(key, at) as LeaseId)));
+    await test.putTimed("token", 6);
+    return { ...test, remaining: () => test.existing(...keys).length };
+  }
+
+  const ordinaryId = (_key: string, at: number) => BigInt(at + 1);
+  const idOfKind = (kind: LeaseKind) => (key: string) => leaseIdOf(kind, encodeUtf8(key), payloadMax);
+
+  for (const kind of ["timedKey", "key"] as const) {
+    it(`has no rate limit for leases of the kind ${kind}`, async () => {
+      const test = await setUpMany(idOfKind(LeaseKind[kind]));
+      await test.pass(4900);
+      assert.equal(test.remaining(), count);
+      await test.pass(800);
+      assert.equal(test.remaining(), 0);
+      assert.deepEqual(test.existing("token"), ["token"]);
+    });
+  }
+
+  it("keeps the rate limit of ordinary leases, which delay no key with a TTL", async () => {
+    const test = await setUpMany(ordinaryId);
+    await test.pass(6700);
+    assert.deepEqual(test.existing("token"), []);
+    assert.ok(test.remaining() >= count - 2000, `${test.remaining()} keys remain`);
+    await test.pass(2500);
+    assert.equal(test.remaining(), 0);
+  });
+
+  it("keeps the rate limit of all leases in a server that is not embedded", async () => {
+    const test = await setUpMany(idOfKind(LeaseKind.timedKey), { settings: testSettings });
+    await test.pass(6700);
+    assert.deepEqual(test.existing("token"), ["token"]);
+  });
+
+  it("revokes nothing unless the leadership is confirmed", async () => {
+    const test = await setUpMany(idOfKind(LeaseKind.timedKey));
+    test.server.log.verifyLeader = (_ready, failed) => failed(errors.notLeader());
+    await test.pass(6700);
+    assert.equal(test.remaining(), count);
   });
 });
 

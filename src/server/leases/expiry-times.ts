@@ -2,7 +2,7 @@
  * Shortens the leases whose IDs carry a time of expiry, wherever the lessor has given them more time. These
  * are the leases of an embedded store's puts with a TTL. See state/lease/DESIGN.md.
  */
-import { expiryMsOf, isInPayloadRange, isLeaseOf, LeaseKind } from "../../codec/lease-id.ts";
+import { belongsToKey, expiryMsOf, isInPayloadRange, isLeaseOf, LeaseKind } from "../../codec/lease-id.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -92,6 +92,13 @@ export class ExpiryTimes {
     return expired;
   }
 
+  /** Resolves with those of `ids` that a put with a TTL has granted for their only key. Never rejects. */
+  async selectKeyLeases(ids: readonly LeaseId[]): Promise<LeaseId[]> {
+    const selected: LeaseId[] = [];
+    await this.#run(this.#collectKeyLeases(ids, selected));
+    return selected;
+  }
+
   /** Abandons the work in progress, whose promises then never settle. */
   stop(): void {
     this.#isStopped = true;
@@ -109,6 +116,14 @@ export class ExpiryTimes {
         lessor.shorten(id, leaseClockMs());
         expired.push(id);
       }
+      yield;
+    }
+  }
+
+  *#collectKeyLeases(ids: readonly LeaseId[], selected: LeaseId[]): Steps<void> {
+    for (const id of ids) {
+      const key = yield* this.#options.store().soleKeyOfLease(id);
+      if (key !== undefined && belongsToKey(key, id)) selected.push(id);
       yield;
     }
   }

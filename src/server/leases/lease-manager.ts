@@ -34,6 +34,8 @@ const pollIntervalMs = 500;
  * rate.
  */
 const revocationsMax = 512;
+/** The revocations in flight that are exempt from the rate limit. The rest is left to the other leases. */
+const exemptRevocationsMax = revocationsMax / 2;
 /** Checkpoints in one log entry, as in etcd. */
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
@@ -82,6 +84,7 @@ export class LeaseManager {
   #interruptions = 0;
   #hasPausedSinceTick = false;
   #nextPollMs = 0;
+  #isRevokingDelayed = false;
   #isStopped = false;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
   readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
@@ -198,20 +201,21 @@ export class LeaseManager {
    * Lets leases expire now, and resolves when they are revoked or a revocation has failed. Only the sole
    * voter may call it.
    */
-  expire(ids: readonly LeaseId[]): Promise<void> {
+  async expire(ids: readonly LeaseId[]): Promise<void> {
     for (const id of ids) this.#options.lessor.shorten(id, this.nowMs());
-    return this.#revokeAll(ids);
+    await this.#revokeAll(ids);
   }
 
-  /** Stops at the first failure. The lessor returns the remaining leases as usual. */
-  async #revokeAll(ids: readonly LeaseId[]): Promise<void> {
+  /** Resolves with false at the first failure. The lessor returns the remaining leases as usual. */
+  async #revokeAll(ids: readonly LeaseId[]): Promise<boolean> {
     for (let at = 0; at < ids.length; at += revocationsMax) {
       const batch = ids.slice(at, at + revocationsMax);
       const results = await Promise.all(
         batch.map((id) => new Promise<boolean>((resolve) => this.#revoke(id, resolve))),
       );
-      if (results.includes(false)) return;
+      if (results.includes(false)) return false;
     }
+    return true;
   }
 
   demote(): void {
@@ -247,6 +251,7 @@ export class LeaseManager {
     this.#renewWaiting();
     this.#expiryTimes?.poll();
     this.#revokeExpired(nowMs);
+    if (this.#expiryTimes && !this.#isRevokingDelayed) void this.#revokeDelayed(this.#expiryTimes);
     this.#checkpoint(nowMs);
   }
 
@@ -406,6 +411,35 @@ export class LeaseManager {
     const { leases, more } = this.#options.lessor.expired(nowMs, limit);
     if (more) this.#nextPollMs = nowMs;
     this.#startRevocations(leases);
+  }
+
+  /**
+   * Revokes the leases of keys with a TTL that the rate limit has delayed. One batch follows the other, so a
+   * client's write waits for at most one. After a failure, the lessor returns that batch at its usual rate.
+   */
+  async #revokeDelayed(expiryTimes: ExpiryTimes): Promise<void> {
+    const { lessor, log, clock } = this.#options;
+    this.#isRevokingDelayed = true;
+
+    while (!this.#isStopped) {
+      const { leases, more } = lessor.findDelayed(this.nowMs(), exemptRevocationsMax);
+      if (leases.length === 0 && !more) break;
+
+      const exempt = await expiryTimes.selectKeyLeases(leases);
+      const isLeader = await new Promise<boolean>((resolve) =>
+        log.verifyLeader(
+          () => resolve(true),
+          () => resolve(false),
+          true,
+        ),
+      );
+      if (!isLeader) break;
+
+      const isRevoked = await this.#revokeAll(exempt.filter((id) => !this.#revoking.has(id)));
+      if (!isRevoked || !more) break;
+      await new Promise<void>((resolve) => clock.nextIteration(resolve));
+    }
+    this.#isRevokingDelayed = false;
   }
 
   /**

@@ -28,16 +28,20 @@ export class DeadlineHeap<T> {
     return entry;
   }
 
+  has(entry: HeapEntry<T>): boolean {
+    return this.#entries[entry.index] === entry;
+  }
+
   /** Changes the key of an entry in this heap. */
   rekey(entry: HeapEntry<T>, keyMs: number): void {
-    assert(this.#entries[entry.index] === entry, "lease: entry is not in this heap");
+    assert(this.has(entry), "lease: entry is not in this heap");
     entry.keyMs = keyMs;
     this.#siftUp(entry);
     this.#siftDown(entry);
   }
 
   remove(entry: HeapEntry<T>): void {
-    assert(this.#entries[entry.index] === entry, "lease: entry is not in this heap");
+    assert(this.has(entry), "lease: entry is not in this heap");
     const last = this.#entries.pop()!;
     if (last !== entry) {
       last.index = entry.index;

@@ -268,6 +268,14 @@ export class Lessor {
     return this.#primary?.expired(nowMs, limit) ?? { leases: [], more: false };
   }
 
+  /**
+   * Returns up to `limit` expired leases that `expired` has not returned yet, without its rate limit. It
+   * reports each once, and `expired` still returns those that the caller does not revoke.
+   */
+  findDelayed(nowMs: number, limit: number): ExpiredLeases {
+    return this.#primary?.findDelayed(nowMs, limit) ?? { leases: [], more: false };
+  }
+
   /** Whether the lease's deadline has passed. Always false unless this member is the leader. */
   isExpired(id: LeaseId, nowMs: number): boolean {
     const lease = this.#leases.get(id);

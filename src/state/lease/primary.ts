@@ -8,7 +8,7 @@
  */
 import type { LeaseCheckpoint } from "../../codec/lease.ts";
 import type { LeaseId } from "../../lib/ids.ts";
-import { DeadlineHeap } from "./deadline-heap.ts";
+import { DeadlineHeap, type HeapEntry } from "./deadline-heap.ts";
 import type { Lease } from "./lease.ts";
 
 export interface PrimaryOptions {
@@ -52,6 +52,8 @@ export class Primary {
   readonly #checkpointMs: number;
   readonly #outageMs: number | undefined;
   readonly #expiry = new DeadlineHeap<Lease>();
+  /** The expired leases that `findDelayed` has moved out of `#expiry`, so that it reports each once. */
+  readonly #delayed = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
   #windowStartMs: number;
   #issuedInWindow = 0;
@@ -79,7 +81,7 @@ export class Primary {
   /** Stops tracking a revoked lease. */
   untrack(lease: Lease): void {
     if (lease.epoch !== this.#epoch) return;
-    if (lease.expiry !== undefined) this.#expiry.remove(lease.expiry);
+    if (lease.expiry !== undefined) this.#heapOf(lease.expiry).remove(lease.expiry);
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
     lease.epoch = 0;
     lease.expiry = undefined;
@@ -110,7 +112,7 @@ export class Primary {
     if (deadlineMs >= lease.deadlineMs) return;
 
     lease.deadlineMs = deadlineMs;
-    this.#expiry.rekey(lease.expiry!, deadlineMs);
+    this.#heapOf(lease.expiry!).rekey(lease.expiry!, deadlineMs);
   }
 
   /** Returns up to `limit` leases that are past their deadline, earliest first. */
@@ -118,18 +120,48 @@ export class Primary {
     const leases: LeaseId[] = [];
     const allowed = Math.min(limit, this.#allowance(nowMs));
     for (let work = 0; ; work++) {
-      const entry = this.#expiry.head;
+      const heap = this.#earlierHeap();
+      const entry = heap.head;
       if (entry === undefined || entry.keyMs > nowMs) return this.#countIssued(leases, false);
       if (leases.length === allowed) return this.#countIssued(leases, allowed === limit);
       if (work === workLimit) return this.#countIssued(leases, true);
       const { deadlineMs, id } = entry.item;
       if (deadlineMs > nowMs) {
-        this.#expiry.rekey(entry, deadlineMs);
+        heap.rekey(entry, deadlineMs);
       } else {
-        this.#expiry.rekey(entry, nowMs + this.#options.revokeRetryMs);
+        heap.rekey(entry, nowMs + this.#options.revokeRetryMs);
         leases.push(id);
       }
     }
+  }
+
+  /** Returns up to `limit` expired leases that wait for `expired`, earliest first, and each only once. */
+  findDelayed(nowMs: number, limit: number): ExpiredLeases {
+    const leases: LeaseId[] = [];
+    for (let work = 0; ; work++) {
+      const entry = this.#expiry.head;
+      if (entry === undefined || entry.keyMs > nowMs) return { leases, more: false };
+      if (leases.length === limit || work === workLimit) return { leases, more: true };
+
+      const lease = entry.item;
+      if (lease.deadlineMs > nowMs) {
+        this.#expiry.rekey(entry, lease.deadlineMs);
+      } else {
+        this.#expiry.remove(entry);
+        lease.expiry = this.#delayed.add(entry.keyMs, lease);
+        leases.push(lease.id);
+      }
+    }
+  }
+
+  #heapOf(entry: HeapEntry<Lease>): DeadlineHeap<Lease> {
+    return this.#delayed.has(entry) ? this.#delayed : this.#expiry;
+  }
+
+  #earlierHeap(): DeadlineHeap<Lease> {
+    const delayedMs = this.#delayed.head?.keyMs ?? Number.POSITIVE_INFINITY;
+    const otherMs = this.#expiry.head?.keyMs ?? Number.POSITIVE_INFINITY;
+    return delayedMs < otherMs ? this.#delayed : this.#expiry;
   }
 
   /** Returns up to `limit` checkpoints that are due. */
