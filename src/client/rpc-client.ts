@@ -58,6 +58,8 @@ export interface RequestOptions {
    * default, every stream fetches a new token, as in clientv3.
    */
   readonly keepsToken?: boolean;
+  /** A further request header. Only the client of an embedded store sends one. */
+  readonly header?: readonly [name: string, value: string];
 }
 
 /** A failed attempt. `isSent` is false if the server certainly did not receive the request. */
@@ -392,8 +394,9 @@ function callOptionsOf(
   { any, leader }: typeof anonymous,
   deadlineMs = options.deadlineMs,
 ): CallOptions {
+  const metadata = options.requireLeader ? leader : any;
   return {
-    metadata: options.requireLeader ? leader : any,
+    metadata: options.header ? [...metadata, options.header] : metadata,
     deadlineMs,
     signal: options.signal,
   };

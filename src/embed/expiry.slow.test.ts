@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { afterEach, describe, it } from "node:test";
 import { scratchDir } from "../../test/framework/scratch.ts";
+import { putWithGrant } from "../client/api/timed-put.ts";
 import { connect, type EtcdClient } from "../client/entry/client.ts";
 import { auth, lease } from "../client/entry/methods.ts";
 import { Etcd } from "./index.ts";
@@ -148,7 +149,7 @@ describe("a put with a TTL in an embedded store", () => {
           interruption ??= other.kv.put("k", "other");
           await interruption;
         }
-        if (!method.path.endsWith("/LeaseGrant")) return unary(method, ...rest);
+        if (method !== putWithGrant) return unary(method, ...rest);
 
         assert.ok(!isGranting, "two puts request a lease at once");
         isGranting = true;
@@ -270,4 +271,54 @@ describe("a put with a TTL in an embedded store", () => {
     });
     assert.deepEqual(await keysAfterStart(dataDir, startMs + 30 * minuteMs), []);
   });
+});
+
+describe("`expire` in an embedded store", () => {
+  afterEach(() => {
+    Date.now = realNow;
+  });
+
+  it("sets a time of expiry, which a restart keeps", slow, async () => {
+    const dataDir = await written(startMs, async ({ kv }) => {
+      await kv.put("longer", "v", { ttlSeconds: 60 });
+      await kv.put("shorter", "v", { ttlSeconds: 6_000 });
+      await kv.put("permanent", "v");
+      for (const key of ["longer", "shorter", "permanent"]) await kv.expire(key, 600);
+    });
+    assert.equal((await keysAfterStart(dataDir, startMs + 9 * minuteMs)).length, 3);
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + 10 * minuteMs), []);
+  });
+
+  // The server reports -1 for an expired lease, and 0 in its last second. Version 0.3.0 reports 0 for both.
+  for (const [TTL, elapsedMs, exists] of [
+    [-1n, 0, false],
+    [0n, minuteMs, false],
+    [0n, minuteMs - 1, true],
+  ] as const) {
+    it(
+      `returns ${exists} for a lease with a TTL of ${TTL}, after ${elapsedMs} ms of 60 s`,
+      slow,
+      async () => {
+        await written(startMs, async ({ kv, raw }) => {
+          await kv.put("k", "v", { ttlSeconds: 60 });
+
+          // Only the client sees the later time, so the key is not deleted.
+          const unary = raw.unary.bind(raw);
+          raw.unary = async (method, request, options) => {
+            setClock(startMs);
+            const response = await unary(method, request, options);
+            const isOfKey = method.path.endsWith("/LeaseTimeToLive") && !("keys" in request!);
+            if (!isOfKey) return response;
+
+            setClock(startMs + elapsedMs);
+            return { ...response, TTL };
+          };
+
+          assert.equal(await kv.ttl("k"), exists ? 0 : undefined);
+          assert.equal(await kv.expire("k", 600), exists);
+          assert.equal((await kv.get("k"))?.version, exists ? 2 : 1);
+        });
+      },
+    );
+  }
 });

@@ -1,6 +1,7 @@
 /** A call to a member in this thread. It invokes the same handlers as the network listeners. */
+import { grantTtlHeader, putWithGrant } from "../client/api/timed-put.ts";
 import type { OpenCall, StreamListener } from "../client/call-channel.ts";
-import { range } from "../client/methods/kv.ts";
+import { put, range } from "../client/methods/kv.ts";
 import { EtcdError } from "../codec/errors/etcd-error.ts";
 import { KV } from "../codec/gen/services.ts";
 import { methodsOf } from "../codec/services.ts";
@@ -39,18 +40,26 @@ export class MemberCall implements OpenCall {
 
   constructor(
     routes: GrpcRoutes,
-    { path, metadata, deadlineMs, guestWriteId }: CallHead,
+    head: CallHead,
     listener: StreamListener,
     onFinished: (call: MemberCall) => void,
   ) {
+    const { deadlineMs, guestWriteId } = head;
+    const metadata = new CallMetadata(head.metadata);
+    // To the server, it is a put. Its own path only makes a holder of 0.3.0 reject it.
+    const isPutWithGrant = head.path === putWithGrant.path;
+    const path = isPutWithGrant ? put.path : head.path;
+    const grantTtlSeconds = isPutWithGrant ? Number(metadata.get(grantTtlHeader)) : undefined;
+
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
     this.#isInvoked = invokedPaths.has(path);
     this.#call = new LocalCall(routes, {
       path,
-      metadata: new CallMetadata(metadata),
+      metadata,
       peer,
       timeoutMs,
       guestWriteId,
+      grantTtlSeconds,
       isInvoked: this.#isInvoked,
     });
     this.isDuplex = routes.get(path)?.kind === "stream";

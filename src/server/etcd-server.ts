@@ -21,7 +21,7 @@ import {
   type ReplicatedLog,
   requestTimeoutMs,
 } from "../replication/log.ts";
-import type { Proposal } from "../state/apply/proposal.ts";
+import { type Done, guestWriteIdOf, type Proposal } from "../state/apply/proposal.ts";
 import type { Gate } from "../state/cooperative-scheduler.ts";
 import type { Lessor } from "../state/lease/lessor.ts";
 import type { Cluster } from "../state/membership/cluster.ts";
@@ -39,6 +39,7 @@ import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { StoreHashes } from "./corruption/store-hashes.ts";
 import { CommittedRevocations } from "./leases/committed-revocations.ts";
+import { KeyLeases } from "./leases/key-leases.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
 import { AbsentPeers, ServingPeers } from "./members/absence.ts";
@@ -91,6 +92,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   /** Lease timing on the leader, used for keep-alives. */
   readonly leases: LeaseManager;
   readonly leaseCalls: LeaseCalls;
+  /** Set with `hasExpiryTimes`. */
+  readonly keyLeases: KeyLeases | undefined;
   readonly corruption: CorruptionPolicy;
   readonly corruptionChecks: CorruptionChecks;
   readonly hashes: StoreHashes;
@@ -189,6 +192,15 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       onFatal: (error) => this.#failed(error),
     });
     this.leaseCalls = new LeaseCalls({ ...shared, manager: this.leases });
+    if (settings.hasExpiryTimes) {
+      this.keyLeases = new KeyLeases({
+        lessor,
+        store: () => this.store,
+        scheduler: machine.scheduler,
+        manager: this.leases,
+        hasPeers: () => cluster.members().length > 1 || log.dependency !== undefined,
+      });
+    }
     this.#clusterVersions = new ClusterVersions(shared);
     this.downgrades = new Downgrades(shared);
     this.corruptionChecks = new CorruptionChecks(shared);
@@ -259,6 +271,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     void published.then(() => {
       this.#startedMs = startedMs;
       this.availability.started();
+      void this.keyLeases?.started();
       this.#caughtUp.resolve();
     });
     return published;
@@ -294,6 +307,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.corruptionChecks.stop();
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
+      const revoked = this.keyLeases?.revokeRetired();
+      if (revoked) await waitAtMost(this.clock, stepDownMsMax, revoked);
       await waitAtMost(this.clock, stepDownMsMax, this.log.transferLeadership());
       if (this.log.leave)
         await waitAtMost(this.clock, this.log.witness ? releaseMsMax : stepDownMsMax, this.log.leave());
@@ -567,11 +582,14 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       stateReplaced: () => this.auth.restored(),
       corruptWrite: (...failure) => this.corruption.detected(...failure),
       proposalCompleted: (proposal, error, result) => this.#proposalCompleted(proposal, error, result),
-      onGuestReplay: this.guestWrites?.replaying.bind(this.guestWrites),
+      onReplay: (requestId, proposed) => this.#replaying(requestId, proposed),
       onGuestWrite: (id) => this.guestWrites?.unapplied.delete(id),
-      onSeal: () => this.guestWrites?.sealed(),
+      onSeal: () => this.#sealed(),
       leaseClockMs: () => this.leases.nowMs(),
-      leaseRevoked: (id) => this.leases.revoked(id),
+      leaseRevoked: (id) => {
+        this.keyLeases?.revoked(id);
+        this.leases.revoked(id);
+      },
       // A replayed entry must not raise an alarm that the cluster has resolved since.
       quotaLeftBytes: () => this.quota.leftBytes,
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
@@ -579,6 +597,27 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),
       failed: (error) => this.#failed(error),
     };
+  }
+
+  /** @see ApplyContext.onReplay */
+  #replaying(requestId: bigint, proposed: ProposedRequest): Done | undefined {
+    const guestWriteId = this.guestWrites && guestWriteIdOf(requestId);
+    const forGuest =
+      guestWriteId === undefined ? undefined : this.guestWrites!.replaying(guestWriteId, proposed.kind);
+    const forLease = this.keyLeases?.replaying(proposed);
+    if (forGuest === undefined || forLease === undefined) return forGuest ?? forLease;
+
+    return (error, result) => {
+      forGuest(error, result);
+      forLease(error, result);
+    };
+  }
+
+  #sealed(): void {
+    const { guestWrites, keyLeases } = this;
+    guestWrites?.sealed();
+    // No start replays the puts that have replaced these leases any more.
+    if (keyLeases) this.clock.nextIteration(() => void keyLeases.revokeRetired());
   }
 
   #proposalCompleted(

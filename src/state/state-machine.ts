@@ -84,7 +84,7 @@ export interface StateObserver {
   corruptWrite?: PersistentStoreOptions["onCorruptWrite"];
   /** Called when a local proposal completes, before its caller is notified. */
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
-  readonly onGuestReplay?: ApplyContext["onGuestReplay"];
+  readonly onReplay?: ApplyContext["onReplay"];
   readonly onGuestWrite?: ApplyContext["onGuestWrite"];
   readonly onSeal?: PersistentStoreOptions["onSeal"];
   /** @see ApplyState.leaseClockMs */
@@ -202,7 +202,7 @@ export class StateMachine {
       auth: observer.auth ?? withoutClients(state.auth),
       proposals: this.proposals,
       rejections: observer.rejections,
-      onGuestReplay: observer.onGuestReplay,
+      onReplay: observer.onReplay,
       onGuestWrite: observer.onGuestWrite,
       logger,
       leaseClockMs: () => observer.leaseClockMs?.() ?? 0,

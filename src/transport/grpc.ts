@@ -76,6 +76,8 @@ export interface GrpcCall {
   readonly parentPath?: string | undefined;
   /** Set for a write of a guest of an embedded store: the low 48 bits of the request ID in its log entry. */
   readonly guestWriteId?: number | undefined;
+  /** Set for a put of an embedded store's client that also grants its lease, with this TTL. */
+  readonly grantTtlSeconds?: number | undefined;
   readonly metadata: Metadata;
   readonly peer: Peer;
   /** The request message of a single-request call, from its arrival until the call ends. */

@@ -10,6 +10,7 @@ import type { AuditLog } from "../../server/audit/audit-log.ts";
 import type { Authentication } from "../../server/auth/authentication.ts";
 import type { CorruptionPolicy } from "../../server/corruption/corruption-policy.ts";
 import type { StoreHashes } from "../../server/corruption/store-hashes.ts";
+import type { KeyLeases } from "../../server/leases/key-leases.ts";
 import type { LeaseCalls } from "../../server/leases/lease-calls.ts";
 import type { LeaseManager } from "../../server/leases/lease-manager.ts";
 import type { Downgrades } from "../../server/members/downgrade.ts";
@@ -47,6 +48,8 @@ export interface ServerView extends ClusterSource {
   readonly auth: Authentication;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
+  /** Only an embedded server has them. */
+  readonly keyLeases?: KeyLeases | undefined;
   /** Returns a response header with the current revision and term. */
   header(): HeaderFields;
   /** Returns a response header for `revision`. */

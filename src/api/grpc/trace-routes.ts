@@ -237,6 +237,12 @@ class TracedCall implements GrpcCall {
   get path(): string {
     return this.#call.path;
   }
+  get guestWriteId(): number | undefined {
+    return this.#call.guestWriteId;
+  }
+  get grantTtlSeconds(): number | undefined {
+    return this.#call.grantTtlSeconds;
+  }
   get metadata(): Metadata {
     return this.#call.metadata;
   }

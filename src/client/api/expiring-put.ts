@@ -4,7 +4,7 @@
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type * as wire from "../../codec/gen/plain.ts";
-import { isLeaseOf, LeaseKind, leaseIdOf, payloadMax } from "../../codec/lease-id.ts";
+import { belongsToKey, LeaseKind, leaseIdOf, payloadMax } from "../../codec/lease-id.ts";
 import { OutcomeUnknownError } from "../client-error.ts";
 import { put } from "../methods/kv.ts";
 import { leaseGrant, leaseTimeToLive } from "../methods/lease.ts";
@@ -78,9 +78,7 @@ export async function putWithNewLease(
   const response = await grantAndWrite(space, { lease, ttlSeconds }, call, write);
 
   const replaced = response.prev_kv?.lease ?? 0n;
-  const belongsToKey =
-    isLeaseOf(LeaseKind.key, key, replaced) || isLeaseOf(LeaseKind.timedKey, key, replaced);
-  if (belongsToKey) await discard(space, replaced, call);
+  if (belongsToKey(key, replaced)) await discard(space, replaced, call);
   return response;
 }
 

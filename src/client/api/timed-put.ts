@@ -3,7 +3,7 @@
  * the time of expiry: see state/lease/DESIGN.md. The clients for remote servers and browsers do not load
  * this.
  */
-import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
 import {
   expiryMsOf,
   isInPayloadRange,
@@ -12,9 +12,10 @@ import {
   leaseIdOf,
   timedPayloadOf,
 } from "../../codec/lease-id.ts";
+import { ClientError } from "../client-error.ts";
 import { CallQueue, type Ticket } from "../concurrency/call-queue.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";
-import { txn } from "../methods/kv.ts";
+import { put, txn } from "../methods/kv.ts";
 import { leaseTimeToLive } from "../methods/lease.ts";
 import { type RequestOptions, throwIfContextDone } from "../rpc-client.ts";
 import { toByteString } from "../text.ts";
@@ -24,6 +25,11 @@ import type { ExpiringWrite, Expiry, Keyspace, Written } from "./keyspace.ts";
 
 /** The LEASE value of `Compare.CompareTarget`. */
 const leaseTarget = 4;
+
+/** A put that also grants its lease. It is not a route of the server: see `MemberCall`. */
+export const putWithGrant = { ...put, path: "/etclite.Embedded/Put" };
+/** The request header with the TTL of that lease, in seconds. */
+export const grantTtlHeader = "grant-ttl";
 
 /**
  * Consecutive waiting puts of a key that have the same TTL. The first finds a lease, and the others then
@@ -112,8 +118,8 @@ async function putAlone(
   const written = await withAnyLease((attempt) => {
     const timed = timedLeaseId(write, attempt);
     lease = timed ?? randomLeaseId(write.key);
-    const put = timed === undefined ? putWithNewLease : putWithTimedLease;
-    return put(space, write, lease, call);
+    const send = timed === undefined ? grantAndPut : putWithTimedLease;
+    return send(space, write, lease, call);
   });
   return { written, lease };
 }
@@ -153,13 +159,33 @@ async function putWithTimedLease(
 
   if (!exists) {
     try {
-      return await putWithNewLease(space, write, lease, call);
+      return await grantAndPut(space, write, lease, call);
     } catch (error) {
       // A concurrent put of the key has granted it.
       if (!hasReason(error, "leaseExist")) throw error;
     }
   }
   return unlessDenied(putWithSameLease(space, write, lease, call));
+}
+
+/** Like `putWithNewLease`, but with one sync instead of three if the server can do it all. */
+async function grantAndPut(
+  space: Keyspace,
+  write: ExpiringWrite,
+  lease: bigint,
+  call: RequestOptions,
+): Promise<Written> {
+  const request = { key: write.key, ...valueFields(write.value), lease, prev_kv: true };
+  const header = [grantTtlHeader, String(write.ttlSeconds)] as const;
+  try {
+    return await space.call(putWithGrant, request, { ...call, header });
+  } catch (error) {
+    // The holder has version 0.3.0, or its member has peers.
+    const isUnsupported = error instanceof ClientError && error.code === GrpcCode.unimplemented;
+    // A user who may only write cannot request the previous key.
+    if (!isUnsupported && !hasReason(error, "permissionDenied")) throw error;
+  }
+  return putWithNewLease(space, write, lease, call);
 }
 
 /** A user who may only write can neither inspect the key's lease nor compare it. */

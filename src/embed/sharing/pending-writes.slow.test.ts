@@ -10,7 +10,8 @@ import {
   segmentsOf,
 } from "../../../test/framework/corrupt-files.ts";
 import { corruptRow } from "../../../test/framework/corrupt-rows.ts";
-import { maintenance } from "../../client/entry/methods.ts";
+import { putWithGrant } from "../../client/api/timed-put.ts";
+import { lease, maintenance } from "../../client/entry/methods.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import { Etcd, type EtcdOptions, op } from "../index.ts";
 import { HolderRelay } from "../testing/holder-relay.ts";
@@ -54,7 +55,7 @@ async function setUp(settings: EtcdOptions = {}) {
   }
 
   return {
-    ...{ dataDir, options, holder, relay, kv, flush, dieAfterApplying },
+    ...{ dataDir, options, holder, relay, kv, raw, flush, dieAfterApplying },
     versionOf: async (key: string) => (await kv.get(key, longTimeout))?.version ?? 0,
     async [Symbol.asyncDispose]() {
       await etcd.close();
@@ -78,6 +79,25 @@ describe("a write that is in flight when its holder is killed", () => {
     assert.equal((await txn).results[0]?.value, "the old value");
     assert.deepEqual(await Promise.all(others), [1, 0, 5]);
     assert.equal(await test.versionOf("k"), 1);
+  });
+
+  it("gets its response if it has replaced a TTL, and leaves one lease", posix, async () => {
+    await using test = await setUp();
+    const { kv, raw, relay } = test;
+    await kv.put("k", "v", { ttlSeconds: 600 });
+
+    const unary = raw.unary.bind(raw);
+    raw.unary = async (method, ...rest) => {
+      if (method === putWithGrant) await test.dieAfterApplying();
+      return unary(method, ...rest);
+    };
+    const expired = kv.expire("k", 6_000, longTimeout);
+    await test.holder.exited;
+    relay.cut();
+
+    assert.equal(await expired, true);
+    assert.equal(await test.versionOf("k"), 2);
+    await eventually("one lease", async () => (await unary(lease.leaseLeases, {})).leases.length === 1);
   });
 
   it("is sent again before later calls if it has not arrived, also after an idle time", posix, async () => {

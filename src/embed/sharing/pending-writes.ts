@@ -1,4 +1,5 @@
 /** Learns from the next holder what became of the writes that were in flight. See DESIGN.md. */
+import { putWithGrant } from "../../client/api/timed-put.ts";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { deleteRange, put, txn } from "../../client/methods/kv.ts";
 import { concatBytes } from "../../lib/bytes.ts";
@@ -9,8 +10,13 @@ import { fromJson, toJson } from "./frames.ts";
 /** Its request is an `OutcomeQuery` in JSON. It is not a route of the server, so `fetch` cannot reach it. */
 export const outcomePath = "/etclite.Sharing/Outcome";
 
-/** The calls that are at most one log entry, and have no effect unless they raise the revision. */
-export const traceablePaths: ReadonlySet<string> = new Set([put.path, txn.path, deleteRange.path]);
+/** The calls that write keys in at most one log entry, and change none unless they raise the revision. */
+export const traceablePaths: ReadonlySet<string> = new Set([
+  put.path,
+  putWithGrant.path,
+  txn.path,
+  deleteRange.path,
+]);
 
 /** The first byte of the response to a query. */
 const outcomeTags = { unknown: 0, "no effect": 1, response: 2 } as const;

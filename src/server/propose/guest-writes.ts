@@ -59,7 +59,7 @@ export class GuestWrites {
     for (const listener of this.#sealListeners) listener();
   }
 
-  /** @see ApplyContext.onGuestReplay. Without its result, the outcome of the write stays unknown. */
+  /** @see ApplyContext.onReplay. Without its result, the outcome of the write stays unknown. */
   replaying(id: number, kind: ProposedRequest["kind"]): Done {
     const revisionBefore = this.#header().revision;
     this.#effective.add(id);

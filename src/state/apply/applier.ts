@@ -18,7 +18,7 @@ import { fromV2 } from "../requests/from-v2.ts";
 import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
-import { type Done, guestWriteIdOf, Proposal } from "./proposal.ts";
+import { type Done, Proposal } from "./proposal.ts";
 
 /**
  * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
@@ -72,16 +72,8 @@ export class Applier {
     // all members apply the same thing even if an ID is reused.
     const found = header.id === 0n ? undefined : this.#context.proposals.find(header.id);
     const proposal = found?.request?.kind === kind ? found : undefined;
-    const onReplayed = proposal ? undefined : this.#reportGuestReplay(header.id, proposed);
+    const onReplayed = proposal ? undefined : this.#context.onReplay?.(header.id, proposed);
     return this.#applyRequest({ entry, proposed, proposal, onReplayed });
-  }
-
-  #reportGuestReplay(requestId: bigint, { kind }: ProposedRequest): Done | undefined {
-    const { onGuestReplay } = this.#context;
-    if (onGuestReplay === undefined) return undefined;
-
-    const id = guestWriteIdOf(requestId);
-    return id === undefined ? undefined : onGuestReplay(id, kind);
   }
 
   #applyV2(entry: Entry, request: V2Request): DiskSteps<void> | undefined {
@@ -256,7 +248,7 @@ interface Applying {
   readonly proposed: ProposedRequest;
   /** The pending local proposal, if any. */
   readonly proposal: Proposal | undefined;
-  /** @see ApplyContext.onGuestReplay */
+  /** @see ApplyContext.onReplay */
   readonly onReplayed?: Done | undefined;
 }
 

@@ -47,10 +47,10 @@ export interface ApplyContext extends ApplyState, MembershipContext {
   /** Called for an empty entry, which a leader appends at the start of its term. */
   readonly onLeaderEntry: (term: Term) => void;
   /**
-   * Called before an entry with a `guestWriteId` is applied without its proposal. The returned function gets
-   * the result, unless that needs a corrupt row.
+   * Called before an entry is applied without its proposal. The returned function gets the result, unless that
+   * needs a corrupt row.
    */
-  readonly onGuestReplay?: ((id: number, kind: ProposedRequest["kind"]) => Done) | undefined;
+  readonly onReplay?: ((requestId: bigint, proposed: ProposedRequest) => Done | undefined) | undefined;
   /** Called before the entry of a proposal with a `guestWriteId` is applied. */
   readonly onGuestWrite?: ((id: number) => void) | undefined;
   /** Reports each applied request and its outcome, for metrics. */

@@ -56,6 +56,8 @@ export interface LocalCallOptions {
   readonly parentPath?: string | undefined;
   /** @see GrpcCall.guestWriteId */
   readonly guestWriteId?: number | undefined;
+  /** @see GrpcCall.grantTtlSeconds */
+  readonly grantTtlSeconds?: number | undefined;
   /** Set if the caller passes each response on in parts, so that a large one need not be in memory. */
   readonly acceptsBatches?: boolean;
   /** Set if the caller will use `invoke`, which needs no timer if the handler responds at once. */
@@ -69,6 +71,7 @@ export class LocalCall implements GrpcCall {
   readonly actsFor: string | undefined;
   readonly parentPath: string | undefined;
   readonly guestWriteId: number | undefined;
+  readonly grantTtlSeconds: number | undefined;
   readonly respondInBatches: GrpcCall["respondInBatches"];
   readonly writeInBatches: GrpcCall["writeInBatches"];
   cancelled = false;
@@ -117,6 +120,7 @@ export class LocalCall implements GrpcCall {
     this.actsFor = options.actsFor;
     this.parentPath = options.parentPath;
     this.guestWriteId = options.guestWriteId;
+    this.grantTtlSeconds = options.grantTtlSeconds;
     if (options.acceptsBatches) {
       this.respondInBatches = (bytes, reread) => this.#respondInBatches(bytes, reread());
       this.writeInBatches = (bytes, source) => this.#writeInBatches(bytes, source);

@@ -7,6 +7,7 @@ import { proposeFor } from "../caller.ts";
 import { unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { ServerView } from "../server-view.ts";
+import { putWithGrant } from "./put-with-grant.ts";
 
 export const putMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Put",
@@ -19,7 +20,11 @@ function putHandler(server: ServerView): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodePutRequest(message);
     checkPutRequest(request);
-    proposeFor(server, call, { kind: put, request, bytes: message, origin: call }, (error, response) => {
+
+    const proposed = { kind: put, request, bytes: message, origin: call };
+    if (call.grantTtlSeconds !== undefined) return putWithGrant(server, call, proposed, call.grantTtlSeconds);
+
+    proposeFor(server, call, proposed, (error, response) => {
       if (error) call.fail(error);
       else call.respond(encodePutResponse(server.header(), response!));
     });
