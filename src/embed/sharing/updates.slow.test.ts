@@ -89,20 +89,20 @@ async function openWithReservations({ areGranted }: { readonly areGranted: boole
   const store = await EmbeddedStore.open(storeSettingsOf(true, {}), user, undefined);
   const openNow = store.openNow.bind(store);
   const ignore = () => {};
-  let count = 0;
+  const reserved: string[][] = [];
 
   Object.defineProperty(store, "needsReservations", { value: true });
   store.openNow = (head, listener) => {
     if (head.path !== reservePath) return openNow(head, listener);
 
-    count++;
+    reserved.push(head.metadata.map(([, id]) => id));
     if (areGranted) queueMicrotask(() => listener.onEnd(undefined, false));
     return { send: ignore, halfClose: ignore, resume: ignore, cancel: ignore };
   };
 
   const client = inProcessClient(store, undefined);
   const close = () => client.close().then(() => store.leave(user));
-  return { kv: client.kv, reservationCount: () => count, [Symbol.asyncDispose]: close };
+  return { kv: client.kv, reserved, [Symbol.asyncDispose]: close };
 }
 
 describe("an update in a shared store", () => {
@@ -115,6 +115,23 @@ describe("an update in a shared store", () => {
     await using store = await openWithReservations({ areGranted: true });
     await store.kv.update("k", () => undefined);
     await store.kv.update("k", () => pause(1.1 * reservationMsMax).then(() => "v"));
-    assert.equal(store.reservationCount(), 0);
+    assert.deepEqual(store.reserved, []);
+  });
+
+  it("reserves only the keys that it both reads and changes", posix, async () => {
+    await using store = await openWithReservations({ areGranted: true });
+    const changes = [op.put("put", ""), op.delete("deleted"), op.put("unread", ""), op.get("read")];
+    await store.kv.updateMany(["read", "put", "deleted"], () => changes);
+    await store.kv.updateMany(["read"], () => [op.put("unread", "")]);
+    assert.deepEqual(store.reserved, [["put", "deleted"]]);
+  });
+
+  it("also reserves the keys that it only reads if it keeps losing conflicts", posix, async () => {
+    await using store = await openWithReservations({ areGranted: true });
+    await store.kv.updateMany(["busy", "own"], async ([busy]) => {
+      if ((busy?.version ?? 0) < 4) await store.kv.put("busy", "");
+      return [op.put("own", "")];
+    });
+    assert.deepEqual([store.reserved[0], store.reserved.at(-1)], [["own"], ["busy", "own"]]);
   });
 });
