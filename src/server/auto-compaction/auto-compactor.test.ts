@@ -17,7 +17,6 @@ function setUp() {
     clock,
     logger: silentLogger,
     revision: () => state.revision,
-    compactRevision: () => compacted.at(-1) ?? 0,
     isLeader: () => state.isLeader,
     compact: async (revision: number) => {
       if (state.failure) throw state.failure;
@@ -125,11 +124,10 @@ describe("a compaction before the first check", () => {
     assert.deepEqual(compacted, [5]);
   });
 
-  it("is not repeated by the next start", async () => {
+  it("does not apply a retention in revisions, which could end a watch that has yet to resume", async () => {
     const { compacted, state, options } = setUp();
     state.revision = 30;
     await startRevisionCompactor(options, 10).compactNow();
-    await startRevisionCompactor(options, 10).compactNow();
-    assert.deepEqual(compacted, [20]);
+    assert.deepEqual(compacted, []);
   });
 });
