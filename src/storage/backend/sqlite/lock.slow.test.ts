@@ -15,6 +15,8 @@ import { after, describe, it } from "node:test";
 import type { Revision } from "../../../lib/ids.ts";
 import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { eventually } from "../../../lib/testing/eventually.ts";
+import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { holdInAnotherProcess, queryInAnotherProcess, withoutExclusiveLock } from "../testing/sharing.ts";
@@ -47,6 +49,9 @@ function lockOn(file: string): string | undefined {
   }
   return undefined;
 }
+
+/** How many bytes this process has read, also from the page cache. */
+const bytesRead = () => Number(/^rchar: (\d+)/.exec(readFileSync("/proc/self/io", "utf8"))![1]);
 
 function putMany(history: HistoryBuilder): HistoryBuilder {
   for (let at = 0; at < 500; at++) history.put(`key ${at}`, "v".repeat(at % 10 === 0 ? 10_000 : 1_000));
@@ -104,6 +109,24 @@ describe("the lock on the database", options, () => {
       assert.ok(existsSync(`${store.file}-wal`));
     });
   }
+
+  it("outlasts the loading of the page cache", async (t) => {
+    // Each read seems to wait 200 ms for the disk.
+    const clock = new FakeClock();
+    let diskReads = 0;
+    clock.monotonicMs = () => 200 * diskReads++;
+    const warmBytesMax = () => 1e9;
+
+    const store = await openSqliteBackend({ dir: newDir(), clock, diskReads: () => diskReads, warmBytesMax });
+    t.after(() => store.close());
+    await store.write(putMany(new HistoryBuilder()).memtable());
+    await store.sync();
+
+    const endBytes = bytesRead() + statSync(store.file).size;
+    store.history({ revision: 0 as Revision, sub: 0 }, 1, 1e7);
+    await eventually("the database is loaded", () => bytesRead() >= endBytes);
+    assert.equal(lockOn(store.file), "WRITE");
+  });
 
   for (const isEmpty of [false, true]) {
     it(`is held after the recovery of ${isEmpty ? "an empty database" : "a copy"}`, async (t) => {

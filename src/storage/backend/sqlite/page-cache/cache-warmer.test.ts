@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import type { FileHandle } from "node:fs/promises";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../../../lib/testing/fake-clock.ts";
 import { CacheWarmer } from "./cache-warmer.ts";
@@ -11,15 +10,12 @@ const MiB = 1024 * 1024;
 function setUp(fileBytes: number) {
   const clock = new FakeClock();
   const disk = { reads: 0, loadedBytes: 0 };
-  const file = {
-    async read(_: Uint8Array, _offset: number, length: number, position: number) {
-      const bytesRead = Math.min(length, fileBytes - position);
-      disk.loadedBytes += bytesRead;
-      return { bytesRead };
-    },
-  };
   const warmer = new CacheWarmer({
-    database: async () => file as FileHandle,
+    async readDatabase(chunk, position) {
+      const bytesRead = Math.min(chunk.length, fileBytes - position);
+      disk.loadedBytes += bytesRead;
+      return bytesRead;
+    },
     valueFile: "",
     bytesMax: 4 * MiB,
   });
