@@ -78,7 +78,8 @@ export class Etcd implements AsyncDisposable {
    *
    * Without listeners or a cluster, all processes and threads of one user that pass the same `dataDir` and
    * settings share one server. The holder of the directory runs it, and one of its guests takes over when it
-   * ends. If the holder cannot be shared, the start waits up to 15 s for it to end.
+   * ends. If the holder cannot be shared, the start waits up to 15 s for it to end. For a holder that is
+   * starting, as during a restore, it waits as long as that takes.
    * @throws ConfigError for invalid options, DirInUseError, StartError, or the signal's abort reason.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {

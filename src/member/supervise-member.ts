@@ -51,6 +51,8 @@ export interface SuperviseOptions
    * reason.
    */
   readonly mayWait: () => boolean;
+  /** Called before each such wait, which may never end. */
+  readonly onWait?: (() => void) | undefined;
   /** Called whenever a member has opened its ports, and again when it is ready. A restart keeps the ports. */
   readonly onServing: (member: RunningMember, isReady: boolean) => void;
   /** Called before that member is stopped. `fatal` is set if it has failed, and will not start again. */
@@ -68,13 +70,14 @@ export function superviseMember(options: SuperviseOptions): Promise<void> {
 }
 
 async function supervise(options: SuperviseOptions): Promise<void> {
-  const { config, logger, signal } = options;
+  const { config, logger, signal, onWait } = options;
   await checkBootstrapSettings(config);
 
   const members = await MemberList.open(config, logger);
   const environment = {
     logger,
     signal,
+    onWait,
     get config() {
       return { ...config, initialCluster: members.initialCluster };
     },
@@ -290,10 +293,13 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   wait(step: WaitStep) {
+    this.#options.onWait?.();
     return this.#backup!.wait(step, this.#spaceWait);
   }
 
   async halt(step: HaltStep): Promise<WaitEnd> {
+    this.#options.onWait?.();
+
     const { error, forMs, needsDatabase, shortage } = step;
     const { signal } = this;
     const file = fileOf(error);

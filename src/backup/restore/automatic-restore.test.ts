@@ -1,9 +1,15 @@
 /** The `backup` suite executes the failure table on running members. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { silentLogger } from "../../lib/logger.ts";
 import { readCatalog } from "../catalog.ts";
 import { beginMs, TestBackup } from "../testing/test-backup.ts";
-import { isTargetEmpty, quietMs } from "./automatic-restore.ts";
+import {
+  type AutomaticRestoreOptions,
+  isTargetEmpty,
+  quietMs,
+  restoreAutomatically,
+} from "./automatic-restore.ts";
 
 describe("automatic restore", () => {
   it("takes a target for empty only if it has no data, restorable or not", async () => {
@@ -33,5 +39,18 @@ describe("automatic restore", () => {
     assert.equal(quietMs(catalog, hourMs, beginMs + 24 * hourMs), 30_000);
     assert.equal(quietMs(catalog, hourMs, beginMs + hourMs), 2 * hourMs);
     assert.equal(quietMs(catalog, hourMs, 0), 3 * hourMs, "the clock is not set");
+  });
+
+  it("announces its wait for an outage, which may never end", async () => {
+    const cancel = new AbortController();
+    const options: Partial<AutomaticRestoreOptions> = {
+      openTarget: (wait) => wait("unreachable", 0, 0).then(() => assert.fail("the wait has ended")),
+      waysOut: {},
+      onWait: () => cancel.abort(),
+    };
+    const control = { signal: cancel.signal, logger: silentLogger, report() {}, async whenAllEmpty() {} };
+
+    await restoreAutomatically(options as AutomaticRestoreOptions, control);
+    assert.equal(cancel.signal.aborted, true);
   });
 });

@@ -4,16 +4,13 @@ import { once } from "node:events";
 import * as fs from "node:fs";
 import { connect, createServer } from "node:net";
 import { dirname, join } from "node:path";
-import { type Duplex, pipeline } from "node:stream";
+import { pipeline } from "node:stream";
 import { describe, it } from "node:test";
-import { configFromObject } from "../../config/from-object.ts";
-import { silentLogger } from "../../lib/logger.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import { Etcd, type EtcdOptions } from "../index.ts";
 import { newDataDir, newDir, StoreProcess } from "../testing/store-process.ts";
-import { type HolderRecord, ProcessesDir } from "./processes-dir.ts";
-import { Publication } from "./publication.ts";
+import type { HolderRecord } from "./processes-dir.ts";
 
 const slow = { timeout: 120_000 };
 const posix = { ...slow, skip: process.platform === "win32" && "needs POSIX" };
@@ -64,42 +61,6 @@ describe("a start on a directory that is in use", () => {
     const signal = AbortSignal.timeout(300);
     await assert.rejects(Etcd.start({ dataDir, maxTxnOps: 1, signal }), (error) => error === signal.reason);
     assert.deepEqual(fs.readdirSync(join(dataDir, "processes")), before);
-  });
-
-  it("outwaits a holder that checks or repairs its database", slow, async () => {
-    /** Publishes a holder that never greets. Resolves with the function that ends it. */
-    async function publishHolder(dataDir: string, isWorking: boolean) {
-      const dir = (await ProcessesDir.open({ ...configFromObject({}), dataDir }, silentLogger))!;
-      const lock = await lockDir(dir.path);
-      const sockets: Duplex[] = [];
-      const onSocket = (socket: Duplex) => void sockets.push(socket.on("error", () => {}));
-
-      const publication = new Publication({ dir, owner: undefined, logger: silentLogger, onSocket });
-      await publication.publish();
-      if (isWorking) void publication.status.working("checking", () => new Promise(() => {}));
-
-      const end = () => {
-        publication.withdraw();
-        for (const socket of sockets) socket.destroy();
-        lock.release();
-      };
-      return { sockets, end };
-    }
-
-    const [workingDir, idleDir] = [newDataDir(), newDataDir()];
-    const [working, idle] = [await publishHolder(workingDir, true), await publishHolder(idleDir, false)];
-    const start = StoreProcess.start({ dataDir: workingDir });
-    start.catch(() => {});
-
-    // The limit of this later start ends after that of the first.
-    await eventually("the first start waits", () => working.sockets.length > 0);
-    await assert
-      .rejects(StoreProcess.start({ dataDir: idleDir }), /blocked or still starting/)
-      .finally(idle.end);
-
-    working.end();
-    await using started = await start;
-    assert.equal(await started.isHolder(), true);
   });
 
   it("fails after 15 s, and names the holder and the reason", linux, async () => {

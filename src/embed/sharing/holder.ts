@@ -5,7 +5,6 @@ import type { Logger } from "../../lib/logger.ts";
 import type { DirLock } from "../../lib/runtime/files/dir-lock.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import type { ServiceStatus } from "../../lib/service-status.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { RunningMember } from "../../member/member.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
@@ -36,7 +35,8 @@ export interface HolderOptions {
   readonly owner: string | undefined;
   readonly logger: Logger;
   readonly listener: RoleListener;
-  readonly start: (listener: RoleListener, status: ServiceStatus) => Promise<EmbeddedMember>;
+  /** @see SuperviseOptions.onWait */
+  readonly start: (listener: RoleListener, onWait: () => void) => Promise<EmbeddedMember>;
 }
 
 export class Holder implements Role {
@@ -51,6 +51,8 @@ export class Holder implements Role {
   /** Set once the member has started. */
   #embedded: EmbeddedMember | undefined;
   #monitor: OwnerMonitor | undefined;
+  /** Whether the first start has had to wait for an operator or for the backup, and so may never end. */
+  #hasWaited = false;
   /** Whether the last calls have been started. */
   #isClosing = false;
   #isReleased = false;
@@ -63,7 +65,8 @@ export class Holder implements Role {
     const store = { identity: dir.identity, fingerprint: settings.fingerprint };
     this.#guests = new GuestConnections(store, this.#reservations, logger, () => void this.#monitor?.check());
     const onSocket = settings.isExclusive ? undefined : (socket: Duplex) => this.#guests.accept(socket);
-    this.#publication = new Publication({ dir, owner, logger, onSocket });
+    const isStarting = () => (this.#embedded ? !this.#embedded.isServing : !this.#hasWaited);
+    this.#publication = new Publication({ dir, owner, logger, onSocket, isStarting });
   }
 
   /**
@@ -85,7 +88,9 @@ export class Holder implements Role {
         onChange: () => void holder.#onMemberChange(),
         onFatal: (error) => holder.#onFatal(error),
       };
-      holder.#embedded = await options.start(listener, holder.#publication.status);
+      holder.#embedded = await options.start(listener, () => {
+        holder.#hasWaited = true;
+      });
       await holder.#onMemberChange();
       return holder;
     } catch (error) {

@@ -5,7 +5,6 @@ import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
-import type { ServiceStatus } from "../../lib/service-status.ts";
 import { isPipe, type Listening, listenPrivately } from "./address.ts";
 import { obstacles } from "./obstacles.ts";
 import { type ProcessesDir, warnUnshared } from "./processes-dir.ts";
@@ -20,29 +19,15 @@ export interface PublicationOptions {
   readonly logger: Logger;
   /** Undefined for a holder that accepts no guests. */
   readonly onSocket: ((socket: Duplex) => void) | undefined;
+  /** While this is true, the record is touched at each check, and other processes keep waiting. */
+  readonly isStarting: () => boolean;
 }
 
 /** The caller must hold the lock of the directory until `withdraw`. */
 export class Publication {
-  /** Lets other processes wait for as long as the member checks or repairs its database. */
-  readonly status: ServiceStatus = {
-    working: async (_text, step) => {
-      this.#steps++;
-      try {
-        return await step();
-      } finally {
-        this.#steps--;
-      }
-    },
-    waiting() {},
-    halted() {},
-    problem() {},
-  };
   readonly #options: PublicationOptions;
   #listening: Listening | undefined;
   #timer: Timer | undefined;
-  /** The steps of `status.working` that are in progress. */
-  #steps = 0;
   #hasFailed = false;
   #isWithdrawn = false;
 
@@ -110,7 +95,7 @@ export class Publication {
     const isIntact = !this.#hasFailed && (await this.#hasFiles().catch(() => true));
     if (this.#isWithdrawn) return;
 
-    if (this.#steps > 0) this.#options.dir.touchRecord();
+    if (this.#options.isStarting()) this.#options.dir.touchRecord();
     if (isIntact || this.#options.dir.isReplaced) this.#checkLater();
     else await this.publish();
   }
