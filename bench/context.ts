@@ -104,7 +104,7 @@ export async function withServer<T>(
 }
 
 /** Has a finer resolution than `ServerProcess.cpuSeconds`, but omits threads that have exited. */
-export function threadCpuMs({ pid }: ServerProcess): number {
+export function threadCpuMs({ pid }: Pick<ServerProcess, "pid">): number {
   const nanosOf = (thread: string) =>
     Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
   return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6;

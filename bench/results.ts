@@ -20,6 +20,7 @@ export type SubjectName =
   | "etcd"
   | "reference"
   | "fastetcd"
+  | "Valkey"
   | "etclite"
   | (typeof sharedLogSubjects | typeof embeddedSubjects)[number];
 

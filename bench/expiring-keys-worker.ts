@@ -1,0 +1,148 @@
+/**
+ * One process of expiring-keys.ts: `expiring-keys-worker.ts SUBJECT ADDRESS NAME`. Node runs it in a project
+ * that has the packages and the recipes. It prints one line of JSON when it is ready, and one for each
+ * `Command` on its standard input.
+ */
+import process from "node:process";
+import { createInterface } from "node:readline";
+
+export type Request = "put" | "expire" | "readSession" | "limit";
+
+export type Command =
+  /** Writes the keys from 0 to `count`. Every `dueEvery`th is a session that is due for its extension. */
+  | { readonly kind: "seed"; readonly count: number; readonly dueEvery: number }
+  /** Makes one request after the other, one for each key. */
+  | { readonly kind: "run"; readonly request: Request; readonly count: number }
+  /** Repeats `expire` until the next command. */
+  | { readonly kind: "repeat" }
+  /** Ends that, and reports its calls. */
+  | { readonly kind: "stop" }
+  | { readonly kind: "cpu" };
+
+export interface Reply {
+  /** The CPU time of the process so far. */
+  readonly cpuMs: number;
+  readonly latenciesMs: readonly number[];
+}
+
+/** Each resolves with whether the response was right. */
+type Store = Record<Request, (key: string) => Promise<boolean>> & {
+  seed(key: string, ttlSeconds: number): Promise<unknown>;
+};
+
+interface Valkey {
+  call(...words: (string | number)[]): Promise<unknown>;
+}
+
+const [subject = "", address = "", name = ""] = process.argv.slice(2);
+const ttlSeconds = 1800;
+const session = { user: "ada", preferences: "p".repeat(200) };
+const text = JSON.stringify(session);
+/** Each process has a counter, which its first request exhausts. The window outlasts any run. */
+const limit = { requests: 1, windowSeconds: 10 * 365 * 86_400 };
+const counter = `limits/${name}`;
+
+const load = (specifier: string) => import(specifier);
+
+async function openEtclite(packageName: string) {
+  const library: typeof import("../src/embed/index.ts") = await load(packageName);
+  const { kv } = (await library.Etcd.start({ dataDir: address })).client;
+  const seed = (key: string, seconds: number) => kv.put(key, text, { ttlSeconds: seconds });
+  return { kv, seed, put: async (key: string) => (await seed(key, ttlSeconds)) > 0 };
+}
+
+const stores: Readonly<Record<string, () => Promise<Store>>> = {
+  async etclite() {
+    const { kv, seed, put } = await openEtclite("etclite");
+    const { Sessions } = await load("./sessions.ts");
+    const { isAllowed } = await load("./rate-limiter.ts");
+    const sessions = new Sessions(kv, ttlSeconds);
+    return {
+      seed,
+      put,
+      expire: (key) => kv.expire(key, ttlSeconds),
+      readSession: async (key) => (await sessions.read(key))?.user === session.user,
+      limit: async () => !(await isAllowed(kv, counter, limit)),
+    };
+  },
+
+  /** What the documentation of 0.3.0 advises. */
+  async reference() {
+    const { kv, seed, put } = await openEtclite("reference");
+    const count = () => kv.updateJson<number>(counter, (n = 0) => n + 1, { ttlSeconds: limit.windowSeconds });
+    return {
+      seed,
+      put,
+      expire: put,
+      readSession: async (key) => (await kv.getJson<typeof session>(key))?.user === session.user && put(key),
+      limit: async () => (await count())! > limit.requests,
+    };
+  },
+
+  /** Each request is one command. */
+  async Valkey() {
+    const { default: Client } = await load("iovalkey");
+    const valkey: Valkey = new Client(Number(address), "127.0.0.1");
+    const seed = (key: string, seconds: number) => valkey.call("SET", key, text, "EX", seconds);
+    const read = async (key: string) => JSON.parse(`${await valkey.call("GETEX", key, "EX", ttlSeconds)}`);
+    return {
+      seed,
+      put: async (key) => (await seed(key, ttlSeconds)) === "OK",
+      expire: async (key) => (await valkey.call("EXPIRE", key, ttlSeconds)) === 1,
+      readSession: async (key) => (await read(key))?.user === session.user,
+      limit: async () => Number(await valkey.call("INCR", counter)) > limit.requests,
+    };
+  },
+};
+
+const store = await stores[subject]!();
+await store.limit("");
+
+const keyOf = (at: number) => `sessions/${name}/${at}`;
+let keyCount = 0;
+
+/** Resolves with the duration of each request, in milliseconds. */
+async function run(request: Request, mayContinue: (at: number) => boolean): Promise<number[]> {
+  const latenciesMs: number[] = [];
+  for (let at = 0; mayContinue(at); at++) {
+    const key = keyOf(at % keyCount);
+    const startMs = performance.now();
+    const isRight = await store[request](key);
+    if (!isRight) throw new Error(`${subject} has a wrong response to ${request} of ${key}`);
+    latenciesMs.push(performance.now() - startMs);
+  }
+  return latenciesMs;
+}
+
+let isRepeating = false;
+let repeated: Promise<number[]> | undefined;
+
+async function perform(command: Command): Promise<number[] | undefined> {
+  switch (command.kind) {
+    case "seed": {
+      const secondsOf = (at: number) => ((at + 1) % command.dueEvery === 0 ? ttlSeconds / 2 : ttlSeconds);
+      keyCount = command.count;
+      await Promise.all(Array.from({ length: keyCount }, (_, at) => store.seed(keyOf(at), secondsOf(at))));
+      return undefined;
+    }
+    case "run":
+      return run(command.request, (at) => at < command.count);
+    case "repeat":
+      isRepeating = true;
+      repeated = run("expire", () => isRepeating);
+      return undefined;
+    case "stop":
+      isRepeating = false;
+      return repeated;
+    case "cpu":
+      return undefined;
+  }
+}
+
+function reply(latenciesMs: readonly number[] = []): void {
+  const { user, system } = process.cpuUsage();
+  console.log(JSON.stringify({ cpuMs: (user + system) / 1000, latenciesMs } satisfies Reply));
+}
+
+reply();
+for await (const line of createInterface({ input: process.stdin })) reply(await perform(JSON.parse(line)));
