@@ -14,7 +14,12 @@ const waitSecondsMax = 15;
 export async function isAllowed(kv: KeyValues, name: string, limit: Limit): Promise<boolean> {
   // The clock ends a window. A TTL is too coarse for that, and only removes the old keys.
   const window = Math.floor(Date.now() / (1000 * limit.windowSeconds));
+  const key = `${name}/${window}`;
   const ttlSeconds = limit.windowSeconds + waitSecondsMax;
+
+  // A flood costs one read per request.
+  const counted = (await kv.getJson<number>(key)) ?? 0;
+  if (counted >= limit.requests) return false;
 
   // The function may run several times, and its last run decides. By returning undefined, it writes nothing.
   let isBelowLimit = false;
@@ -22,6 +27,6 @@ export async function isAllowed(kv: KeyValues, name: string, limit: Limit): Prom
     isBelowLimit = count < limit.requests;
     return isBelowLimit ? count + 1 : undefined;
   };
-  await kv.updateJson<number>(`${name}/${window}`, countRequest, { ttlSeconds });
+  await kv.updateJson<number>(key, countRequest, { ttlSeconds });
   return isBelowLimit;
 }
