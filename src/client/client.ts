@@ -13,8 +13,8 @@ export type { FailedAttempt, RequestOptions } from "./rpc-client.ts";
 
 export interface ClientOptions extends ChannelOptions, RpcOptions {
   readonly endpoints: readonly string[];
-  /** A channel to use instead of connecting to `endpoints`. */
-  readonly channel?: CallChannel;
+  /** Returns a channel to use instead of connecting to `endpoints`. The client closes it. */
+  readonly createChannel?: () => CallChannel;
   /** Timeout for the initial authentication. Default: none. */
   readonly connectTimeoutMs?: number | undefined;
   /** Cancels the initial authentication. */
@@ -24,7 +24,7 @@ export interface ClientOptions extends ChannelOptions, RpcOptions {
 export class Client extends RpcClient {
   /** Does not authenticate. Use `connect` if there is a `user`. */
   constructor(options: ClientOptions) {
-    super(options.channel ?? new Channel(options.endpoints, options), options);
+    super(options.createChannel?.() ?? new Channel(options.endpoints, options), options);
   }
 
   /**

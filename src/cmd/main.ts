@@ -1,4 +1,5 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
+
 import { stackOf } from "../lib/caught.ts";
 import { omitMemoryFromCoreDumps } from "../lib/runtime/process/core-dumps.ts";
 import { exitOnSignalsAsProcessOne, resetFatalSignals } from "../lib/runtime/process/fatal-signals.ts";
@@ -9,6 +10,7 @@ import { exitProcess, keepOutputsBlocking, writeAll } from "../lib/runtime/proce
 import { enlargeThreadPool } from "../lib/runtime/process/thread-pool.ts";
 import { runtimeVersionError } from "../lib/runtime/runtime-version.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
+import type { StoreConnector } from "./etcdctl/connect.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
 /**
@@ -105,8 +107,11 @@ async function startCtl(args: readonly string[], isNamed: boolean): Promise<numb
   }
 
   const { offlineCommands } = await import("./etcdutl/main.ts");
+  const connectStore: StoreConnector = async (dataDir, timeoutMs) =>
+    (await import("../embed/sharing/visitor.ts")).Visitor.connect(dataDir, timeoutMs);
+
   // When invoked as etcdctl, print only what etcdctl prints.
-  const options = { showsExtensions: !isNamed, offline: offlineCommands(output) };
+  const options = { showsExtensions: !isNamed, offline: offlineCommands(output), connectStore };
   return runCtl(ctlArgs, isNamed ? { ...io, isTerminal: false } : io, options);
 }
 

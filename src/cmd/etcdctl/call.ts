@@ -2,6 +2,7 @@
 import type { Client, ClientOptions, FailedAttempt, RequestOptions } from "../../client/client.ts";
 import type { CommandCall } from "../flags/command.ts";
 import type { Flag, FlagValues } from "../flags/flags.ts";
+import type { StoreConnector } from "./connect.ts";
 import type { ConnectionHints } from "./connection-hints.ts";
 import { Exit, ExitCode, orExit } from "./exit.ts";
 import { formats } from "./global-flags.ts";
@@ -14,6 +15,7 @@ export class CtlCall {
   /** The complete command line. */
   readonly words: readonly string[];
   readonly io: CtlIo;
+  readonly connectStore: StoreConnector | undefined;
   readonly #inherited: readonly Flag[];
   readonly #hints: ConnectionHints;
   #isPrepared = false;
@@ -22,11 +24,17 @@ export class CtlCall {
    */
   hostConfigFile: string | undefined;
 
-  constructor({ flags, args, argv, inherited }: CommandCall, io: CtlIo, connectionHints: ConnectionHints) {
+  constructor(
+    { flags, args, argv, inherited }: CommandCall,
+    io: CtlIo,
+    connectionHints: ConnectionHints,
+    connectStore?: StoreConnector,
+  ) {
     this.flags = flags;
     this.args = args;
     this.words = argv;
     this.io = io;
+    this.connectStore = connectStore;
     this.#hints = connectionHints;
     this.#inherited = inherited;
   }

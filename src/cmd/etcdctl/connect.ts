@@ -1,14 +1,22 @@
 /** Builds client options from the flags: endpoints, TLS and credentials. */
+import type { CallChannel } from "../../client/call-channel.ts";
 import type { ClientOptions } from "../../client/client.ts";
 import { proxySelector } from "../../client/http2/select-proxy.ts";
 import type { FlagValues } from "../flags/flags.ts";
 import { badArguments, Exit, ExitCode, orExit } from "./exit.ts";
 import type { CtlIo } from "./io.ts";
 
+/** An etclite extension: the endpoint of an embedded store, followed by the path of its data directory. */
+const storeScheme = "dir://";
+
+/** Connects to the holder of an embedded store, and resolves with a function that creates channels to it. */
+export type StoreConnector = (dataDir: string, timeoutMs: number | undefined) => Promise<() => CallChannel>;
+
 interface Invocation {
   readonly flags: FlagValues;
   readonly io: CtlIo;
   readonly hostConfigFile?: string | undefined;
+  readonly connectStore?: StoreConnector | undefined;
 }
 
 export async function optionsFromFlags(call: Invocation): Promise<ClientOptions> {
@@ -17,6 +25,7 @@ export async function optionsFromFlags(call: Invocation): Promise<ClientOptions>
   const paths = pathsFromFlags(call);
   const { user, token } = await userFromFlags(call);
   if (endpoints.length === 0) throw new Exit(ExitCode.badConnection, "etcdclient: no available endpoints");
+  const connectTimeoutMs = flags.durationMs("dial-timeout") || undefined;
   const serverName = flags.bool("insecure-discovery") ? "" : flags.string("discovery-srv");
   return {
     endpoints,
@@ -29,9 +38,24 @@ export async function optionsFromFlags(call: Invocation): Promise<ClientOptions>
       isPlain: flags.bool("insecure-transport"),
       skipsVerify: flags.bool("insecure-skip-tls-verify"),
     })),
-    connectTimeoutMs: flags.durationMs("dial-timeout") || undefined,
+    connectTimeoutMs,
     ...transportOptions(call),
+    ...(await storeOptions(call, endpoints, connectTimeoutMs)),
   };
+}
+
+/** A shared store has one member, so its channels also serve a client that is given that member's URL. */
+async function storeOptions(
+  { connectStore }: Invocation,
+  endpoints: readonly string[],
+  timeoutMs: number | undefined,
+): Promise<Pick<ClientOptions, "createChannel">> {
+  const endpoint = endpoints.find((text) => text.startsWith(storeScheme));
+  if (endpoint === undefined || connectStore === undefined) return {};
+  if (endpoints.length > 1) badArguments(`${endpoint} must be the only endpoint: remove the others`);
+
+  const connecting = connectStore(endpoint.slice(storeScheme.length), timeoutMs);
+  return { createChannel: await orExit(connecting, ExitCode.badConnection) };
 }
 
 /** The options that all of a command's clients share: the proxy, keepalive and message sizes. */

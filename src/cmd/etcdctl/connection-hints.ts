@@ -60,7 +60,8 @@ export class ConnectionHints {
    */
   watch(options: ClientOptions, timeoutMs: number): Pick<ClientOptions, "onConnect" | "firstRetryMs"> {
     const deadlineMs = performance.now() + timeoutMs;
-    const client: ClientState = { options, isConnected: false, diagnoses: new Map(), failures: new Map() };
+    const isConnected = options.createChannel !== undefined;
+    const client: ClientState = { options, isConnected, diagnoses: new Map(), failures: new Map() };
     this.#clients.push(client);
     if (this.isEager) setTimeout(() => void this.#printWaitHints(client), hintDelayMs).unref?.();
     return {

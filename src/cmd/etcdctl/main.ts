@@ -1,5 +1,6 @@
 /** The entry point for etcdctl's commands and etclite's extensions. Each command is loaded on demand. */
 import { type Command, runCommand } from "../flags/command.ts";
+import type { StoreConnector } from "./connect.ts";
 import { ConnectionHints } from "./connection-hints.ts";
 import { runnerFor } from "./define-command.ts";
 import { authCommands } from "./definitions/auth.ts";
@@ -15,6 +16,7 @@ export interface CtlOptions {
   /** Lists the etclite extensions in help. They work either way. */
   readonly showsExtensions: boolean;
   readonly offline?: OfflineCommands | undefined;
+  readonly connectStore?: StoreConnector | undefined;
 }
 
 export function ctlCommands(
@@ -23,12 +25,12 @@ export function ctlCommands(
   connectionHints = new ConnectionHints(io, options.showsExtensions),
 ): Command {
   const { showsExtensions } = options;
-  const run = runnerFor(io, connectionHints);
+  const run = runnerFor(io, connectionHints, options.connectStore);
   return {
     use: "etcdctl",
     short: "A simple command line client for etcd3.",
     ...(showsExtensions && {
-      long: "A command-line client for etclite and etcd. Where this help says etcdctl, use `etclite ctl`.",
+      long: "A command-line client for etclite and etcd. Where this help says etcdctl, use `etclite ctl`.\nTo reach a store that an application embeds, pass --endpoints dir://PATH.",
     }),
     persistentFlags: globalFlags,
     commands: [

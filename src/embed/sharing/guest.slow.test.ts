@@ -45,7 +45,7 @@ async function queriesAfter(respond: (responses: FrameSocket) => void) {
       isTrusted: async () => true,
       settings,
       owner: undefined,
-      listener: { onChange: ignore, onFatal: ignore },
+      listener: { onChange: ignore },
       logger,
       signal: new AbortController().signal,
     });

@@ -36,10 +36,11 @@ export interface AttachOptions {
    * Whether only this user's holder can be at the address. Checked after each connection, before it is used.
    */
   readonly isTrusted: () => Promise<boolean>;
-  readonly settings: StoreSettings;
+  /** Undefined for a guest that never takes over. It accepts any settings. */
+  readonly settings: StoreSettings | undefined;
   /** The tag of this thread's owner. */
   readonly owner: string | undefined;
-  readonly listener: RoleListener;
+  readonly listener: Pick<RoleListener, "onChange">;
   readonly logger: Logger;
   /** Ends the wait for the holder's greeting. */
   readonly signal: AbortSignal;
@@ -49,7 +50,7 @@ export class Guest implements Role {
   readonly member = undefined;
   readonly hasGuests = false;
   holderPid = 0;
-  readonly #listener: RoleListener;
+  readonly #listener: AttachOptions["listener"];
   /** Resolves with undefined if the connection ends first. */
   readonly #greeting = Promise.withResolvers<{ id: number; greeting: Greeting } | undefined>();
   /** Resolves with whether the holder has confirmed the socket for requests. */
@@ -67,7 +68,7 @@ export class Guest implements Role {
   #isWelcome = true;
   #onIdle: (() => void) | undefined;
 
-  private constructor(listener: RoleListener) {
+  private constructor(listener: AttachOptions["listener"]) {
     this.#listener = listener;
   }
 
@@ -98,9 +99,9 @@ export class Guest implements Role {
     const { version, pid, identity, fingerprint } = greeted.greeting;
     if (version !== sharingVersion) return unshared(obstacles.version);
     if (identity !== options.identity) return undefined;
-    if (settings.isExclusive) return unshared(obstacles.ownExclusive);
+    if (settings?.isExclusive) return unshared(obstacles.ownExclusive);
 
-    const fields = differences(settings.fingerprint, fingerprint);
+    const fields = settings ? differences(settings.fingerprint, fingerprint) : [];
     if (fields.length > 0) return unshared(obstacles.settings(fields));
 
     const requests = await openSocket(options);

@@ -64,6 +64,12 @@ export class ProcessesDir {
     }
   }
 
+  /** Creates nothing. Returns undefined if the directory is missing or cannot be reached. */
+  static find(dataDir: string): ProcessesDir | undefined {
+    const path = join(dataDir, names.processes);
+    return existsSync(path) ? new ProcessesDir(path) : undefined;
+  }
+
   /** Whether the directory was moved, deleted or replaced. Any other failure is the disk's. */
   get isReplaced(): boolean {
     try {

@@ -1,8 +1,8 @@
 /** Runs a ctl command in-process. */
 import type { CtlIo } from "../io.ts";
-import { runCtl } from "../main.ts";
+import { type CtlOptions, runCtl } from "../main.ts";
 
-export interface CtlRunOptions {
+export interface CtlRunOptions extends Pick<CtlOptions, "connectStore"> {
   readonly input?: string;
   readonly env?: Record<string, string>;
   /** Behave as if invoked as etcdctl. */
@@ -25,7 +25,7 @@ export const withoutWaitHints = (stderr: string): string => stderr.replaceAll(/^
 
 export async function ctl(
   words: readonly string[],
-  { input = "", env = {}, isNamed = false, keepsWaitHints = false }: CtlRunOptions = {},
+  { input = "", env = {}, isNamed = false, keepsWaitHints = false, connectStore }: CtlRunOptions = {},
 ): Promise<CtlResult> {
   const out: Buffer[] = [];
   let err = "";
@@ -42,6 +42,6 @@ export async function ctl(
     env,
     isTerminal: false,
   };
-  const status = await runCtl(words, io, { showsExtensions: !isNamed });
+  const status = await runCtl(words, io, { showsExtensions: !isNamed, connectStore });
   return { status, out: Buffer.concat(out).toString(), err: keepsWaitHints ? err : withoutWaitHints(err) };
 }

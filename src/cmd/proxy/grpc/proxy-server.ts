@@ -61,7 +61,7 @@ export async function startProxy(
   const dial = await dialTls(flags, logger);
   const endpoints = await endpointsFrom(flags);
   const channel = new Channel(endpoints, channelOptions(flags, dial));
-  const client = new Client({ endpoints, channel });
+  const client = new Client({ endpoints, createChannel: () => channel });
   const metrics = new Metrics();
   const self = await selfClient(flags, tls);
   const ended = new AbortController();
