@@ -35,6 +35,10 @@ export class Service implements Disposable, AsyncDisposable {
       stream!.on("data", (chunk) => (this.output += chunk));
   }
 
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   get status(): number | null {
     return this.#child.exitCode;
   }
@@ -79,8 +83,8 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
   );
   await check("the examples compile under --strict, with no other package installed", async () => {
     const files = readdirSync(join(cwd, "examples"), { recursive: true, encoding: "utf8" })
-      // service.ts checks the one that has dependencies.
-      .filter((name) => name.endsWith(".ts") && !name.startsWith("service/"))
+      // service.ts and from-redis.ts check those that have dependencies.
+      .filter((name) => name.endsWith(".ts") && !/^(service|from-redis)\//.test(name))
       .map((name) => join("examples", name));
     const tsc = join(repository, "node_modules", ".bin", "tsc");
     const { status, stdout } = await exec(tsc, ["--strict", "--noEmit", ...files], { cwd, timeoutMs });
