@@ -13,9 +13,8 @@ export type Command =
   | { readonly kind: "seed"; readonly count: number; readonly dueEvery: number }
   /** Makes one request after the other, one for each key. */
   | { readonly kind: "run"; readonly request: Request; readonly count: number }
-  /** Repeats `expire` until the next command. */
-  | { readonly kind: "repeat" }
-  /** Ends that, and reports its calls. */
+  /** Repeats that until `stop`. */
+  | { readonly kind: "repeat"; readonly request: Request }
   | { readonly kind: "stop" }
   | { readonly kind: "cpu" };
 
@@ -27,7 +26,7 @@ export interface Reply {
 
 /** Each resolves with whether the response was right. */
 type Store = Record<Request, (key: string) => Promise<boolean>> & {
-  seed(key: string, ttlSeconds: number): Promise<unknown>;
+  seed(key: string, isDue: boolean): Promise<unknown>;
 };
 
 interface Valkey {
@@ -37,7 +36,9 @@ interface Valkey {
 const [subject = "", address = "", name = ""] = process.argv.slice(2);
 const ttlSeconds = 1800;
 const session = { user: "ada", preferences: "p".repeat(200) };
-const text = JSON.stringify(session);
+/** A session as the recipe stores it. All subjects get the same value. */
+const textOf = (isDue = false) => JSON.stringify({ data: session, extendedAtMs: isDue ? 0 : Date.now() });
+const isSession = (text: unknown) => JSON.parse(`${text}`).data.user === session.user;
 /** Each process has a counter, which its first request exhausts. The window outlasts any run. */
 const limit = { requests: 1, windowSeconds: 10 * 365 * 86_400 };
 const counter = `limits/${name}`;
@@ -47,8 +48,8 @@ const load = (specifier: string) => import(specifier);
 async function openEtclite(packageName: string) {
   const library: typeof import("../src/embed/index.ts") = await load(packageName);
   const { kv } = (await library.Etcd.start({ dataDir: address })).client;
-  const seed = (key: string, seconds: number) => kv.put(key, text, { ttlSeconds: seconds });
-  return { kv, seed, put: async (key: string) => (await seed(key, ttlSeconds)) > 0 };
+  const seed = (key: string, isDue: boolean) => kv.put(key, textOf(isDue), { ttlSeconds });
+  return { kv, seed, put: async (key: string) => (await seed(key, false)) > 0 };
 }
 
 const stores: Readonly<Record<string, () => Promise<Store>>> = {
@@ -74,7 +75,7 @@ const stores: Readonly<Record<string, () => Promise<Store>>> = {
       seed,
       put,
       expire: put,
-      readSession: async (key) => (await kv.getJson<typeof session>(key))?.user === session.user && put(key),
+      readSession: async (key) => isSession((await kv.get(key))?.value) && put(key),
       limit: async () => (await count())! > limit.requests,
     };
   },
@@ -83,13 +84,12 @@ const stores: Readonly<Record<string, () => Promise<Store>>> = {
   async Valkey() {
     const { default: Client } = await load("iovalkey");
     const valkey: Valkey = new Client(Number(address), "127.0.0.1");
-    const seed = (key: string, seconds: number) => valkey.call("SET", key, text, "EX", seconds);
-    const read = async (key: string) => JSON.parse(`${await valkey.call("GETEX", key, "EX", ttlSeconds)}`);
+    const seed = (key: string) => valkey.call("SET", key, textOf(), "EX", ttlSeconds);
     return {
       seed,
-      put: async (key) => (await seed(key, ttlSeconds)) === "OK",
+      put: async (key) => (await seed(key)) === "OK",
       expire: async (key) => (await valkey.call("EXPIRE", key, ttlSeconds)) === 1,
-      readSession: async (key) => (await read(key))?.user === session.user,
+      readSession: async (key) => isSession(await valkey.call("GETEX", key, "EX", ttlSeconds)),
       limit: async () => Number(await valkey.call("INCR", counter)) > limit.requests,
     };
   },
@@ -120,16 +120,16 @@ let repeated: Promise<number[]> | undefined;
 async function perform(command: Command): Promise<number[] | undefined> {
   switch (command.kind) {
     case "seed": {
-      const secondsOf = (at: number) => ((at + 1) % command.dueEvery === 0 ? ttlSeconds / 2 : ttlSeconds);
+      const isDue = (at: number) => (at + 1) % command.dueEvery === 0;
       keyCount = command.count;
-      await Promise.all(Array.from({ length: keyCount }, (_, at) => store.seed(keyOf(at), secondsOf(at))));
+      await Promise.all(Array.from({ length: keyCount }, (_, at) => store.seed(keyOf(at), isDue(at))));
       return undefined;
     }
     case "run":
       return run(command.request, (at) => at < command.count);
     case "repeat":
       isRepeating = true;
-      repeated = run("expire", () => isRepeating);
+      repeated = run(command.request, () => isRepeating);
       return undefined;
     case "stop":
       isRepeating = false;

@@ -37,6 +37,7 @@ type Subject = (typeof subjects)[number];
 const syncDelayMs = 10;
 /** Requests in one measurement, of all processes together. */
 const counts = { latency: 120, cpu: 2000 };
+const warmUpMs = 3000;
 const noneDue = Number.MAX_SAFE_INTEGER;
 
 const scratch = scratchDir("bench-expiring-keys", options);
@@ -130,6 +131,14 @@ class Application implements AsyncDisposable {
     return { cpuMs: after.cpuMs - before.cpuMs, latenciesMs };
   }
 
+  /** Lets the runtime compile the code of a request. */
+  async warmUp(request: Request, dueEvery: number): Promise<void> {
+    await this.send({ kind: "seed", count: counts.cpu / this.#workers.length, dueEvery });
+    await this.send({ kind: "repeat", request });
+    await sleep(warmUpMs);
+    await this.send({ kind: "stop" });
+  }
+
   killHolder(): Promise<void> {
     return kill(this.#workers.shift()!.child);
   }
@@ -176,16 +185,14 @@ async function measureCpu(subject: Subject, processCount: number): Promise<void>
     ["a session's request, every tenth due", "readSession", 10],
     ["a rejected request", "limit", noneDue],
   ] as const;
-  // The first pass lets the runtime compile the code.
-  for (const isCounted of [false, true]) {
-    for (const [line, request, dueEvery] of lines) {
-      const { cpuMs } = await application.measure(request, counts.cpu, dueEvery);
-      if (isCounted) record(`${line} (CPU µs)`, processCount, subject, (1000 * cpuMs) / counts.cpu);
-    }
+  for (const [line, request, dueEvery] of lines) {
+    await application.warmUp(request, dueEvery);
+    const { cpuMs } = await application.measure(request, counts.cpu, dueEvery);
+    record(`${line} (CPU µs)`, processCount, subject, (1000 * cpuMs) / counts.cpu);
   }
   if (processCount === 1 || subject === "Valkey") return;
 
-  await application.send({ kind: "repeat" });
+  await application.send({ kind: "repeat", request: "expire" });
   await sleep(500);
   await application.killHolder();
   await sleep(500);
