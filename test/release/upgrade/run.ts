@@ -21,6 +21,7 @@ import { shareEmbedded, upgradeEmbedded } from "./embedded.ts";
 import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 import { upgradeServers } from "./servers.ts";
+import { shareExpiringKeys } from "./shared-expiry.ts";
 import type { Upgrade } from "./upgrade.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -104,11 +105,16 @@ for (const version of releasedVersions) {
   await check(`embedded: an application on Node, ${roundTrip}`, withPackage(upgradeEmbedded));
 
   const canShare = version !== "0.1.0";
-  if (canShare)
-    await check(
-      `embedded: processes of ${version} and of the current build share a store`,
-      withPackage((upgrade) => shareEmbedded(upgrade, seed)),
-    );
+  if (!canShare) continue;
+
+  await check(
+    `embedded: processes of ${version} and of the current build share a store`,
+    withPackage((upgrade) => shareEmbedded(upgrade, seed)),
+  );
+  await check(
+    `embedded: processes of ${version} and of the current build replace the TTLs of the same keys`,
+    withPackage(({ released, current }) => shareExpiringKeys(released.tarball, current.tarball)),
+  );
 }
 
 report.finish();
