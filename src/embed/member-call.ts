@@ -1,7 +1,9 @@
 /** A call to a member in this thread. It invokes the same handlers as the network listeners. */
-import { grantTtlHeader, putWithGrant } from "../client/api/timed-put.ts";
+import { putWithGrant } from "../client/api/timed-put.ts";
 import type { OpenCall, StreamListener } from "../client/call-channel.ts";
 import { put, range } from "../client/methods/kv.ts";
+import { leaseTimeToLive } from "../client/methods/lease.ts";
+import { grantTtlHeader } from "../codec/embedded-headers.ts";
 import { EtcdError } from "../codec/errors/etcd-error.ts";
 import { KV } from "../codec/gen/services.ts";
 import { methodsOf } from "../codec/services.ts";
@@ -20,9 +22,7 @@ const peer: Peer = { address: "in-process", secure: true };
 
 /** The frequent unary methods. Their calls need none of the promises of a stream. */
 const invokedPaths = new Set(
-  methodsOf(KV)
-    .filter(({ kind }) => kind === "unary")
-    .map(({ path }) => path),
+  [...methodsOf(KV), leaseTimeToLive].filter(({ kind }) => kind === "unary").map(({ path }) => path),
 );
 
 /** Adapts a `LocalCall` to the listener interface that network calls use. */

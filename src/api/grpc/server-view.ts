@@ -94,7 +94,7 @@ export interface MaintenanceSource extends ServerView {
 /** Additional dependencies of the Lease service. */
 export interface LeaseSource extends ServerView {
   readonly lessor: Lessor;
-  readonly leases: Pick<LeaseManager, "keepAlive" | "newId">;
+  readonly leases: Pick<LeaseManager, "keepAlive" | "newId" | "nowMs">;
   readonly leaseCalls: Pick<LeaseCalls, "times" | "catchUp">;
 }
 

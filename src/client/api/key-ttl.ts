@@ -1,4 +1,5 @@
 /** Reads and replaces the TTL of a key, which is that of its lease. */
+import { reportExpiredHeader } from "../../codec/embedded-headers.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { range } from "../methods/kv.ts";
 import { leaseTimeToLive } from "../methods/lease.ts";
@@ -12,18 +13,19 @@ export async function readTtl(
   key: Uint8Array,
   call: RequestOptions,
 ): Promise<number | undefined> {
+  const { embedding } = space.connection;
+  const leaseCall: RequestOptions = embedding ? { ...call, header: [reportExpiredHeader, "true"] } : call;
   /** The revision of the key when its lease was found to have ended. */
   let endedRevision: bigint | undefined;
 
   for (;;) {
-    // etcd omits the lease from a response with `keys_only`.
     const [found] = (await space.call(range, { key }, call)).kvs;
     if (found === undefined || found.mod_revision === endedRevision) return undefined;
     if (found.lease === 0n) return Number.POSITIVE_INFINITY;
 
-    const { TTL } = await space.call(leaseTimeToLive, { ID: found.lease }, call);
-    // Version 0.3.0 reports 0 until it has revoked an expired lease, which can take many seconds.
-    const isOverdue = TTL === 0n && space.connection.embedding?.isOverdue(key, found.lease) === true;
+    const { TTL } = await space.call(leaseTimeToLive, { ID: found.lease }, leaseCall);
+    // A follower, and a holder of 0.3.0, report 0 until an expired lease is revoked.
+    const isOverdue = TTL === 0n && embedding?.isOverdue(key, found.lease) === true;
     if (TTL >= 0n && !isOverdue) return Number(TTL);
 
     // The lease also ends if a concurrent write gives the key another one.

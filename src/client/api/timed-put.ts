@@ -3,6 +3,7 @@
  * the time of expiry: see state/lease/DESIGN.md. The clients for remote servers and browsers do not load
  * this.
  */
+import { grantTtlHeader } from "../../codec/embedded-headers.ts";
 import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
 import {
   expiryMsOf,
@@ -28,8 +29,6 @@ const leaseTarget = 4;
 
 /** A put that also grants its lease. It is not a route of the server: see `MemberCall`. */
 export const putWithGrant = { ...put, path: "/etclite.Embedded/Put" };
-/** The request header with the TTL of that lease, in seconds. */
-export const grantTtlHeader = "grant-ttl";
 
 /**
  * Consecutive waiting puts of a key that have the same TTL. The first finds a lease, and the others then

@@ -2,6 +2,7 @@
 import { connect } from "node:net";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { range } from "../../client/methods/kv.ts";
+import { leaseTimeToLive } from "../../client/methods/lease.ts";
 import { onAbort, remainingMs } from "../../client/waiting.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -150,8 +151,9 @@ export class Guest implements Role {
     if (traceablePaths.has(path)) call.precedingRevision = this.#firstQuery?.revision;
     this.#calls.set(id, call);
 
-    // A range is repeated even if a holder that has ended may have received it. Any other call could fail.
-    if (path !== range.path) requests.delayUntilPoll();
+    // These reads are repeated even if a holder that has ended may have received them. Other calls could fail.
+    const isFrequentRead = path === range.path || path === leaseTimeToLive.path;
+    if (!isFrequentRead) requests.delayUntilPoll();
 
     // The holder does not get the deadline, because its timer would keep that process alive.
     requests.send(FrameType.open, id, toJson({ path, metadata }));

@@ -86,18 +86,6 @@ describe("a lease with a time of expiry", () => {
     assert.deepEqual(test.existing("k"), []);
   });
 
-  it("has a negative TTL from its deadline until its revocation, but only if embedded", async () => {
-    for (const hasExpiryTimes of [true, false]) {
-      const test = await setUp({ settings: { ...testSettings, hasExpiryTimes } });
-      const id = await test.putTimed("k", 60);
-      test.server.lessor.shorten(id, test.server.leases.nowMs());
-
-      const times = test.server.leaseCalls.timesHere(id, false);
-      await test.run();
-      assert.equal((await times).remainingSeconds, hasExpiryTimes ? -1 : 0);
-    }
-  });
-
   it("is an ordinary lease in a server that is not embedded", async () => {
     const test = await setUp({ settings: testSettings });
     await test.putTimed("k", 60);

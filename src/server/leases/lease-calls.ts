@@ -15,7 +15,6 @@ import { linearize } from "../../replication/log.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
-import type { EtcdServerSettings } from "../server-options.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
@@ -25,7 +24,6 @@ const catchUpMsMax = 2500;
 
 export interface LeaseCallsOptions {
   readonly machine: StateMachine;
-  readonly settings: Pick<EtcdServerSettings, "hasExpiryTimes">;
   readonly log: Pick<ReplicatedLog, "readIndex" | "leader" | "leaderAgeMs">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
@@ -63,18 +61,15 @@ export class LeaseCalls {
 
   /** As `times`, but rejects with `notLeader` instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { machine, log, manager, settings } = this.#options;
+    const { machine, log, manager } = this.#options;
     const { lessor, scheduler } = machine;
     await linearize(log);
     const keys = withKeys ? await scheduler.toPromise(machine.storage.store.keysOfLease(id)) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
-
-    // 0 also means less than a second, so `kv.expire` could not tell that it would revive a key.
-    const isOverdue = settings.hasExpiryTimes === true && lessor.isExpired(id, manager.nowMs());
-    const remainingSeconds = isOverdue ? -1 : lease.remainingSeconds;
-    return { grantedTtlSeconds: lease.grantedTtlSeconds, remainingSeconds, keys };
+    const { grantedTtlSeconds, remainingSeconds } = lease;
+    return { grantedTtlSeconds, remainingSeconds, keys };
   }
 
   /**

@@ -1,5 +1,6 @@
 /** The methods that read leases: LeaseTimeToLive and LeaseLeases. */
 
+import { reportExpiredHeader } from "../../../codec/embedded-headers.ts";
 import { hasReason } from "../../../codec/errors/etcd-error.ts";
 import type { LeaseId } from "../../../lib/ids.ts";
 import { checkUser } from "../../../state/auth/permission.ts";
@@ -25,10 +26,13 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
     try {
       const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseCalls.times(id, request.keys);
       if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
+
+      const reportsExpired = call.metadata.get(reportExpiredHeader) !== undefined;
+      const isExpired = reportsExpired && server.lessor.isExpired(id, server.leases.nowMs());
       return {
         header: responseHeader(server),
         ID: id,
-        TTL: BigInt(remainingSeconds),
+        TTL: isExpired ? -1n : BigInt(remainingSeconds),
         grantedTTL: BigInt(grantedTtlSeconds),
         keys: [...keys],
       };
@@ -49,6 +53,7 @@ export const leasesMethod: RpcMethod<LeaseSource> = {
 
 function leasesHandler(server: LeaseSource): SingleRequestHandler {
   return unaryList(server, "LeaseLeasesRequest", "LeaseLeasesResponse", async (_request, call) => {
+    // The put that has replaced such a lease has been acknowledged.
     await server.keyLeases?.revokeRetired();
     await server.leaseCalls.catchUp();
     const ids = await stepped(server, call, server.lessor.list());
