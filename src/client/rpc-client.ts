@@ -59,7 +59,7 @@ export interface RequestOptions {
    */
   readonly keepsToken?: boolean;
   /** A further request header. Only the client of an embedded store sends one. */
-  readonly header?: readonly [name: string, value: string];
+  readonly header?: readonly [name: string, value: string] | undefined;
 }
 
 /** A failed attempt. `isSent` is false if the server certainly did not receive the request. */

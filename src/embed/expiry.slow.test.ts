@@ -6,6 +6,8 @@ import { scratchDir } from "../../test/framework/scratch.ts";
 import { putWithGrant } from "../client/api/timed-put.ts";
 import { connect, type EtcdClient } from "../client/entry/client.ts";
 import { auth, lease } from "../client/entry/methods.ts";
+import { eventually } from "../lib/testing/eventually.ts";
+import { Lessor } from "../state/lease/lessor.ts";
 import { Etcd } from "./index.ts";
 
 const slow = { timeout: 120_000 };
@@ -289,36 +291,46 @@ describe("`expire` in an embedded store", () => {
     assert.deepEqual(await keysAfterStart(dataDir, startMs + 10 * minuteMs), []);
   });
 
-  // The server reports -1 for an expired lease, and 0 in its last second. Version 0.3.0 reports 0 for both.
-  for (const [TTL, elapsedMs, exists] of [
-    [-1n, 0, false],
-    [0n, minuteMs, false],
-    [0n, minuteMs - 1, true],
-  ] as const) {
-    it(
-      `returns ${exists} for a lease with a TTL of ${TTL}, after ${elapsedMs} ms of 60 s`,
-      slow,
-      async () => {
-        await written(startMs, async ({ kv, raw }) => {
-          await kv.put("k", "v", { ttlSeconds: 60 });
+  it("revives no key whose lease has expired, and is not yet revoked", slow, async () => {
+    const { expired, findDelayed } = Lessor.prototype;
+    const findNone = () => ({ leases: [], more: false });
+    Object.assign(Lessor.prototype, { expired: findNone, findDelayed: findNone });
+    try {
+      await using etcd = await Etcd.start({ memory: true });
+      const { kv, lease } = etcd.client;
+      const granted = await lease.grant(2);
+      await kv.put("k", "v", { lease: granted });
+      await eventually("the lease expires", async () => (await kv.ttl("k")) === undefined);
 
-          // Only the client sees the later time, so the key is not deleted.
-          const unary = raw.unary.bind(raw);
-          raw.unary = async (method, request, options) => {
-            setClock(startMs);
-            const response = await unary(method, request, options);
-            const isOfKey = method.path.endsWith("/LeaseTimeToLive") && !("keys" in request!);
-            if (!isOfKey) return response;
+      assert.equal(await kv.expire("k", 600), false);
+      assert.equal((await kv.get("k"))?.version, 1);
+      assert.equal(await lease.timeToLive(granted), 0, "-1 would mean that its keys are gone");
+    } finally {
+      Object.assign(Lessor.prototype, { expired, findDelayed });
+    }
+  });
 
-            setClock(startMs + elapsedMs);
-            return { ...response, TTL };
-          };
+  it("follows the time of expiry before the server does, unless the lease is shared", slow, async () => {
+    await written(startMs, async ({ kv, raw }) => {
+      await kv.put("overdue", "v", { ttlSeconds: 600 });
+      await kv.put("live", "v", { ttlSeconds: 601 });
+      await kv.put("shared", "v", { ttlSeconds: 600 });
+      await kv.put("other", "v", { lease: (await kv.get("shared"))!.lease });
 
-          assert.equal(await kv.ttl("k"), exists ? 0 : undefined);
-          assert.equal(await kv.expire("k", 600), exists);
-          assert.equal((await kv.get("k"))?.version, exists ? 2 : 1);
-        });
-      },
-    );
-  }
+      // Only the client sees the later time, until its next request.
+      const unary = raw.unary.bind(raw);
+      raw.unary = async (method, ...rest) => {
+        setClock(startMs);
+        const response = await unary(method, ...rest);
+        if (method.path.endsWith("/Range")) setClock(startMs + 10 * minuteMs);
+        return response;
+      };
+
+      assert.equal(await kv.ttl("overdue"), undefined);
+      assert.equal(await kv.expire("overdue", 6_000), false);
+      assert.equal(await kv.expire("live", 6_000), true);
+      assert.equal(await kv.expire("shared", 6_000), true);
+      assert.equal((await kv.get("overdue"))?.version, 1);
+    });
+  });
 });

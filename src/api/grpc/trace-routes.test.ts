@@ -93,6 +93,18 @@ describe("the spans of operations", () => {
     assert.deepEqual(firstOperationOf({}), ["", "", -1n]);
   });
 
+  it("hide nothing of an embedded store's put from its handler", () => {
+    let seen: GrpcCall | undefined;
+    const onRequest = (traced: GrpcCall) => {
+      seen = traced;
+    };
+    const { handler } = trace("/etcdserverpb.KV/Put", { kind: "single", onRequest });
+    assert.ok(handler.kind === "single");
+
+    handler.onRequest({ ...call, guestWriteId: 7, grantTtlSeconds: 60 }, new Uint8Array());
+    assert.deepEqual([seen?.guestWriteId, seen?.grantTtlSeconds], [7, 60]);
+  });
+
   it("include each renewal, until its response or the end of its stream", () => {
     const { requests, responses, spans } = openKeepAlive();
     requests.onMessage(encodeLeaseId(id));

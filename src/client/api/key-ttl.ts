@@ -13,8 +13,6 @@ export async function readTtl(
   key: Uint8Array,
   call: RequestOptions,
 ): Promise<number | undefined> {
-  const { embedding } = space.connection;
-  const leaseCall: RequestOptions = embedding ? { ...call, header: [reportExpiredHeader, "true"] } : call;
   /** The revision of the key when its lease was found to have ended. */
   let endedRevision: bigint | undefined;
 
@@ -23,14 +21,30 @@ export async function readTtl(
     if (found === undefined || found.mod_revision === endedRevision) return undefined;
     if (found.lease === 0n) return Number.POSITIVE_INFINITY;
 
-    const { TTL } = await space.call(leaseTimeToLive, { ID: found.lease }, leaseCall);
-    // A follower, and a holder of 0.3.0, report 0 until an expired lease is revoked.
-    const isOverdue = TTL === 0n && embedding?.isOverdue(key, found.lease) === true;
-    if (TTL >= 0n && !isOverdue) return Number(TTL);
+    const remainingSeconds = await readLeaseTtl(space, key, found.lease, call);
+    if (remainingSeconds !== undefined) return remainingSeconds;
 
     // The lease also ends if a concurrent write gives the key another one.
     endedRevision = found.mod_revision;
   }
+}
+
+/** Returns undefined if the lease has ended. */
+async function readLeaseTtl(
+  space: Keyspace,
+  key: Uint8Array,
+  ID: bigint,
+  call: RequestOptions,
+): Promise<number | undefined> {
+  const { embedding } = space.connection;
+  // The server may not know yet, as after a pause. A follower and a holder of 0.3.0 also ignore the header.
+  const isOverdue = embedding?.isOverdue(key, ID) ?? false;
+  const header = embedding && ([reportExpiredHeader, "true"] as const);
+  const { TTL, keys } = await space.call(leaseTimeToLive, { ID, keys: isOverdue }, { ...call, header });
+
+  // A lease with several keys is an ordinary one.
+  const hasEnded = TTL < 0n || (isOverdue && keys.length <= 1);
+  return hasEnded ? undefined : Number(TTL);
 }
 
 /** @see KeyValues.expire */
