@@ -86,7 +86,7 @@ export class JobQueue<Data> {
     }
   }
 
-  /** Returns false if another worker was faster. The job is put again, so that its version counts attempts. */
+  /** Returns false if another worker was faster. A claim puts the job, so its version counts attempts. */
   async #claim(stored: KeyValue, lease: HeldLease): Promise<boolean> {
     const claim = this.#key("claims", idOf(stored));
     const { succeeded } = await this.#client.kv

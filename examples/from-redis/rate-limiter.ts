@@ -7,7 +7,7 @@ export interface Limit {
   readonly windowSeconds: number;
 }
 
-/** The client's default timeout. A request that has waited so long must still find the count of its window. */
+/** The client's default timeout. A request that has waited so long must still find its window's count. */
 const waitSecondsMax = 15;
 
 /** Counts a request of `name`, and returns true, unless that has used up its current window. */

@@ -3,7 +3,7 @@ import type { KeyValues } from "etclite/client";
 import session, { type SessionData } from "express-session";
 import { Sessions } from "./sessions.ts";
 
-/** express-session calls `set` both to create and to change a session. The flag tells them apart. */
+/** express-session calls `set` both to create and to change a session. The flag distinguishes them. */
 type Data = SessionData & { isStored?: true };
 type Callback = (error?: unknown, data?: Data) => void;
 

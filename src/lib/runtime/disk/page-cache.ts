@@ -38,8 +38,8 @@ export async function dropCachedPages(file: FileHandle, from = 0): Promise<void>
 }
 
 /**
- * Fills `chunk` from the offset `position`, and keeps the process's locks on the file. On Deno, that blocks the
- * event loop for one read. Resolves with the number of bytes read.
+ * Fills `chunk` from the offset `position`, and keeps the process's locks on the file. On Deno, that blocks
+ * the event loop for one read. Resolves with the number of bytes read.
  */
 export async function readLockedFile(file: FileHandle, chunk: Uint8Array, position: number): Promise<number> {
   if (!asyncCallsReleaseLocks) return (await file.read(chunk, 0, chunk.length, position)).bytesRead;
