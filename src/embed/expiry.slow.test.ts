@@ -267,6 +267,11 @@ describe("a put with a TTL in an embedded store", () => {
 
       const { kv } = etcd.clientAs(writer);
       for (const value of ["1", "2", "3"]) await kv.put("k", value, { ttlSeconds: 600 });
+      assert.match(
+        etcd.metrics(),
+        /^etcd_debugging_lease_granted_total 3$/m,
+        "no attempt has wasted a grant",
+      );
       const admin = etcd.clientAs(root);
       assert.equal((await admin.kv.get("k"))?.value, "3");
       await admin.raw.unary(auth.authDisable, {});

@@ -52,7 +52,8 @@ async function storeOptions(
 ): Promise<Pick<ClientOptions, "createChannel">> {
   const endpoint = endpoints.find((text) => text.startsWith(storeScheme));
   if (endpoint === undefined || connectStore === undefined) return {};
-  if (endpoints.length > 1) badArguments(`${endpoint} must be the only endpoint: remove the rest from --endpoints`);
+  if (endpoints.length > 1)
+    badArguments(`${endpoint} must be the only endpoint: remove the rest from --endpoints`);
 
   const connecting = connectStore(endpoint.slice(storeScheme.length), timeoutMs);
   return { createChannel: await orExit(connecting, ExitCode.badConnection) };

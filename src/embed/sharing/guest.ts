@@ -151,7 +151,7 @@ export class Guest implements Role {
     if (traceablePaths.has(path)) call.precedingRevision = this.#firstQuery?.revision;
     this.#calls.set(id, call);
 
-    // These reads are repeated even if a holder that has ended may have received them. Other calls could fail.
+    // A read is repeated even if a holder that has ended may have received it. Other calls could fail.
     const isFrequentRead = path === range.path || path === leaseTimeToLive.path;
     if (!isFrequentRead) requests.delayUntilPoll();
 

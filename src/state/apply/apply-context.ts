@@ -47,8 +47,8 @@ export interface ApplyContext extends ApplyState, MembershipContext {
   /** Called for an empty entry, which a leader appends at the start of its term. */
   readonly onLeaderEntry: (term: Term) => void;
   /**
-   * Called before an entry is applied without its proposal. The returned function gets the result, unless that
-   * needs a corrupt row.
+   * Called before an entry is applied without its proposal. The returned function gets the result, unless
+   * that needs a corrupt row.
    */
   readonly onReplay?: ((requestId: bigint, proposed: ProposedRequest) => Done | undefined) | undefined;
   /** Called before the entry of a proposal with a `guestWriteId` is applied. */

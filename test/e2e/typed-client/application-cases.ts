@@ -84,7 +84,7 @@ export const applicationCases: Cases = {
     equal((await kv.get("attached"))?.value, "v");
   },
 
-  async "tells the TTL of a key from that of a permanent or missing one"({ kv, lease }) {
+  async "distinguishes the TTL of a key from that of a permanent or missing one"({ kv, lease }) {
     await kv.put("permanent", "v");
     await kv.put("expiring", "v", { ttlSeconds: 600 });
     await kv.put("attached", "v", { lease: await lease.grant(6_000) });

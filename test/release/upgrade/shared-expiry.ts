@@ -1,6 +1,6 @@
 /**
- * Processes of two versions replace the TTLs of the same keys in one store. The released one grants and revokes
- * its leases itself, and the current one lets its holder do that if the holder can.
+ * Processes of two versions replace the TTLs of the same keys in one store. The released one grants and
+ * revokes its leases itself, and the current one lets its holder do that if the holder can.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
