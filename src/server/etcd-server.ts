@@ -360,6 +360,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       this.#largeWrites.add({ bytes, sender, propose, fail: done });
       return;
     }
+
+    // The request could otherwise attach a key to a replaced lease, whose revocation would then delete it.
+    void this.keyLeases?.revokeRetired();
+
     const { kind } = request;
     const addedBytes = kind.addedBytes(request.request);
     const corrupt = kind.touchesData && this.#writeError;

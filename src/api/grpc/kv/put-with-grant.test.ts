@@ -69,6 +69,7 @@ async function setUp({
     syncs,
     leases: () => [...server.lessor.ids()],
     sendGrant: (id: LeaseId) => send(grantMethod.path, encodeLeaseGrantRequest({ id, ttlSeconds: 60 })),
+    sendPut: (lease: LeaseId) => send(putMethod.path, toBinary("PutRequest", { key, lease })),
     putWithGrant: (lease: LeaseId, ignoreValue = false) =>
       send(putMethod.path, toBinary("PutRequest", { key, lease, prevKv: true, ignoreValue }), 60),
   };
@@ -81,6 +82,15 @@ describe("a put that grants its lease", () => {
 
     assert.deepEqual(test.syncs, [2, 2, 3, 3]);
     assert.deepEqual(test.leases(), [idOf(3), idOf(4)]);
+  });
+
+  it("rejects a later put with the replaced lease, whose revocation would delete the key", async () => {
+    const test = await setUp();
+    for (const count of [1, 2]) await test.putWithGrant(idOf(count));
+
+    assert.equal((await test.sendPut(idOf(1)))?.reason, "leaseNotFound");
+    await test.pass(700);
+    assert.notEqual(test.get("k"), undefined);
   });
 
   it("leaves the last replaced lease to the next poll", async () => {
@@ -123,7 +133,7 @@ describe("a put that grants its lease", () => {
     const { openWal } = recordingWal();
     const test = await setUp({ openWal });
     for (const count of [1, 2]) await test.putWithGrant(idOf(count));
-    await test.revoke(idOf(1));
+    await test.pass(700);
     await test.sendGrant(idOf(1));
 
     await test.putWithGrant(idOf(3));

@@ -41,7 +41,6 @@ export function putWithGrant(server: ServerView, call: GrpcCall, put: ProposedPu
     // A grant that was not admitted does not reserve the ID.
     if (rejection !== undefined) throw rejection;
 
-    void leases.revokeRetired();
     write(server, leases, call, put, granted.promise).then(
       (response) => call.respond(response),
       (error: unknown) => call.fail(statusOf(error)),
