@@ -51,7 +51,7 @@ export interface SuperviseOptions
    * reason.
    */
   readonly mayWait: () => boolean;
-  /** Called before each such wait, which may never end. */
+  /** Called before each such wait, and if the member needs its peers. Either wait may never end. */
   readonly onWait?: (() => void) | undefined;
   /** Called whenever a member has opened its ports, and again when it is ready. A restart keeps the ports. */
   readonly onServing: (member: RunningMember, isReady: boolean) => void;
@@ -169,8 +169,23 @@ class MemberHost implements RecoveryHost<RunningMember> {
     if (isReady) this.reportStale(member, undefined);
     else this.#boundConfig = withBoundPorts(this.#boundConfig, member.clientPorts);
     if (this.#loss !== undefined) member.problems.set({ kind: "data-loss", text: this.#loss });
+    if (!isReady) this.#reportPeerWait(member);
     this.#members.follow(member.server);
     this.#options.onServing(member, isReady);
+  }
+
+  #reportPeerWait({ server }: RunningMember): void {
+    const { onWait } = this.#options;
+    if (onWait === undefined) return;
+
+    const { cluster } = server;
+    const report = () => {
+      const hasOtherVoters = cluster.voters().some(({ id }) => id !== cluster.localId);
+      if (hasOtherVoters) onWait();
+    };
+    // A voter may be known only once the WAL has been replayed.
+    server.watchStatus(report);
+    report();
   }
 
   onClosing(member: RunningMember, fatal: Error | undefined): void {

@@ -51,7 +51,7 @@ export class Holder implements Role {
   /** Set once the member has started. */
   #embedded: EmbeddedMember | undefined;
   #monitor: OwnerMonitor | undefined;
-  /** Whether the first start has had to wait for an operator or for the backup, and so may never end. */
+  /** Whether the first start has had to wait for an operator, the backup or peers, and so may never end. */
   #hasWaited = false;
   /** Whether the last calls have been started. */
   #isClosing = false;

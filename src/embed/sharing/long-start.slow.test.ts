@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
+import { freePort } from "../../../test/framework/ports.ts";
+import { cluster } from "../../client/entry/methods.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
 import { Etcd, type EtcdOptions } from "../index.ts";
 import { newDataDir, newDir, StoreProcess } from "../testing/store-process.ts";
@@ -32,6 +34,17 @@ async function corruptData(): Promise<EtcdOptions> {
   );
   writeFileSync(join(dataDir, database!), "corrupt".repeat(1_000));
   return { dataDir, recovery: "manual" };
+}
+
+/** Returns the options of a store that has a second voter, but no peer port. Its start never ends. */
+async function losePeer(): Promise<EtcdOptions> {
+  const dataDir = newDataDir();
+  const url = `http://127.0.0.1:${await freePort()}`;
+  const urls = { listenPeerUrls: url, initialAdvertisePeerUrls: url, initialCluster: `default=${url}` };
+  await using etcd = await Etcd.start({ dataDir, ...urls });
+
+  await etcd.client.raw.unary(cluster.memberAdd, { peerURLs: ["http://127.0.0.1:1"] });
+  return { dataDir };
 }
 
 /** Starts a holder with a signal in this thread, and resolves when it has published its record. */
@@ -77,6 +90,7 @@ it("a start outwaits a restore, but not a holder that waits for an operator", po
     outwaitsRestore(),
     loseData().then(keepsLimitIfOperatorIsNeeded),
     corruptData().then(keepsLimitIfOperatorIsNeeded),
+    losePeer().then(keepsLimitIfOperatorIsNeeded),
   ]);
 });
 
