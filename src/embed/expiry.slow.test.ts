@@ -296,6 +296,20 @@ describe("`expire` in an embedded store", () => {
     assert.deepEqual(await keysAfterStart(dataDir, startMs + 10 * minuteMs), []);
   });
 
+  it("returns to a time of expiry that it has just replaced", slow, async () => {
+    await written(startMs, async ({ kv }) => {
+      await kv.put("k", "v", { ttlSeconds: 600 });
+      const first = await kv.get("k");
+
+      // The put of `other` proposes the revocation, which is then in flight.
+      for (const hasOtherWrite of [false, true]) {
+        await kv.expire("k", 900);
+        await Promise.all([hasOtherWrite && kv.put("other", "v"), kv.expire("k", 600)]);
+        assert.equal((await kv.get("k"))?.lease, first?.lease);
+      }
+    });
+  });
+
   it("revives no key whose lease has expired, and is not yet revoked", slow, async () => {
     const { expired, findDelayed } = Lessor.prototype;
     const findNone = () => ({ leases: [], more: false });

@@ -28,6 +28,7 @@ export class KeyLeases {
   readonly #pendingGrants = new Map<LeaseId, number>();
   /** The leases that `retire` has let expire, and whose revocation has not been requested here. */
   readonly #retired = new Set<LeaseId>();
+  #lastRevocations = Promise.resolve();
   /** The leases that the replayed puts have replaced. Undefined after the start. */
   #replayed: Set<LeaseId> | undefined = new Set();
 
@@ -71,13 +72,14 @@ export class KeyLeases {
     this.#retired.add(id);
   }
 
-  /** Proposes the revocations at once, and resolves when they have ended. Undefined if there are none. */
-  revokeRetired(): Promise<void> | undefined {
-    if (this.#retired.size === 0) return undefined;
+  /** Proposes the revocations at once, and resolves when they and all earlier ones have ended. */
+  revokeRetired(): Promise<void> {
+    if (this.#retired.size === 0) return this.#lastRevocations;
 
     const ids = [...this.#retired];
     this.#retired.clear();
-    return this.seesAllGrants ? this.#options.manager.expire(ids) : undefined;
+    if (this.seesAllGrants) this.#lastRevocations = this.#options.manager.expire(ids);
+    return this.#lastRevocations;
   }
 
   /** Call when the revocation of a lease has been applied. Its ID may then be granted again. */

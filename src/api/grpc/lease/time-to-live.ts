@@ -23,6 +23,11 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
   return unaryList(server, "LeaseTimeToLiveRequest", "LeaseTimeToLiveResponse", async (request, call) => {
     const id = request.ID as LeaseId;
     await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+
+    // The ID of a replaced lease would otherwise seem taken, and its former key about to expire.
+    const mayBeReplaced = server.lessor.isExpired(id, server.leases.nowMs());
+    if (mayBeReplaced) await server.keyLeases?.revokeRetired();
+
     try {
       const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseCalls.times(id, request.keys);
       if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
