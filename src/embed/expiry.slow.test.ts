@@ -285,6 +285,21 @@ describe("`expire` in an embedded store", () => {
     Date.now = realNow;
   });
 
+  it("shares its lease with the same call of another client", slow, async () => {
+    await written(startMs, async ({ kv }, etcd) => {
+      await kv.put("k", "v", { ttlSeconds: 600 });
+      const alone = await kv.get("k");
+      await kv.expire("k", 900);
+      await leaseCountOf(etcd.client);
+
+      const clients = [etcd.client, etcd.clientAs({ name: "other", password: "unused" })];
+      // A client's first call tries to authenticate, which would delay it.
+      for (const client of clients) await client.kv.get("k");
+      await Promise.all(clients.map((client) => client.kv.expire("k", 600)));
+      assert.equal((await kv.get("k"))?.lease, alone?.lease);
+    });
+  });
+
   it("sets a time of expiry, which a restart keeps", slow, async () => {
     const dataDir = await written(startMs, async ({ kv }) => {
       await kv.put("longer", "v", { ttlSeconds: 60 });

@@ -179,7 +179,7 @@ async function grantAndPut(
   try {
     return await space.call(putWithGrant, request, { ...call, header });
   } catch (error) {
-    // The holder has version 0.3.0, or its member has peers.
+    // The holder has version 0.3.0, or cannot rule out that the lease exists.
     const isUnsupported = error instanceof ClientError && error.code === GrpcCode.unimplemented;
     // A user who may only write cannot request the previous key.
     if (!isUnsupported && !hasReason(error, "permissionDenied")) throw error;

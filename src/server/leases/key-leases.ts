@@ -36,15 +36,15 @@ export class KeyLeases {
     this.#options = options;
   }
 
-  /** Whether this member knows of every grant in the log, as `isUnused` requires. */
-  get seesAllGrants(): boolean {
+  /** Whether this member knows of every grant in the log. */
+  get #seesAllGrants(): boolean {
     const { lessor, hasPeers } = this.#options;
     return lessor.isPrimary && !hasPeers();
   }
 
-  /** Whether a grant of `id` that is proposed now would be the first. */
+  /** Whether a grant of `id` that is proposed now would certainly be the first. */
   isUnused(id: LeaseId): boolean {
-    return !this.#options.lessor.has(id) && !this.#pendingGrants.has(id);
+    return this.#seesAllGrants && !this.#options.lessor.has(id) && !this.#pendingGrants.has(id);
   }
 
   /** Call before every proposal of a grant. Call the result when the proposal has completed. */
@@ -78,7 +78,7 @@ export class KeyLeases {
 
     const ids = [...this.#retired];
     this.#retired.clear();
-    if (this.seesAllGrants) this.#lastRevocations = this.#options.manager.expire(ids);
+    if (this.#seesAllGrants) this.#lastRevocations = this.#options.manager.expire(ids);
     return this.#lastRevocations;
   }
 

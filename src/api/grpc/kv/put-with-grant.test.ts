@@ -162,10 +162,10 @@ describe("a put that grants its lease", () => {
   it("writes nothing if the lease exists, or is being granted", async () => {
     const test = await setUp();
     await test.sendGrant(idOf(1));
-    assert.equal((await test.putWithGrant(idOf(1)))?.reason, "leaseExist");
+    assert.equal((await test.putWithGrant(idOf(1)))?.code, GrpcCode.unimplemented);
 
     const [, error] = await Promise.all([test.sendGrant(idOf(2)), test.putWithGrant(idOf(2))]);
-    assert.equal(error?.reason, "leaseExist");
+    assert.equal(error?.code, GrpcCode.unimplemented);
     assert.equal(test.get("k"), undefined);
   });
 

@@ -1,6 +1,5 @@
 /** A put of an embedded store's client that also grants its lease. See state/lease/DESIGN.md. */
 import { EtcdError, GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
-import { errors } from "../../../codec/errors/table.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
 import type { PutRequest, PutResponse } from "../../../codec/kv.ts";
 import { encodeLeaseGrantRequest } from "../../../codec/lease.ts";
@@ -17,18 +16,16 @@ import { statusOf } from "../status-of.ts";
 type ProposedPut = ProposedRequest<PutRequest, PutResponse>;
 
 /**
- * Proposes the grant and the put together. The call fails without effect with `leaseExist` if the ID is in
- * use, and with Unimplemented if the member has peers.
+ * Proposes the grant and the put together. If the ID may be in use, the call fails without effect with
+ * Unimplemented, as in version 0.3.0, and the client sends one after the other.
  */
 export function putWithGrant(server: ServerView, call: GrpcCall, put: ProposedPut, ttlSeconds: number): void {
   withCaller(server, call, (caller) => {
-    const leases = server.keyLeases;
-    if (!leases?.seesAllGrants) throw new EtcdError(GrpcCode.unimplemented, "the member has peers");
-    checkPut(server.auth.state, caller, put.request);
-
     // The put would succeed although its grant fails, and attach the key to a lease that may be revoked next.
     const request = { id: put.request.lease, ttlSeconds };
-    if (!leases.isUnused(request.id)) throw errors.leaseExist();
+    const leases = server.keyLeases;
+    if (!leases?.isUnused(request.id)) throw new EtcdError(GrpcCode.unimplemented, "the lease may exist");
+    checkPut(server.auth.state, caller, put.request);
 
     // The call's `guestWriteId` identifies the put.
     const origin = { path: grantMethod.path, peer: call.peer, metadata: call.metadata };
