@@ -61,7 +61,10 @@ describe("ctl with the data directory of a shared store", () => {
 
   it("names a way out if it cannot connect", posix, async () => {
     const dataDir = newDataDir();
-    assertFails(await ctlOf(dataDir, "get", "a"), /start the application/);
+    assertFails(
+      await ctlOf(dataDir, "get", "a"),
+      /check that this path is its dataDir, start the application/,
+    );
     assert.equal(existsSync(dataDir), false);
     assertFails(await ctlOf(dataDir, "--endpoints=localhost:1", "get", "a"), /must be the only endpoint/);
 

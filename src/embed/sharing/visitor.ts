@@ -1,4 +1,5 @@
 /** A guest that never takes over, and so needs no settings: `etclite ctl` with an endpoint `dir://PATH`. */
+import { resolve } from "node:path";
 import type { CallChannel, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { pause } from "../../client/waiting.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -11,8 +12,8 @@ import { isObstacle, obstacles } from "./obstacles.ts";
 import { ProcessesDir } from "./processes-dir.ts";
 
 const noHolder =
-  "no application that this user can reach has it open; start the application, and run this command as its " +
-  "user and with its /tmp, such as in its container";
+  "no application that this user can reach has it open; check that this path is its dataDir, start the " +
+  "application, and run this command as its user and with its /tmp, such as in its container";
 const exclusive = "its holder has listeners or a cluster, so it accepts no guests; use its client URL";
 const silent = "its holder is blocked or still starting; try again, or raise --dial-timeout";
 
@@ -33,7 +34,8 @@ export class Visitor implements ChannelStore {
     const visitor = new Visitor();
     const releaseProcess = holdProcess();
     const problem = await visitor.#attach(dataDir, timeoutMs).finally(releaseProcess);
-    if (problem !== undefined) throw new Error(`cannot connect to the store in ${dataDir}: ${problem}`);
+    if (problem !== undefined)
+      throw new Error(`cannot connect to the store in ${resolve(dataDir)}: ${problem}`);
 
     return () => new LocalChannel(visitor);
   }
