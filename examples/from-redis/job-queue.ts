@@ -14,8 +14,9 @@ export interface Job<Data> {
   readonly signal: AbortSignal;
 }
 
-/** Does a job. The operations that it returns run exactly once, together with the job's removal. */
-export type Handler<Data> = (job: Job<Data>) => Promise<readonly Operation<unknown>[]>;
+/** Does a job. If it returns operations, they run exactly once, together with the job's removal. */
+// biome-ignore lint/suspicious/noConfusingVoidType: `undefined` would reject a handler of `Promise<void>`.
+export type Handler<Data> = (job: Job<Data>) => Promise<readonly Operation<unknown>[] | void>;
 
 /** A worker that is blocked or cut off for this long loses its claim. */
 const claimTtlSeconds = 10;
@@ -112,7 +113,8 @@ export class JobQueue<Data> {
 
     let operations: readonly Operation<unknown>[];
     try {
-      operations = await handler({ id, data: stored.json(), attempt: stored.version, signal: lease.signal });
+      const job = { id, data: stored.json<Data>(), attempt: stored.version, signal: lease.signal };
+      operations = (await handler(job)) ?? [];
     } catch (error) {
       console.error(`attempt ${stored.version} of job ${id} has failed:`, error);
 

@@ -94,7 +94,7 @@ async function checkLimiter() {
 async function checkQueue() {
   const queue = new JobQueue(client, "q");
   const ids = {};
-  for (const name of ["throws", "loses its claim", "fails", "plain"]) {
+  for (const name of ["throws", "loses its claim", "fails", "returns nothing"]) {
     nowMs++;
     ids[name] = await queue.add(name);
   }
@@ -108,11 +108,12 @@ async function checkQueue() {
     runs.push(data + " " + attempt);
     if (data === "fails" || (data === "throws" && attempt === 1)) throw new Error(data);
     if (data === "loses its claim" && attempt === 1) await kv.delete("q/claims/" + id);
+    if (data === "returns nothing") return;
     return [op.put("done/" + data, String(attempt))];
   });
 
   await Promise.all([untilPut("done/throws"), untilPut("q/failed/" + ids.fails)]);
-  assert.deepEqual(runs, ["throws 1", "loses its claim 1", "loses its claim 2", "fails 5", "plain 1", "throws 2"]);
+  assert.deepEqual(runs, ["throws 1", "loses its claim 1", "loses its claim 2", "fails 5", "returns nothing 1", "throws 2"]);
   assert.equal((await untilPut("done/loses its claim")).value, "2");
   assert.equal(await kv.count("q/"), 1);
 
