@@ -4,9 +4,11 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
+import type { Size } from "../../lib/level-sizes.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
+import { separatorBytesMax } from "../../state/mvcc/read/sizes.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
@@ -57,13 +59,68 @@ function listLevelHandler(server: ServerView): SingleRequestHandler {
   });
 }
 
-/** Maximum number of keys returned and scanned per call. */
-const keysMax = 1_000;
+/** Maximum number of keys or versions scanned per call. */
 const scannedMax = 100_000;
 
 /**
- * Explore.FindKeys: searches keys by substring. Requires read permission on the range. The work per call is
- * bounded and scheduled together with other long reads.
+ * Explore.ListSizes: measures one level of the key hierarchy. Requires read permission on the range, and reads
+ * nothing outside it.
+ */
+const listSizesMethod: RpcMethod = {
+  path: "/etclitepb.Explore/ListSizes",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: listSizesHandler,
+};
+
+function listSizesHandler(server: ServerView): SingleRequestHandler {
+  return unaryList(server, "ListSizesRequest", "ListSizesResponse", async (request, call) => {
+    const { key, rangeEnd, separator, prefixLength, revision, serializable } = request;
+    if (key.length === 0) throw errors.emptyKey();
+    if (separator.length === 0 || separator.length > separatorBytesMax) {
+      throw invalid(`the separator has ${separator.length} bytes, expected 1 to ${separatorBytesMax}`);
+    }
+    if (prefixLength < 0n) throw invalid("prefix_length cannot be negative");
+
+    if (!serializable) await linearized(server);
+    const query = {
+      span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
+      prefixLength: Number(prefixLength),
+      separator: toBinaryKey(separator),
+      scannedMax,
+    };
+    const level = await asCaller(server, call, async (caller) => {
+      checkRange(server.auth.state, caller, key, rangeEnd);
+      const read = await stepped(server, call, server.store.measureLevel(query, Number(revision)));
+      checkNotStale(server, caller);
+      return read;
+    });
+    return {
+      header: responseHeader(server, level.revision),
+      entries: level.entries.map((entry) => ({
+        key: fromBinaryKey(entry.key),
+        isBranch: entry.isBranch,
+        ...sizeFields(entry.size),
+      })),
+      others: sizeFields(level.others),
+      next: level.next === undefined ? new Uint8Array(0) : fromBinaryKey(level.next),
+    };
+  });
+}
+
+const sizeFields = ({ keys, bytes, versions, historyBytes }: Size) => ({
+  keys: BigInt(keys),
+  bytes: BigInt(bytes),
+  versions: BigInt(versions),
+  historyBytes: BigInt(historyBytes),
+});
+
+/** Maximum number of keys returned per call. */
+const keysMax = 1_000;
+
+/**
+ * Explore.FindKeys: searches keys and values by substring. Requires read permission on the range. The work per
+ * call is bounded and scheduled together with other long reads.
  */
 const findKeysMethod: RpcMethod = {
   path: "/etclitepb.Explore/FindKeys",
@@ -74,7 +131,7 @@ const findKeysMethod: RpcMethod = {
 
 function findKeysHandler(server: ServerView): SingleRequestHandler {
   return unaryList(server, "FindKeysRequest", "FindKeysResponse", async (request, call) => {
-    const { part, key, rangeEnd, limit, serializable } = request;
+    const { part, key, rangeEnd, limit, serializable, inValues, revision } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (part.length === 0) throw invalid("the search string is empty");
     if (limit < 0n) throw invalid("limit cannot be negative");
@@ -83,12 +140,13 @@ function findKeysHandler(server: ServerView): SingleRequestHandler {
     const query = {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       substring: toBinaryKey(part),
+      inValues,
       limit: Math.min(Number(limit) || keysMax, keysMax),
       scannedMax,
     };
     const found = await asCaller(server, call, async (caller) => {
       checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.findKeys(query));
+      const read = await stepped(server, call, server.store.findKeys(query, Number(revision)));
       checkNotStale(server, caller);
       return read;
     });
@@ -97,6 +155,7 @@ function findKeysHandler(server: ServerView): SingleRequestHandler {
       keys: found.keys.map(fromBinaryKey),
       next: found.next === undefined ? new Uint8Array(0) : fromBinaryKey(found.next),
       lookedAt: BigInt(found.scanned),
+      revision: revision > 0n ? revision : BigInt(found.revision),
     };
   });
 }
@@ -172,6 +231,7 @@ function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
 
 export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
   listLevelMethod,
+  listSizesMethod,
   findKeysMethod,
   revisionAtMethod,
   timesOfMethod,

@@ -103,6 +103,7 @@ export const Explore = {
   typeName: "etclitepb.Explore",
   methods: {
     ListLevel: ["unary", "ListLevelRequest", "ListLevelResponse"],
+    ListSizes: ["unary", "ListSizesRequest", "ListSizesResponse"],
     RevisionAt: ["unary", "RevisionAtRequest", "RevisionAtResponse"],
     TimesOf: ["unary", "TimesOfRequest", "TimesOfResponse"],
     AuditLines: ["unary", "AuditLinesRequest", "AuditLinesResponse"],

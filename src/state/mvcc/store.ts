@@ -54,6 +54,7 @@ import {
 import { ReadPins } from "./read/read-pins.ts";
 import { type ReadPin, ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
+import { type MeasuredLevel, measureLevel, type SizesRequest } from "./read/sizes.ts";
 import { oldestRevisionOf, type TxnReadOptions, TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, LeaseLookup, RevisionHash, RevokedKeys } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
@@ -285,9 +286,28 @@ export class MvccStore {
     return this.#read(revision, (view) => readLevel(view, request));
   }
 
-  /** Finds keys that contain a substring. */
-  findKeys(request: FindRequest): Steps<FoundKeys & { readonly revision: Revision }> {
-    return this.#read(0, (view) => findKeys(view, request));
+  /**
+   * Measures one level, with the history up to `requested` (0 or less: the latest revision).
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
+  *measureLevel(
+    request: SizesRequest,
+    requested: number,
+  ): Steps<MeasuredLevel & { readonly revision: Revision }> {
+    const { revision: current, compactRevision, baseRevision } = this.#layers;
+    const revision = readRevision(requested, current, compactRevision);
+    const compacted = Math.max(compactRevision, 0) as Revision;
+    const read = { revision, oldest: Math.min(compacted, baseRevision) as Revision, expiresAfter: revision };
+    const level = yield* this.#pins.read(read, (view) => measureLevel(view, compacted, request));
+    return { ...level, revision: current };
+  }
+
+  /**
+   * Finds keys that contain a substring, at `revision` (0 or less: the latest).
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
+  findKeys(request: FindRequest, revision = 0): Steps<FoundKeys & { readonly revision: Revision }> {
+    return this.#read(revision, (view) => findKeys(view, request));
   }
 
   /**

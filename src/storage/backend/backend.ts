@@ -224,6 +224,23 @@ export interface ScanPart {
   readonly rest: KeySpan | undefined;
 }
 
+/** A version with the length of its value in place of the value. */
+export interface VersionSize extends Omit<KeyMetadata, "createRevision"> {
+  readonly valueBytes: number;
+  /** For `Backend.sizesBefore`. If it is 0, the key has no earlier version. */
+  readonly link?: number | undefined;
+}
+
+export function sizeOfVersion({ key, modRevision, sub, version, lease, value }: Version): VersionSize {
+  return { key, modRevision, sub, version, lease, valueBytes: value.length };
+}
+
+export interface SizesPart {
+  readonly sizes: readonly VersionSize[];
+  /** The remainder of the span, or undefined if it is exhausted. */
+  readonly rest: KeySpan | undefined;
+}
+
 /** The position in the history just after change `sub` of `revision`. */
 export interface HistoryPosition {
   readonly revision: Revision;
@@ -370,6 +387,17 @@ export interface Backend {
    * historical lookups). `next` is the key to resume at, or undefined at the end.
    */
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
+  /**
+   * Returns the latest version of each key in a bounded part of the span, in key order and including
+   * tombstones. Like `latestMetadata`, it may see a memtable that is being written. Reads no large value.
+   */
+  latestSizes(span: KeySpan): SizesPart;
+  /**
+   * Returns a bounded number of the versions that precede one from `latestSizes` or from this method, latest
+   * first. It may stop after the first one at or before `compactRevision`. An empty result marks the end.
+   * Reads no large value.
+   */
+  sizesBefore(version: VersionSize, compactRevision: Revision): VersionSize[];
   /**
    * Returns the versions strictly after `after` and up to `position.revision` or `upTo`, including
    * tombstones, in (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An

@@ -42,6 +42,33 @@ describe("Explore and Admin services with authentication enabled", () => {
     await assert.rejects(find("nobody", "k/", "k0"), { message: errors.userEmpty.text });
   });
 
+  it("measures and searches values only if the entire range is readable, also in the past", async () => {
+    const range = (key: string, rangeEnd: string) => ({ key: bytes(key), rangeEnd: bytes(rangeEnd) });
+    const sizes = (name: string, request: object) =>
+      server.call(Explore.method.listSizes, { separator: bytes("/"), ...request }, tokens[name]);
+    const search = (name: string, request: object) =>
+      server.call(Explore.method.findKeys, { part: bytes("x"), inValues: true, ...request }, tokens[name]);
+
+    const { entries, others, next } = await sizes("alice", range("k/", "k0"));
+    assert.deepEqual(
+      entries.map(({ key, keys, historyBytes }) => [new TextDecoder().decode(key), keys, historyBytes]),
+      [["k/", 2n, 11n]],
+    );
+    assert.deepEqual([others?.versions, next.length], [0n, 0]);
+    assert.equal((await search("alice", range("k/", "k0"))).lookedAt, 2n);
+
+    for (const send of [sizes, search]) {
+      for (const revision of [0n, 4n]) {
+        for (const denied of [range("\0", "\0"), range("k/", "k1"), range("secret/", "secret0")]) {
+          await assert.rejects(send("alice", { ...denied, revision }), {
+            message: errors.permissionDenied.text,
+          });
+        }
+      }
+      await assert.rejects(send("nobody", range("k/", "k0")), { message: errors.userEmpty.text });
+    }
+  });
+
   it("returns audit records only to root", async () => {
     const lines = (name: string) => server.call(Explore.method.auditLines, { revisions: [2n] }, tokens[name]);
     assert.deepEqual((await lines("root")).lines, []);

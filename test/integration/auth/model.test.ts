@@ -44,7 +44,7 @@ const { leaseRevoke, leaseTimeToLive, leaseLeases, leaseKeepAlive } = Lease.meth
 const methods: readonly DescMethod[] = [
   ...[put, put, put, deleteRange, txn, txn, txn, txn, range, range, rangeStream, compact],
   ...[leaseRevoke, leaseTimeToLive, leaseLeases, leaseKeepAlive, Watch.method.watch],
-  ...[Explore.method.listLevel, Explore.method.findKeys, Lock.method.unlock],
+  ...[Explore.method.listLevel, Explore.method.listSizes, Explore.method.findKeys, Lock.method.unlock],
   ...[Election.method.leader, Election.method.proclaim, Election.method.resign],
 ];
 

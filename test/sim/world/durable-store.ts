@@ -21,7 +21,9 @@ import type {
   ScanPart,
   ScanPartOptions,
   SealedMemtable,
+  SizesPart,
   Version,
+  VersionSize,
 } from "../../../src/storage/backend/backend.ts";
 import { BackendCorruptError, BackendIoError } from "../../../src/storage/backend/errors.ts";
 import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
@@ -248,6 +250,14 @@ export class DurableStore implements Backend {
   history(after: { revision: Revision; sub: number }, limit: number, bytes: number): Version[] {
     return this.#read(() => this.#inner.history(after, limit, bytes));
   }
+  latestSizes(span: KeySpan): SizesPart {
+    return this.#read(() => this.#inner.latestSizes(span));
+  }
+
+  sizesBefore(version: VersionSize): VersionSize[] {
+    return this.#read(() => this.#inner.sizesBefore(version));
+  }
+
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
     return this.#read(() => this.#inner.keysOfLease(lease, after, limit));
   }

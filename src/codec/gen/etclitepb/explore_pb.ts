@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file etclitepb/explore.proto.
  */
 export const file_etclitepb_explore: GenFile = /*@__PURE__*/
-  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwiJAoRUmV2aXNpb25BdFJlcXVlc3QSDwoHdGltZV9tcxgBIAEoAyKDAQoSUmV2aXNpb25BdFJlc3BvbnNlEiwKBmhlYWRlchgBIAEoCzIcLmV0Y2RzZXJ2ZXJwYi5SZXNwb25zZUhlYWRlchIQCghyZXZpc2lvbhgCIAEoAxIXCg9sYXRlc3RfcmV2aXNpb24YAyABKAMSFAoMaXNfdW5jZXJ0YWluGAQgASgIIjkKDlRpbWVzT2ZSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAxIUCgxzZXJpYWxpemFibGUYAiABKAgiRwoMUmV2aXNpb25UaW1lEhAKCHJldmlzaW9uGAEgASgDEg8KB3RpbWVfbXMYAiABKAMSFAoMaXNfdW5jZXJ0YWluGAMgASgIImcKD1RpbWVzT2ZSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoFdGltZXMYAiADKAsyFy5ldGNsaXRlcGIuUmV2aXNpb25UaW1lIiYKEUF1ZGl0TGluZXNSZXF1ZXN0EhEKCXJldmlzaW9ucxgBIAMoAyIjChJBdWRpdExpbmVzUmVzcG9uc2USDQoFbGluZXMYASADKAkiZAoPRmluZEtleXNSZXF1ZXN0EgwKBHBhcnQYASABKAwSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBINCgVsaW1pdBgEIAEoAxIUCgxzZXJpYWxpemFibGUYBSABKAgibwoQRmluZEtleXNSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISDAoEa2V5cxgCIAMoDBIMCgRuZXh0GAMgASgMEhEKCWxvb2tlZF9hdBgEIAEoAzLuAgoHRXhwbG9yZRJGCglMaXN0TGV2ZWwSGy5ldGNsaXRlcGIuTGlzdExldmVsUmVxdWVzdBocLmV0Y2xpdGVwYi5MaXN0TGV2ZWxSZXNwb25zZRJJCgpSZXZpc2lvbkF0EhwuZXRjbGl0ZXBiLlJldmlzaW9uQXRSZXF1ZXN0Gh0uZXRjbGl0ZXBiLlJldmlzaW9uQXRSZXNwb25zZRJACgdUaW1lc09mEhkuZXRjbGl0ZXBiLlRpbWVzT2ZSZXF1ZXN0GhouZXRjbGl0ZXBiLlRpbWVzT2ZSZXNwb25zZRJJCgpBdWRpdExpbmVzEhwuZXRjbGl0ZXBiLkF1ZGl0TGluZXNSZXF1ZXN0Gh0uZXRjbGl0ZXBiLkF1ZGl0TGluZXNSZXNwb25zZRJDCghGaW5kS2V5cxIaLmV0Y2xpdGVwYi5GaW5kS2V5c1JlcXVlc3QaGy5ldGNsaXRlcGIuRmluZEtleXNSZXNwb25zZWIGcHJvdG8z", [file_etcdserverpb_rpc]);
+  fileDesc("ChdldGNsaXRlcGIvZXhwbG9yZS5wcm90bxIJZXRjbGl0ZXBiIqIBChBMaXN0TGV2ZWxSZXF1ZXN0EhUKDXByZWZpeF9sZW5ndGgYASABKAMSCwoDa2V5GAIgASgMEhEKCXJhbmdlX2VuZBgDIAEoDBIRCglzZXBhcmF0b3IYBCABKAwSDQoFbGltaXQYBSABKAMSEAoIcmV2aXNpb24YBiABKAMSFAoMc2VyaWFsaXphYmxlGAcgASgIEg0KBWNvdW50GAggASgIIjsKCkxldmVsRW50cnkSCwoDa2V5GAEgASgMEhEKCWlzX2JyYW5jaBgCIAEoCBINCgVjb3VudBgDIAEoAyJ3ChFMaXN0TGV2ZWxSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJgoHZW50cmllcxgCIAMoCzIVLmV0Y2xpdGVwYi5MZXZlbEVudHJ5EgwKBG5leHQYAyABKAwihAEKEExpc3RTaXplc1JlcXVlc3QSFQoNcHJlZml4X2xlbmd0aBgBIAEoAxILCgNrZXkYAiABKAwSEQoJcmFuZ2VfZW5kGAMgASgMEhEKCXNlcGFyYXRvchgEIAEoDBIQCghyZXZpc2lvbhgFIAEoAxIUCgxzZXJpYWxpemFibGUYBiABKAgicQoJRW50cnlTaXplEgsKA2tleRgBIAEoDBIRCglpc19icmFuY2gYAiABKAgSDAoEa2V5cxgDIAEoAxINCgVieXRlcxgEIAEoAxIQCgh2ZXJzaW9ucxgFIAEoAxIVCg1oaXN0b3J5X2J5dGVzGAYgASgDIpwBChFMaXN0U2l6ZXNSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISJQoHZW50cmllcxgCIAMoCzIULmV0Y2xpdGVwYi5FbnRyeVNpemUSJAoGb3RoZXJzGAMgASgLMhQuZXRjbGl0ZXBiLkVudHJ5U2l6ZRIMCgRuZXh0GAQgASgMIiQKEVJldmlzaW9uQXRSZXF1ZXN0Eg8KB3RpbWVfbXMYASABKAMigwEKElJldmlzaW9uQXRSZXNwb25zZRIsCgZoZWFkZXIYASABKAsyHC5ldGNkc2VydmVycGIuUmVzcG9uc2VIZWFkZXISEAoIcmV2aXNpb24YAiABKAMSFwoPbGF0ZXN0X3JldmlzaW9uGAMgASgDEhQKDGlzX3VuY2VydGFpbhgEIAEoCCI5Cg5UaW1lc09mUmVxdWVzdBIRCglyZXZpc2lvbnMYASADKAMSFAoMc2VyaWFsaXphYmxlGAIgASgIIkcKDFJldmlzaW9uVGltZRIQCghyZXZpc2lvbhgBIAEoAxIPCgd0aW1lX21zGAIgASgDEhQKDGlzX3VuY2VydGFpbhgDIAEoCCJnCg9UaW1lc09mUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEiYKBXRpbWVzGAIgAygLMhcuZXRjbGl0ZXBiLlJldmlzaW9uVGltZSImChFBdWRpdExpbmVzUmVxdWVzdBIRCglyZXZpc2lvbnMYASADKAMiIwoSQXVkaXRMaW5lc1Jlc3BvbnNlEg0KBWxpbmVzGAEgAygJIokBCg9GaW5kS2V5c1JlcXVlc3QSDAoEcGFydBgBIAEoDBILCgNrZXkYAiABKAwSEQoJcmFuZ2VfZW5kGAMgASgMEg0KBWxpbWl0GAQgASgDEhQKDHNlcmlhbGl6YWJsZRgFIAEoCBIRCglpbl92YWx1ZXMYBiABKAgSEAoIcmV2aXNpb24YByABKAMigQEKEEZpbmRLZXlzUmVzcG9uc2USLAoGaGVhZGVyGAEgASgLMhwuZXRjZHNlcnZlcnBiLlJlc3BvbnNlSGVhZGVyEgwKBGtleXMYAiADKAwSDAoEbmV4dBgDIAEoDBIRCglsb29rZWRfYXQYBCABKAMSEAoIcmV2aXNpb24YBSABKAMytgMKB0V4cGxvcmUSRgoJTGlzdExldmVsEhsuZXRjbGl0ZXBiLkxpc3RMZXZlbFJlcXVlc3QaHC5ldGNsaXRlcGIuTGlzdExldmVsUmVzcG9uc2USRgoJTGlzdFNpemVzEhsuZXRjbGl0ZXBiLkxpc3RTaXplc1JlcXVlc3QaHC5ldGNsaXRlcGIuTGlzdFNpemVzUmVzcG9uc2USSQoKUmV2aXNpb25BdBIcLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVxdWVzdBodLmV0Y2xpdGVwYi5SZXZpc2lvbkF0UmVzcG9uc2USQAoHVGltZXNPZhIZLmV0Y2xpdGVwYi5UaW1lc09mUmVxdWVzdBoaLmV0Y2xpdGVwYi5UaW1lc09mUmVzcG9uc2USSQoKQXVkaXRMaW5lcxIcLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVxdWVzdBodLmV0Y2xpdGVwYi5BdWRpdExpbmVzUmVzcG9uc2USQwoIRmluZEtleXMSGi5ldGNsaXRlcGIuRmluZEtleXNSZXF1ZXN0GhsuZXRjbGl0ZXBiLkZpbmRLZXlzUmVzcG9uc2ViBnByb3RvMw", [file_etcdserverpb_rpc]);
 
 /**
  * @generated from message etclitepb.ListLevelRequest
@@ -135,6 +135,139 @@ export const ListLevelResponseSchema: GenMessage<ListLevelResponse> = /*@__PURE_
   messageDesc(file_etclitepb_explore, 2);
 
 /**
+ * @generated from message etclitepb.ListSizesRequest
+ */
+export type ListSizesRequest = Message<"etclitepb.ListSizesRequest"> & {
+  /**
+   * As in ListLevelRequest. The separator has at most 8 bytes. Versions after `revision` are not counted.
+   *
+   * @generated from field: int64 prefix_length = 1;
+   */
+  prefixLength: bigint;
+
+  /**
+   * @generated from field: bytes key = 2;
+   */
+  key: Uint8Array;
+
+  /**
+   * @generated from field: bytes range_end = 3;
+   */
+  rangeEnd: Uint8Array;
+
+  /**
+   * @generated from field: bytes separator = 4;
+   */
+  separator: Uint8Array;
+
+  /**
+   * @generated from field: int64 revision = 5;
+   */
+  revision: bigint;
+
+  /**
+   * @generated from field: bool serializable = 6;
+   */
+  serializable: boolean;
+};
+
+/**
+ * Describes the message etclitepb.ListSizesRequest.
+ * Use `create(ListSizesRequestSchema)` to create a new message.
+ */
+export const ListSizesRequestSchema: GenMessage<ListSizesRequest> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 3);
+
+/**
+ * Bytes are those of keys and values, without the database's overhead. Deletions are not counted.
+ *
+ * @generated from message etclitepb.EntrySize
+ */
+export type EntrySize = Message<"etclitepb.EntrySize"> & {
+  /**
+   * As in LevelEntry.
+   *
+   * @generated from field: bytes key = 1;
+   */
+  key: Uint8Array;
+
+  /**
+   * @generated from field: bool is_branch = 2;
+   */
+  isBranch: boolean;
+
+  /**
+   * The keys that exist, and the bytes of their latest versions.
+   *
+   * @generated from field: int64 keys = 3;
+   */
+  keys: bigint;
+
+  /**
+   * @generated from field: int64 bytes = 4;
+   */
+  bytes: bigint;
+
+  /**
+   * All versions that are not compacted, including the latest ones and those of deleted keys.
+   *
+   * @generated from field: int64 versions = 5;
+   */
+  versions: bigint;
+
+  /**
+   * @generated from field: int64 history_bytes = 6;
+   */
+  historyBytes: bigint;
+};
+
+/**
+ * Describes the message etclitepb.EntrySize.
+ * Use `create(EntrySizeSchema)` to create a new message.
+ */
+export const EntrySizeSchema: GenMessage<EntrySize> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 4);
+
+/**
+ * @generated from message etclitepb.ListSizesResponse
+ */
+export type ListSizesResponse = Message<"etclitepb.ListSizesResponse"> & {
+  /**
+   * @generated from field: etcdserverpb.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * In key order: the 100 entries with the most `history_bytes`, and the first and the last one. A branch may continue
+   * in the next response, and its size is then the sum of its parts.
+   *
+   * @generated from field: repeated etclitepb.EntrySize entries = 2;
+   */
+  entries: EntrySize[];
+
+  /**
+   * The sum of the remaining entries.
+   *
+   * @generated from field: etclitepb.EntrySize others = 3;
+   */
+  others?: EntrySize | undefined;
+
+  /**
+   * The key to resume from; empty if the result is complete.
+   *
+   * @generated from field: bytes next = 4;
+   */
+  next: Uint8Array;
+};
+
+/**
+ * Describes the message etclitepb.ListSizesResponse.
+ * Use `create(ListSizesResponseSchema)` to create a new message.
+ */
+export const ListSizesResponseSchema: GenMessage<ListSizesResponse> = /*@__PURE__*/
+  messageDesc(file_etclitepb_explore, 5);
+
+/**
  * @generated from message etclitepb.RevisionAtRequest
  */
 export type RevisionAtRequest = Message<"etclitepb.RevisionAtRequest"> & {
@@ -151,7 +284,7 @@ export type RevisionAtRequest = Message<"etclitepb.RevisionAtRequest"> & {
  * Use `create(RevisionAtRequestSchema)` to create a new message.
  */
 export const RevisionAtRequestSchema: GenMessage<RevisionAtRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 3);
+  messageDesc(file_etclitepb_explore, 6);
 
 /**
  * @generated from message etclitepb.RevisionAtResponse
@@ -189,7 +322,7 @@ export type RevisionAtResponse = Message<"etclitepb.RevisionAtResponse"> & {
  * Use `create(RevisionAtResponseSchema)` to create a new message.
  */
 export const RevisionAtResponseSchema: GenMessage<RevisionAtResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 4);
+  messageDesc(file_etclitepb_explore, 7);
 
 /**
  * @generated from message etclitepb.TimesOfRequest
@@ -215,7 +348,7 @@ export type TimesOfRequest = Message<"etclitepb.TimesOfRequest"> & {
  * Use `create(TimesOfRequestSchema)` to create a new message.
  */
 export const TimesOfRequestSchema: GenMessage<TimesOfRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 5);
+  messageDesc(file_etclitepb_explore, 8);
 
 /**
  * @generated from message etclitepb.RevisionTime
@@ -246,7 +379,7 @@ export type RevisionTime = Message<"etclitepb.RevisionTime"> & {
  * Use `create(RevisionTimeSchema)` to create a new message.
  */
 export const RevisionTimeSchema: GenMessage<RevisionTime> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 6);
+  messageDesc(file_etclitepb_explore, 9);
 
 /**
  * @generated from message etclitepb.TimesOfResponse
@@ -270,7 +403,7 @@ export type TimesOfResponse = Message<"etclitepb.TimesOfResponse"> & {
  * Use `create(TimesOfResponseSchema)` to create a new message.
  */
 export const TimesOfResponseSchema: GenMessage<TimesOfResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 7);
+  messageDesc(file_etclitepb_explore, 10);
 
 /**
  * @generated from message etclitepb.AuditLinesRequest
@@ -289,7 +422,7 @@ export type AuditLinesRequest = Message<"etclitepb.AuditLinesRequest"> & {
  * Use `create(AuditLinesRequestSchema)` to create a new message.
  */
 export const AuditLinesRequestSchema: GenMessage<AuditLinesRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 8);
+  messageDesc(file_etclitepb_explore, 11);
 
 /**
  * @generated from message etclitepb.AuditLinesResponse
@@ -308,7 +441,7 @@ export type AuditLinesResponse = Message<"etclitepb.AuditLinesResponse"> & {
  * Use `create(AuditLinesResponseSchema)` to create a new message.
  */
 export const AuditLinesResponseSchema: GenMessage<AuditLinesResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 9);
+  messageDesc(file_etclitepb_explore, 12);
 
 /**
  * @generated from message etclitepb.FindKeysRequest
@@ -344,6 +477,18 @@ export type FindKeysRequest = Message<"etclitepb.FindKeysRequest"> & {
    * @generated from field: bool serializable = 5;
    */
   serializable: boolean;
+
+  /**
+   * A key also matches if its value contains `part`.
+   *
+   * @generated from field: bool in_values = 6;
+   */
+  inValues: boolean;
+
+  /**
+   * @generated from field: int64 revision = 7;
+   */
+  revision: bigint;
 };
 
 /**
@@ -351,7 +496,7 @@ export type FindKeysRequest = Message<"etclitepb.FindKeysRequest"> & {
  * Use `create(FindKeysRequestSchema)` to create a new message.
  */
 export const FindKeysRequestSchema: GenMessage<FindKeysRequest> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 10);
+  messageDesc(file_etclitepb_explore, 13);
 
 /**
  * @generated from message etclitepb.FindKeysResponse
@@ -380,6 +525,13 @@ export type FindKeysResponse = Message<"etclitepb.FindKeysResponse"> & {
    * @generated from field: int64 looked_at = 4;
    */
   lookedAt: bigint;
+
+  /**
+   * The revision that was searched. 0 from etclite 0.3 and older, which ignore `in_values` and `revision`.
+   *
+   * @generated from field: int64 revision = 5;
+   */
+  revision: bigint;
 };
 
 /**
@@ -387,7 +539,7 @@ export type FindKeysResponse = Message<"etclitepb.FindKeysResponse"> & {
  * Use `create(FindKeysResponseSchema)` to create a new message.
  */
 export const FindKeysResponseSchema: GenMessage<FindKeysResponse> = /*@__PURE__*/
-  messageDesc(file_etclitepb_explore, 11);
+  messageDesc(file_etclitepb_explore, 14);
 
 /**
  * @generated from service etclitepb.Explore
@@ -403,6 +555,17 @@ export const Explore: GenService<{
     methodKind: "unary";
     input: typeof ListLevelRequestSchema;
     output: typeof ListLevelResponseSchema;
+  },
+  /**
+   * Measures the entries of one level, with their history. It scans a bounded number of versions, and reads no large
+   * value. If the scan is incomplete, the response's `next` is the key to resume from.
+   *
+   * @generated from rpc etclitepb.Explore.ListSizes
+   */
+  listSizes: {
+    methodKind: "unary";
+    input: typeof ListSizesRequestSchema;
+    output: typeof ListSizesResponseSchema;
   },
   /**
    * Returns the revision that was current at a given time, by the responding member's clock.

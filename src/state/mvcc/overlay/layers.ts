@@ -36,6 +36,8 @@ export type ReadableBackend = Pick<
   | "latestMetadata"
   | "scanPart"
   | "count"
+  | "latestSizes"
+  | "sizesBefore"
   | "history"
   | "encodedHistory"
   | "prefetchHistory"

@@ -29,6 +29,29 @@ describe("findKeys", () => {
     assert.deepEqual(findIn(fixture, "web", { span: { from: "/p", to: "/q" } }).keys, ["/pods/Web-1"]);
   });
 
+  it("searches values on request, also in the past", () => {
+    const fixture = storeFixture();
+    fixture.put("a", "a Needle");
+    fixture.put("needle", "hay");
+    fixture.flush();
+    fixture.put("b", "needles");
+    fixture.put("a", "hay");
+    assert.deepEqual(findIn(fixture, "needle").keys, ["needle"]);
+    assert.deepEqual(findIn(fixture, "needle", { inValues: true }).keys, ["b", "needle"]);
+
+    const request = { span: everything, substring: "needle", limit: 9, scannedMax: 9, inValues: true };
+    assert.deepEqual(finish(fixture.store.findKeys(request, 3)).keys, ["a", "needle"]);
+  });
+
+  it("limits the bytes of values that one call and one step search", () => {
+    const fixture = storeFixture();
+    for (let n = 10; n < 30; n++) fixture.put(String(n), "x".repeat(1024 * 1024));
+    assert.equal(findIn(fixture, "needle", { inValues: true }).next, "26");
+
+    const request = { span: everything, substring: "needle", limit: 9, scannedMax: 1, inValues: true };
+    assert.ok([...fixture.store.findKeys(request)].length >= 30);
+  });
+
   it("treats the substring literally", () => {
     const fixture = storeFixture();
     const keys = ["a.b", "axb", "\\d", "7", "[x]", "\xe0", "\xc0", "two\nlines"];

@@ -16,9 +16,12 @@ import type {
   ScanPart,
   ScanPartOptions,
   SealedMemtable,
+  SizesPart,
   Version,
+  VersionSize,
 } from "../../../storage/backend/backend.ts";
-import { expandedVersions, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
+import { sizeOfVersion, spanAfter } from "../../../storage/backend/backend.ts";
+import { expandedVersions, precedes, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
 
 const noBytes = new Uint8Array(0);
 
@@ -73,6 +76,21 @@ export class PlainBackend implements Backend {
     this.reads.count++;
     const rows = this.#live(span, atRevision);
     return { count: Math.min(rows.length, limit), next: rows[limit]?.key };
+  }
+
+  /** Returns one key at a time. */
+  latestSizes(span: KeySpan): SizesPart {
+    const keys = this.#versions.map(({ key }) => key).sort();
+    const first = keys.find((key) => key >= span.from && (span.to === undefined || key < span.to));
+    const latest = this.#versions.findLast(({ key }) => key === first);
+    if (latest === undefined) return { sizes: [], rest: undefined };
+    return { sizes: [sizeOfVersion(latest)], rest: spanAfter(span, latest.key, false) };
+  }
+
+  /** Returns one version at a time. */
+  sizesBefore(version: VersionSize): VersionSize[] {
+    const before = this.#versions.findLast((v) => v.key === version.key && precedes(v, version));
+    return before ? [sizeOfVersion(before)] : [];
   }
 
   history(

@@ -21,11 +21,13 @@ import type {
   ScanPart,
   ScanPartOptions,
   SealedMemtable,
+  SizesPart,
   Version,
+  VersionSize,
 } from "../backend.ts";
-import { spanAfter } from "../backend.ts";
+import { sizeOfVersion, spanAfter } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
-import { expandedVersions } from "../range-tombstone.ts";
+import { expandedVersions, precedes } from "../range-tombstone.ts";
 import { History } from "./history.ts";
 
 export interface MemoryBackendOptions {
@@ -133,6 +135,28 @@ export class MemoryBackend implements Backend {
       if (liveAt(versions, atRevision) !== undefined) count++;
     }
     return { count, next: undefined };
+  }
+
+  latestSizes(span: KeySpan): SizesPart {
+    this.#throwIfClosed();
+    const sizes: VersionSize[] = [];
+    for (const [key, versions] of this.#keys.entries(span.from)) {
+      if (isBeyond(span, key, false)) break;
+
+      sizes.push(sizeOfVersion(versions.at(-1)!));
+      if (sizes.length === rowsPerBatch) return { sizes, rest: spanAfter(span, key, false) };
+    }
+    return { sizes, rest: undefined };
+  }
+
+  sizesBefore(version: VersionSize): VersionSize[] {
+    this.#throwIfClosed();
+    const versions = this.#keys.get(version.key) ?? [];
+    const end = binarySearch(versions.length, (at) => !precedes(versions[at]!, version));
+    return versions
+      .slice(Math.max(0, end - rowsPerBatch), end)
+      .reverse()
+      .map(sizeOfVersion);
   }
 
   history(after: HistoryPosition, limit: number, bytes: number, _?: boolean, upTo = Infinity): Version[] {

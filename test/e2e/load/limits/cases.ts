@@ -308,6 +308,10 @@ const extensions: Case[] = [
     request: () => ({ ...under("small/"), separator: bytes("7"), prefix_length: 6n, count: true }),
     bytesMin: 100_000,
   },
+  {
+    name: "Explore/ListSizes of small keys",
+    request: () => ({ ...under("small/"), separator: bytes("/"), prefix_length: 6n }),
+  },
   { name: "Explore/RevisionAt", request: () => ({ time_ms: BigInt(Date.now()) }) },
   { name: "Explore/TimesOf", request: () => revisions(1_000), bytesMin: 4_000 },
   {
