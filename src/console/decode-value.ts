@@ -1,5 +1,6 @@
 /** Detects the format of a value from its bytes. */
 import { textOf } from "./bytes.ts";
+import { decompress } from "./kubernetes/compression.ts";
 import { bytesField, readFields, type WireField } from "./protobuf.ts";
 
 export type Format = "kubernetes" | "protobuf" | "text" | "json" | "hex";
@@ -11,15 +12,18 @@ const kubernetesMagic = "k8s\0";
 export function guessFormat(value: string): Format {
   if (readEnvelope(value)) return "kubernetes";
   const text = textOf(value);
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: these control characters mark a value as binary
-  const isBinary = text === undefined || /[\u0000-\u0008\u000e-\u001f]/.test(text);
-  if (isBinary) return protobufFields(value) ? "protobuf" : "hex";
+  if (!isText(text)) return protobufFields(value) ? "protobuf" : "hex";
 
   const json = /^\s*[[{]/.test(text) ? parseOrUndefined(text) : undefined;
   if (json === undefined) return "text";
 
   const isKubernetesObject = typeof json.apiVersion === "string" && typeof json.kind === "string";
   return isKubernetesObject ? "kubernetes" : "json";
+}
+
+function isText(decoded: string | undefined): decoded is string {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these control characters mark a value as binary
+  return decoded !== undefined && !/[\u0000-\u0008\u000e-\u001f]/.test(decoded);
 }
 
 function parseOrUndefined(json: string): { apiVersion?: unknown; kind?: unknown } | undefined {
@@ -122,4 +126,11 @@ export function objectTitle(value: string): string | undefined {
   const metadata = readFields(bytesField(readFields(envelope.body), 1));
   const name = textOf(bytesField(metadata, 1)) ?? "";
   return `${envelope.kind} ${name}`.trim();
+}
+
+/** Describes a value that is not text, as `Pod web-1` or `12 bytes`. Returns undefined for text. */
+export function describeBinary(value: string): string | undefined {
+  const title = objectTitle(decompress(value).content);
+  if (title !== undefined) return title.replaceAll(/\p{Cc}/gu, " ");
+  return isText(textOf(value)) ? undefined : `${value.length} bytes`;
 }

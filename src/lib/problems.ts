@@ -27,7 +27,9 @@ export const problemKinds = {
   replication: critical("read the member's log, and stop no other member"),
   "disk-stalled": critical("check the disk, and what else uses it"),
   "disk-full": critical("free disk space; the member then resumes by itself"),
-  "quota-exceeded": critical("compact, defragment and disarm the alarm, or raise --quota-backend-bytes"),
+  "quota-exceeded": critical(
+    'compact, defragment and disarm the alarm, or raise --quota-backend-bytes; "etclite ctl ls --size" shows what takes the space',
+  ),
   "shared-log": critical("check the database and the network; see docs/operations/shared-log.md"),
   solo: critical("start or reconnect the other member"),
   witness: warning("run `etclite ctl witness status`; see docs/operations/witness.md"),
@@ -35,7 +37,9 @@ export const problemKinds = {
   peer: warning("start that member, or check the firewall and the certificates between the two"),
   clock: warning("synchronize the clocks"),
   "disk-low": warning("free disk space, or compact and defragment"),
-  "quota-near": warning("compact, delete keys, or raise --quota-backend-bytes"),
+  "quota-near": warning(
+    'compact, delete keys, or raise --quota-backend-bytes; "etclite ctl ls --size" shows what takes the space',
+  ),
   certificate: warning("replace the file; no restart is needed"),
   "data-loss": warning(
     "repeat the last writes, restart the clients that watch or cache keys, and check the disk; a restart of the member clears the warning",

@@ -2,8 +2,9 @@
 import { Explore } from "../../codec/gen/services.ts";
 import { clientMethods } from "./method.ts";
 
-export const { auditLines, revisionAt, timesOf } = clientMethods(Explore, [
+export const { auditLines, listSizes, revisionAt, timesOf } = clientMethods(Explore, [
   "auditLines",
+  "listSizes",
   "revisionAt",
   "timesOf",
 ]);

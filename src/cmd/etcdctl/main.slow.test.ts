@@ -295,6 +295,11 @@ describe("etcdctl", () => {
         assert.ok(reads <= 3, `${reads} reads`);
         assert.equal(await ls(), "/\nz\n");
         assert.equal(await ls("/b/", "--recursive"), "/b/1\n/b/2\n/b/3/\n  x\n");
+
+        // Like etcd, this server has no Explore service.
+        const sizes = await ctl(["ls", "--size", "--endpoints", endpoint]);
+        assert.match(sizes.err, /^Error: --size: sizes are unavailable on this server/m);
+        assert.equal(sizes.status, 1);
       },
     );
   });

@@ -10,6 +10,8 @@ import { auditLines } from "../../../client/methods/explore.ts";
 import { range } from "../../../client/methods/kv.ts";
 import { WatchMultiplexer } from "../../../client/watch-multiplexer.ts";
 import type { Event, RevisionTime } from "../../../codec/gen/plain.ts";
+import { describeBinary } from "../../../console/decode-value.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { changesOf, type KeyChange, queryChanges } from "../../../server/audit/search/by-key.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -127,7 +129,10 @@ function show({ io }: CtlCall, version: Version, authorWidth: number): void {
   else if (event.type === 1) cells.push("deleted");
   else cells.push(`version ${event.kv.version}`, "");
   const head = Buffer.from(cells.filter((cell, at) => at > 0 || cell !== "").join("  "));
-  io.out(Buffer.concat([head, event?.kv?.value ?? Buffer.alloc(0), Buffer.from("\n")]));
+  const value = event?.kv?.value ?? Buffer.alloc(0);
+  // Raw bytes could contain a terminal's control sequences.
+  const shown = describeBinary(toBinaryKey(value)) ?? value;
+  io.out(Buffer.concat([head, Buffer.from(shown), Buffer.from("\n")]));
 }
 
 /** Returns the retained events, oldest first, and the compaction revision. */

@@ -10,6 +10,7 @@ import { prefixEnd } from "../../../lib/bytes.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 import { bytesOf } from "../words.ts";
+import { lsSizes } from "./ls-sizes.ts";
 
 const pageKeys = 200n;
 
@@ -19,6 +20,8 @@ export async function ls(call: CtlCall): Promise<undefined> {
   if (more !== undefined) badArguments("ls takes one prefix");
   const separator = bytesOf(flags.string("separator"));
   if (separator.length === 0) badArguments("the separator is empty");
+  if (flags.bool("size")) return lsSizes(call, bytesOf(prefix), separator);
+
   const client = await call.client();
   const show = async (under: Uint8Array, depth: number): Promise<void> => {
     for await (const { key, isBranch } of level(call, client, under, separator)) {

@@ -97,7 +97,8 @@ export function extensionCommands(run: Runner): readonly Command[] {
       use: "history [options] <key>",
       short: "Shows the uncompacted versions of a key, oldest first",
       long:
-        "Shows the uncompacted versions of a key with their timestamps, oldest first.\n\n" +
+        "Shows the uncompacted versions of a key with their timestamps, oldest first.\n" +
+        "A binary value is only described; -w json has its bytes.\n\n" +
         "If the servers run with --audit-log, users with the root role also see the author of each change.\n" +
         "To include compacted changes, pass the audit log files with --audit-log. Each member logs only the requests that\n" +
         "it received, so pass the files of all members.\n",
@@ -120,6 +121,7 @@ export function extensionCommands(run: Runner): readonly Command[] {
       flags: [
         text("separator", "separator between the levels of a key", "/"),
         bool("recursive", "list all levels as an indented tree"),
+        bool("size", "show the keys, bytes and versions of the 100 largest entries, including deleted ones"),
       ],
       run: run(async () => (await import("../commands/ls.ts")).ls),
     },
