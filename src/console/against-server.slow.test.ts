@@ -4,13 +4,15 @@ import { after, before, describe, it } from "node:test";
 import { extensionServices, services } from "../api/grpc/services.ts";
 import { startTestApp, type TestApp } from "../api/http/testing/test-app.ts";
 import * as kv from "../client/methods/kv.ts";
+import { leaseGrant, leaseRevoke } from "../client/methods/lease.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
-import { findExisting, readKeys, writeKeys } from "./selection.ts";
+import { findExisting, readKeys } from "./selection.ts";
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
+import { KeyWriter, planWrites } from "./write-keys.ts";
 
 let app: TestApp;
 /** When set, the server accepts calls but never responds. */
@@ -93,13 +95,46 @@ describe("a directory of large values", () => {
         value: String(i % 10).repeat(i < 10 ? 1_000_000 : 10),
       };
     });
-    await writeKeys(keys, new Map(), () => {});
+    await new KeyWriter().write((await planWrites(keys)).absent);
     const read: KeyAndValue[] = [];
     for await (const some of readKeys([{ key: "/folder/", isDirectory: true }])) read.push(...some);
     assert.deepEqual(read, keys);
     const existing = await findExisting([{ key: "/folder/new", value: "" }, ...keys]);
     assert.equal(existing.size, keys.length);
     assert.ok([...existing.values()].every(({ isSame }) => isSame));
+  });
+});
+
+describe("writing many keys", () => {
+  it("skips a key that changes, or whose lease ends, after the plan was made", async () => {
+    await call(leaseGrant, { ID: 1n, TTL: 600n });
+    await putIfUnchanged("/plan/changed", "before", 0);
+    const { absent, different } = await planWrites([
+      { key: "/plan/created", value: "planned" },
+      { key: "/plan/leased", value: "planned", lease: 1n },
+      { key: "/plan/plain", value: "planned" },
+      { key: "/plan/changed", value: "planned" },
+    ]);
+    await putIfUnchanged("/plan/created", "later", 0);
+    await putIfUnchanged("/plan/changed", "later", different[0]!.modRevision);
+    await call(leaseRevoke, { ID: 1n });
+
+    const writer = new KeyWriter();
+    await writer.write([...absent, ...different]);
+    assert.deepEqual([...writer.written], ["/plan/plain"]);
+    assert.deepEqual([...writer.leaseEnded], ["/plan/leased"]);
+    assert.equal(await getKey("/plan/leased"), undefined);
+    for (const key of ["/plan/created", "/plan/changed"]) assert.equal((await getKey(key))?.value, "later");
+  });
+
+  it("leaves an overwritten key with its present lease", async () => {
+    for (const ID of [2n, 3n]) await call(leaseGrant, { ID, TTL: 600n });
+    for (const source of [{ value: "without a lease" }, { value: "of an earlier holder", lease: 3n }]) {
+      await putIfUnchanged("/plan/lock", "held", (await getKey("/plan/lock"))?.modRevision ?? 0, 2n);
+      await new KeyWriter().write((await planWrites([{ key: "/plan/lock", ...source }])).different);
+      const { value, lease } = (await getKey("/plan/lock"))!;
+      assert.deepEqual([value, lease], [source.value, 2n]);
+    }
   });
 });
 

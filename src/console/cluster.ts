@@ -54,16 +54,19 @@ class ClusterPoller {
     return this.state?.leader !== 0n;
   }
 
-  /** The name of the member that serves the page. */
-  get ownName(): string {
+  /** The member that serves the page. */
+  get own(): MemberState | undefined {
     const { header, members = [] } = this.state ?? {};
-    return members.find(({ member }) => member.ID === header?.member_id)?.member.name || "this member";
+    return members.find(({ member }) => member.ID === header?.member_id);
+  }
+
+  get ownName(): string {
+    return this.own?.member.name || "this member";
   }
 
   /** The shared log as the member that serves the page sees it; undefined in a Raft cluster. */
   get sharedLog(): SharedLogState | undefined {
-    const { header, members = [] } = this.state ?? {};
-    const own = members.find(({ member }) => member.ID === header?.member_id);
+    const { own } = this;
     return own && sharedLogOf(own);
   }
 
@@ -123,8 +126,9 @@ export const cluster = new ClusterPoller();
 export async function read<Request, Response>(
   method: Method<"unary", Request, Response>,
   request: PlainInit<Request> & object,
+  signal = new AbortController().signal,
 ): Promise<Response> {
-  const readLocally = () => call(method, { ...request, serializable: true }, { isLocal: true });
+  const readLocally = () => call(method, { ...request, serializable: true }, { isLocal: true, signal });
   if (!cluster.hasLeader) return readLocally();
   const leaderLost = new AbortController();
   let isChecking = false;
@@ -137,7 +141,7 @@ export async function read<Request, Response>(
   };
   const timer = setInterval(checkLeader, slowReadMs);
   try {
-    return await call(method, request, { signal: leaderLost.signal });
+    return await call(method, request, { signal: AbortSignal.any([signal, leaderLost.signal]) });
   } catch (error) {
     if (!leaderLost.signal.aborted && !hasReason(error, "noLeader")) throw error;
     void checkLeader();

@@ -72,6 +72,32 @@ export function notify(text: string, kind: "good" | "bad" = "good"): void {
   setTimeout(() => notice.remove(), kind === "good" ? 3_000 : 8_000);
 }
 
+interface Offer {
+  readonly button: string;
+  /** Resolves to whether the notification has served its purpose. */
+  readonly run: () => Promise<boolean>;
+}
+
+let lastingNotice: HTMLElement | undefined;
+
+/** Shows a notification until the user closes it, or the next one of this kind replaces it. */
+export function notifyUntilClosed(text: string, offer?: Offer): void {
+  const accept = action(async () => {
+    const isDone = await offer!.run();
+    if (isDone) notice.remove();
+  });
+  const notice = h(
+    "div",
+    { class: "notice lasting row" },
+    h("span", { class: "grow" }, text),
+    offer && h("button", { class: "small primary", onclick: accept }, offer.button),
+    h("button", { class: "small", onclick: () => notice.remove() }, "Close"),
+  );
+  lastingNotice?.remove();
+  lastingNotice = notice;
+  notices.append(notice);
+}
+
 /** Wraps a button's handler: disables the button while it runs and shows any error as a notification. */
 export function action(run: () => Promise<unknown>): (event: Event) => void {
   return (event) => {

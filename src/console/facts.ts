@@ -5,7 +5,7 @@ export interface Fact {
   readonly name: string;
   readonly text: string | HTMLElement;
   /** Secondary text, shown smaller below the value. */
-  readonly more?: string;
+  readonly more?: string | HTMLElement;
   /** The value needs the operator's attention. */
   readonly isBad?: boolean;
 }

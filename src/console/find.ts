@@ -1,26 +1,38 @@
-/**
- * Substring search over keys. The server scans a limited number of keys per call, so the search is paginated.
- */
+/** Substring search over keys and values. The server scans a limited amount per call. */
 
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
-import { prefixEnd, rangeStart } from "./bytes.ts";
+import { rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
-import { explore } from "./extensions.ts";
-import type { Permission } from "./store.ts";
+import { explore, unavailableError } from "./extensions.ts";
+import { type Permission, rangesIn } from "./store.ts";
 
-/** Yields pages of keys that contain `part`. Only ranges that the user may read are searched. */
+export interface Search {
+  readonly part: string;
+  /** A key also matches if its value contains `part`. */
+  readonly inValues: boolean;
+  /** 0 for the current one. */
+  readonly revision: number;
+}
+
+/** Yields pages of matching keys. Only ranges that the user may read are searched. */
 export async function* findKeys(
-  part: string,
+  { part, inValues, revision }: Search,
   permissions: readonly Permission[] | undefined,
 ): AsyncGenerator<{ readonly keys: string[]; readonly lookedAt: number }> {
-  const everything = [{ key: "\0", rangeEnd: prefixEnd(""), mayRead: true }];
-  for (const { key, rangeEnd, mayRead } of permissions ?? everything) {
-    for (let next = rangeStart(key); mayRead && next.length > 0; ) {
+  for (const { key, rangeEnd } of rangesIn("", permissions, "mayRead")) {
+    for (let next = rangeStart(key); next.length > 0; ) {
       const result = await read(explore.findKeys, {
         part: fromBinaryKey(part),
         key: next,
         range_end: fromBinaryKey(rangeEnd),
+        in_values: inValues,
+        revision: BigInt(revision),
       });
+
+      const ignoresOptions = result.revision === 0n;
+      if (ignoresOptions && inValues) throw unavailableError("Searching in values");
+      if (ignoresOptions && revision > 0) throw unavailableError("Searching in the past");
+
       yield { keys: result.keys.map(toBinaryKey), lookedAt: Number(result.looked_at) };
       next = result.next;
     }

@@ -9,6 +9,8 @@ describe("keys in an export file", () => {
     { key: fromText("/grüße"), value: fromText('👋 "\\"\n') },
     { key: "/binary", value: "\x00\xff" },
     { key: "\xff", value: "" },
+    { key: "/leased", value: "", lease: 7587890765432101001n },
+    { key: "/negative", value: "", lease: -5n },
   ];
 
   it("round-trip", () => {
@@ -18,12 +20,15 @@ describe("keys in an export file", () => {
   });
 
   it("are parsed from etcdctl's JSON output", () => {
-    const kvs = keys.map(({ key, value }) => ({
+    const kvs = keys.map(({ key, value, lease }) => ({
       key: toBase64(key),
       mod_revision: 3,
+      lease: lease?.toString(),
       ...(value && { value: toBase64(value) }),
     }));
-    assert.deepEqual(parseKeyFile(JSON.stringify({ header: {}, kvs, count: 4 })), keys);
+    const gatewayText = JSON.stringify({ header: {}, kvs, count: 6 });
+    assert.deepEqual(parseKeyFile(gatewayText), keys);
+    assert.deepEqual(parseKeyFile(gatewayText.replaceAll(/"lease":"(.*?)"/g, '"lease":$1')), keys);
   });
 
   it("are rejected with the reason and the entry number", () => {
@@ -36,6 +41,7 @@ describe("keys in an export file", () => {
       ['[{"key": "/a", "value": "b"}, {"key": "/a", "value": "c"}]', /^entry 2 has a duplicate key/],
       ['[{"key": "?", "value": "b", "encoding": "base64"}]', /^entry 1 is not valid base64/],
       ['[{"key": "a", "value": "b", "encoding": "hex"}]', /^entry 1 has the encoding "hex"/],
+      ['[{"key": "a", "value": "b", "lease": 10}]', /^entry 1 has the lease 10, expected up to 16 hex/],
     ] as const) {
       assert.throws(() => parseKeyFile(text), { message: problem }, text);
     }

@@ -3,12 +3,15 @@
  * the output of `etcdctl get -w json`. The `--seed` flag of `etclite dev` and `etclite run` reads the same
  * format.
  */
+import { leaseIdOf, rule } from "../client/api/arguments.ts";
 import { fromBase64, fromText, textOf, toBase64 } from "./bytes.ts";
 
 /** Both are binary strings: see bytes.ts. */
 export interface KeyAndValue {
   readonly key: string;
   readonly value: string;
+  /** Absent for a key without a lease. */
+  readonly lease?: bigint;
 }
 
 /** Content that is well-formed but is not in this format. */
@@ -27,21 +30,23 @@ interface Line {
   readonly value: string;
   /** Applies to both key and value. */
   readonly encoding?: "base64";
+  /** The lease ID in hexadecimal, as etcdctl shows it. */
+  readonly lease?: string;
 }
 
-const lineFields = ["key", "value", "encoding"];
-/** The fields of etcd's `KeyValue`. Only the key and the value are imported. */
+const lineFields = ["key", "value", "encoding", "lease"];
+/** The fields of etcd's `KeyValue`. Only the key, the value and the lease are imported. */
 const printedFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
 
 /** Returns one JSON array element per key. */
 export function fileLines(keys: readonly KeyAndValue[]): string[] {
-  return keys.map(({ key, value }) => {
+  return keys.map(({ key, value, lease }) => {
     const [keyText, valueText] = [textOf(key), textOf(value)];
     const line: Line =
       keyText === undefined || valueText === undefined
         ? { key: toBase64(key), value: toBase64(value), encoding: "base64" }
         : { key: keyText, value: valueText };
-    return JSON.stringify(line);
+    return JSON.stringify({ ...line, lease: lease?.toString(16) });
   });
 }
 
@@ -56,8 +61,13 @@ export function parseKeyFile(text: string): KeyAndValue[] {
   } catch (error) {
     throw new Error(`invalid JSON: ${(error as Error).message}`, { cause: error });
   }
-  return keysOf(parsed);
+  const isPrinted = (parsed as { kvs?: unknown } | null)?.kvs !== undefined;
+  return keysOf(isPrinted ? JSON.parse(text, exactLeases) : parsed);
 }
+
+/** etcdctl prints a lease ID as a JSON number, which has more digits than a JavaScript number keeps. */
+const exactLeases = (name: string, value: unknown, context?: { readonly source?: string }): unknown =>
+  name === "lease" && typeof value === "number" ? (context?.source ?? value) : value;
 
 /**
  * Validates the parsed content of a file and returns its keys.
@@ -88,15 +98,28 @@ export function keysOf(parsed: unknown): KeyAndValue[] {
     const found = keyIn(line, isPrinted, invalid);
     if (seen.has(found.key)) throw invalid("key", "has a duplicate key, expected each key once");
     seen.add(found.key);
-    return found;
+
+    const lease = leaseIn(line?.lease, isPrinted, invalid);
+    return lease === 0n ? found : { ...found, lease };
   });
 }
 
-function keyIn(
-  line: Partial<Line> | null,
-  isPrinted: boolean,
-  invalid: (field: keyof Line, problem: string) => Error,
-): KeyAndValue {
+/** Creates the error for a field of the current entry. */
+type Invalid = (field: keyof Line, problem: string) => Error;
+
+/** Returns 0 for no lease. */
+function leaseIn(id: unknown, isPrinted: boolean, invalid: Invalid): bigint {
+  if (id === undefined) return 0n;
+  if (isPrinted && /^-?\d{1,19}$/.test(String(id))) return BigInt(String(id));
+
+  const [, isLeaseId] = rule.id;
+  if (!isPrinted && typeof id === "string" && isLeaseId(id)) return leaseIdOf(id);
+
+  const expected = isPrinted ? "a decimal number" : "up to 16 hexadecimal digits in quotes";
+  throw invalid("lease", `has the lease ${JSON.stringify(id)}, expected ${expected}`);
+}
+
+function keyIn(line: Partial<Line> | null, isPrinted: boolean, invalid: Invalid): KeyAndValue {
   const { key, value = isPrinted ? "" : undefined, encoding } = line ?? {};
   if (encoding !== undefined && encoding !== "base64") {
     throw invalid("encoding", `has the encoding ${JSON.stringify(encoding)}, expected "base64" or none`);

@@ -1,5 +1,5 @@
 /**
- * Lists one level of the `/`-separated key hierarchy. The server does the listing, at a cost proportional to
+ * Lists one level of the key hierarchy. The server does the listing, at a cost proportional to
  * the number of entries returned rather than the keys below them.
  */
 
@@ -7,9 +7,10 @@ import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import { explore } from "./extensions.ts";
+import { parentOf, separator } from "./separator.ts";
 
 export interface Entry {
-  /** The key or, for a directory, its prefix including the trailing `/`. */
+  /** The key or, for a directory, its prefix including the trailing separator. */
   readonly key: string;
   readonly isDirectory: boolean;
   /** The number of keys in a directory, if counting was requested. */
@@ -23,6 +24,8 @@ export interface LevelRange {
   /** "\0" means unbounded. */
   readonly end: string;
   readonly limit: number;
+  /** 0 for the current one. */
+  readonly revision: number;
 }
 
 export interface Level {
@@ -35,13 +38,15 @@ export interface Level {
  * Reads one page of a level. `count` also counts the keys in each directory, in time proportional to their
  * number.
  */
-export async function readLevel({ prefix, from, end, limit }: LevelRange, count = false): Promise<Level> {
+export async function readLevel(level: LevelRange, count = false): Promise<Level> {
+  const { prefix, from, end, limit, revision } = level;
   const { entries, next } = await read(explore.listLevel, {
     prefix_length: BigInt(prefix.length),
     key: rangeStart(from),
     range_end: fromBinaryKey(end),
-    separator: fromBinaryKey("/"),
+    separator: fromBinaryKey(separator()),
     limit: BigInt(limit),
+    revision: BigInt(revision),
     count,
   });
   return {
@@ -57,5 +62,5 @@ export async function readLevel({ prefix, from, end, limit }: LevelRange, count 
 /**
  * Returns an entry's name within its level. A key equal to its directory's prefix gets the directory's name.
  */
-export const nameOf = ({ key }: Entry, prefix: string): string =>
-  key.slice(prefix.length) || key.slice(key.slice(0, -1).lastIndexOf("/") + 1);
+export const nameOf = ({ key }: Pick<Entry, "key">, prefix: string): string =>
+  key.slice(prefix.length) || key.slice(parentOf(key).length);

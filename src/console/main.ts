@@ -5,7 +5,7 @@ import { call, loginRequired, requiresLogin, serverUrl, session } from "./api.ts
 import { cluster } from "./cluster.ts";
 import { h, hasDialog, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
-import { ownPermissions, type Permission } from "./store.ts";
+import { mayListLeases, ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
 import type { View, ViewFactory } from "./view.ts";
 import { keysView } from "./views/keys-view.ts";
@@ -15,6 +15,8 @@ interface Tab {
   /** SVG path data for a 24 by 24 icon. */
   readonly icon: string;
   readonly load: () => Promise<ViewFactory>;
+  /** Whether the view is of use with these permissions. By default it is. */
+  readonly isOffered?: (permissions: readonly Permission[] | undefined) => boolean;
 }
 
 /** The console opens on the first tab. */
@@ -38,11 +40,13 @@ const memberTabs: Readonly<Record<string, Tab>> = {
     title: "Leases",
     icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16M12 8v4.5l3 2",
     load: async () => (await import("./views/leases-view.ts")).leasesView,
+    isOffered: mayListLeases,
   },
   users: {
     title: "Users",
     icon: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4.5 20c.8-4 3.8-5.5 7.500-5.500s6.700 1.500 7.500 5.500",
     load: async () => (await import("./views/users-view.ts")).usersView,
+    isOffered: (granted) => granted === undefined,
   },
   metrics: {
     title: "Metrics",
@@ -119,6 +123,7 @@ async function route(): Promise<void> {
   for (const [other, link] of links) {
     if (other === known) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
+    link.hidden = tabs[other]!.isOffered?.(permissions) === false;
   }
   document.title = `${tabs[known]!.title} · etclite`;
   if (current?.name !== known) {

@@ -5,10 +5,9 @@ import { range, txn } from "../client/methods/kv.ts";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call } from "./api.ts";
-import { prefixEnd } from "./bytes.ts";
+import { prefixEnd, rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
-import { unchanged } from "./store.ts";
 
 /**
  * The server rejects an oversized transaction with the first code, and a transport an oversized message with
@@ -25,12 +24,13 @@ export interface Selected {
 /** The current state of a key that is about to be written. */
 export interface Existing {
   readonly modRevision: number;
+  readonly lease: bigint;
   readonly isSame: boolean;
 }
 
 /** Batch sizes for reads and for transactions. etcd allows 128 operations per transaction. */
 const keysPerRead = 1_000;
-const keysPerTxn = 100;
+export const keysPerTxn = 100;
 
 /** Adapts the number of keys per read to the size of their values, which is only known from the responses. */
 class AdaptiveBatchSize {
@@ -61,7 +61,7 @@ class AdaptiveBatchSize {
 }
 
 const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
-  key: fromBinaryKey(key),
+  key: rangeStart(key),
   ...(isDir && { range_end: fromBinaryKey(prefixEnd(key)) }),
 });
 
@@ -74,9 +74,9 @@ export async function countKeys(selected: readonly Selected[]): Promise<number> 
   return count;
 }
 
-/** Reads all selected keys at a single revision. */
-export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<KeyAndValue[]> {
-  let revision = 0n;
+/** Reads all selected keys at a single revision, by default the current one. */
+export async function* readKeys(selected: readonly Selected[], at = 0): AsyncGenerator<KeyAndValue[]> {
+  let revision = BigInt(at);
   const batchSize = new AdaptiveBatchSize(keysPerRead);
   for (const one of selected) {
     for (let keys = rangeOf(one); ; ) {
@@ -84,7 +84,11 @@ export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<K
         read(range, { ...keys, revision, limit: BigInt(limit) }),
       );
       revision ||= header!.revision;
-      const found = kvs.map(({ key, value }) => ({ key: toBinaryKey(key), value: toBinaryKey(value) }));
+      const found = kvs.map(({ key, value, lease }) => ({
+        key: toBinaryKey(key),
+        value: toBinaryKey(value),
+        ...(lease !== 0n && { lease }),
+      }));
       yield found;
       if (!more) break;
       keys = { ...keys, key: fromBinaryKey(`${found.at(-1)!.key}\0`) };
@@ -92,17 +96,25 @@ export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<K
   }
 }
 
-/** Deletes the selected keys and returns how many were deleted. */
-export async function deleteKeys(selected: readonly Selected[]): Promise<number> {
-  let deleted = 0;
+/** One transaction that has deleted keys. */
+export interface Deletion {
+  readonly selected: readonly Selected[];
+  readonly revision: number;
+  readonly count: number;
+}
+
+/** Deletes the selected keys, and yields each transaction that has deleted any. */
+export async function* deleteKeys(selected: readonly Selected[]): AsyncGenerator<Deletion> {
   for (let at = 0; at < selected.length; at += keysPerTxn) {
     const some = selected.slice(at, at + keysPerTxn);
-    const { responses } = await call(txn, {
+    const { header, responses } = await call(txn, {
       success: some.map((one) => ({ request_delete_range: rangeOf(one) })),
     });
-    for (const { response_delete_range } of responses) deleted += Number(response_delete_range!.deleted);
+
+    let count = 0;
+    for (const { response_delete_range } of responses) count += Number(response_delete_range!.deleted);
+    if (count > 0) yield { selected: some, revision: Number(header!.revision), count };
   }
-  return deleted;
 }
 
 /** Looks up which of `keys` already exist. */
@@ -120,43 +132,11 @@ export async function findExisting(keys: readonly KeyAndValue[]): Promise<Readon
     for (const { response_range } of responses) {
       const kv = response_range!.kvs[0];
       const { key, value } = keys[at++]!;
-      if (kv)
-        existing.set(key, { modRevision: Number(kv.mod_revision), isSame: toBinaryKey(kv.value) === value });
+      if (kv === undefined) continue;
+
+      const isSame = toBinaryKey(kv.value) === value;
+      existing.set(key, { modRevision: Number(kv.mod_revision), lease: kv.lease, isSame });
     }
   }
   return existing;
-}
-
-/** Stays safely below the server's 1.5 MiB request limit. */
-const bytesPerTxn = 500_000;
-
-/**
- * Writes keys in batches. Each transaction succeeds only if none of its keys has changed since `existing` was
- * read. `onWritten` receives the running total.
- */
-export async function writeKeys(
-  keys: readonly KeyAndValue[],
-  existing: ReadonlyMap<string, Existing>,
-  onWritten: (count: number) => void,
-): Promise<void> {
-  let at = 0;
-  while (at < keys.length) {
-    const some: KeyAndValue[] = [];
-    let bytes = 0;
-    while (at + some.length < keys.length && some.length < keysPerTxn) {
-      const next = keys[at + some.length]!;
-      bytes += next.key.length + next.value.length;
-      if (some.length > 0 && bytes > bytesPerTxn) break;
-      some.push(next);
-    }
-    const { succeeded } = await call(txn, {
-      compare: some.map(({ key }) => unchanged(key, existing.get(key)?.modRevision ?? 0)),
-      success: some.map(({ key, value }) => ({
-        request_put: { key: fromBinaryKey(key), value: fromBinaryKey(value) },
-      })),
-    });
-    if (!succeeded) throw new Error("these keys were modified concurrently");
-    at += some.length;
-    onWritten(at);
-  }
 }

@@ -13,7 +13,7 @@ import { Compare_CompareTarget, Permission_Type } from "../codec/gen/services.ts
 import { decode, encode } from "../codec/messages.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call, connection, explained, pending, serverUrl, session } from "./api.ts";
-import { rangeStart } from "./bytes.ts";
+import { prefixEnd, rangeStart } from "./bytes.ts";
 import { cluster, read } from "./cluster.ts";
 import { explore } from "./extensions.ts";
 
@@ -70,13 +70,14 @@ export async function putIfUnchanged(
 }
 
 /**
- * Deletes the key only if its mod revision is still `modRevision`.
+ * Deletes the key only if its mod revision is still `modRevision`, and returns the revision of the deletion.
  * @throws Error if the comparison fails.
  */
-export async function deleteIfUnchanged(key: string, modRevision: number): Promise<void> {
+export async function deleteIfUnchanged(key: string, modRevision: number): Promise<number> {
   const success = [{ request_delete_range: { key: fromBinaryKey(key) } }];
-  const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
+  const { succeeded, header } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   if (!succeeded) throw new Error("the key was modified concurrently");
+  return Number(header!.revision);
 }
 
 /**
@@ -287,3 +288,43 @@ export function mayWrite(permissions: readonly Permission[] | undefined, key: st
       (p.rangeEnd === "" ? key === p.key : key >= p.key && (p.rangeEnd === "\0" || key < p.rangeEnd)),
   );
 }
+
+/** Returns the parts of `prefix` that the user may read or write, in order and without overlaps. */
+export function rangesIn(
+  prefix: string,
+  permissions: readonly Permission[] | undefined,
+  access: "mayRead" | "mayWrite",
+): KeyRange[] {
+  const whole = { key: prefix || "\0", rangeEnd: prefixEnd(prefix) };
+  if (permissions === undefined) return [whole];
+
+  const clipped = permissions
+    .filter((permission) => permission[access])
+    .map(({ key, rangeEnd }) => {
+      const end = rangeEnd === "" ? `${key}\0` : rangeEnd;
+      const endsFirst = end !== "\0" && isBefore(end, whole.rangeEnd);
+      const startsLast = key > whole.key;
+      return { key: startsLast ? key : whole.key, rangeEnd: endsFirst ? end : whole.rangeEnd };
+    })
+    .filter(({ key, rangeEnd }) => isBefore(key, rangeEnd))
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+
+  const merged: { key: string; rangeEnd: string }[] = [];
+  for (const next of clipped) {
+    const last = merged.at(-1);
+    const hasGap = last === undefined || (last.rangeEnd !== "\0" && last.rangeEnd < next.key);
+    if (hasGap) merged.push(next);
+    else if (last.rangeEnd !== "\0" && isBefore(last.rangeEnd, next.rangeEnd)) last.rangeEnd = next.rangeEnd;
+  }
+  return merged;
+}
+
+const isBefore = (key: string, rangeEnd: string): boolean => rangeEnd === "\0" || key < rangeEnd;
+
+/** Whether the result of `rangesIn` is the entire prefix. */
+export const covers = ([first]: readonly KeyRange[], prefix: string): boolean =>
+  first?.key === (prefix || "\0") && first.rangeEnd === prefixEnd(prefix);
+
+/** Listing the leases requires permission to read the keys of all of them. */
+export const mayListLeases = (permissions: readonly Permission[] | undefined): boolean =>
+  covers(rangesIn("", permissions, "mayRead"), "");

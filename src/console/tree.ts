@@ -8,15 +8,17 @@
 import { messageOf } from "../lib/caught.ts";
 import { displayKey, prefixEnd } from "./bytes.ts";
 import { h, notify } from "./dom.ts";
-import { findKeys } from "./find.ts";
+import { findKeys, type Search } from "./find.ts";
+import { keysText } from "./key-texts.ts";
 import { type Entry, type LevelRange, nameOf, readLevel } from "./level.ts";
 import type { Selected } from "./selection.ts";
-import type { Permission } from "./store.ts";
+import { dirOf, entryOf } from "./separator.ts";
+import { type Permission, rangesIn } from "./store.ts";
 
 /** Entries loaded per page. */
 const pageEntries = 200;
 
-interface TreeRange extends Omit<LevelRange, "limit"> {
+interface TreeRange extends Omit<LevelRange, "limit" | "revision"> {
   readonly depth: number;
   /**
    * The range is shown at the top level although it starts deeper in the tree, so its entries show their full
@@ -46,12 +48,6 @@ interface Page {
 /** Search results listed before the user must request more. */
 const foundPerPage = 500;
 
-const dirOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
-
-/** Returns the entry that leads to `key` in the level of `prefix`. */
-const entryOf = (key: string, prefix: string): string =>
-  key.slice(0, key.indexOf("/", prefix.length) + 1 || key.length);
-
 /** Whether a tree item is `key` or a directory above it. */
 function leadsTo(item: HTMLElement, key: string): boolean {
   const own = item.dataset["key"];
@@ -70,7 +66,8 @@ function scrollToItem(item: Element | null): void {
 }
 
 interface TreeOptions {
-  readonly onOpen: (key: string) => void;
+  /** Called when the user opens a key, or expands or collapses a directory outside selection mode. */
+  readonly onOpen: (entry: Selected) => void;
   /** Called when the selection may have changed. */
   readonly onCheck: () => void;
 }
@@ -93,8 +90,12 @@ export class KeyTree {
   readonly #loading = new WeakMap<Element, Promise<unknown>>();
   readonly #pages = new Set<Page>();
   readonly #empty = h("li", { class: "empty", role: "none" });
-  /** The key in the detail pane. */
-  #marked: string | undefined;
+  /** The key or directory in the detail pane. */
+  #marked: Selected | undefined;
+  /** The directory that the user has expanded or collapsed since the last `mark`. */
+  #clicked: string | undefined;
+  /** The revision of the listed levels; 0 for the current one. */
+  #revision = 0;
 
   constructor(options: TreeOptions) {
     this.#options = options;
@@ -149,9 +150,9 @@ export class KeyTree {
     this.#options.onCheck();
   }
 
-  /** Lists the keys that contain `part`. `onProgress` receives status messages. */
+  /** Lists the keys that match. `onProgress` receives status messages. */
   async find(
-    part: string,
+    query: Search,
     permissions: readonly Permission[] | undefined,
     onProgress: (text: string) => void,
   ): Promise<void> {
@@ -159,9 +160,9 @@ export class KeyTree {
     let listed = 0;
     let scanned = 0;
     let wanted = foundPerPage;
-    const count = () => (listed === 1 ? "1 key" : `${listed.toLocaleString("en")} keys`);
+    const count = () => keysText(listed);
     onProgress("Searching…");
-    for await (const found of findKeys(part, permissions)) {
+    for await (const found of findKeys(query, permissions)) {
       if (search.aborted) return;
       scanned += found.lookedAt;
       listed += found.keys.length;
@@ -179,12 +180,12 @@ export class KeyTree {
     }
     if (search.aborted) return;
     onProgress(listed === 0 ? "No matching keys." : `${count()} found`);
-    if (listed === 0) this.#offerDeleted(part);
+    if (listed === 0) this.#offerDeleted(query.part);
   }
 
   /** Offers to open `key` directly, since a deleted key has a history but is not in the tree. */
   #offerDeleted(key: string): void {
-    const open = () => this.#options.onOpen(key);
+    const open = () => this.#options.onOpen({ key, isDirectory: false });
     const button = h("button", { class: "quiet", onclick: open }, "Look up a deleted key with this name");
     this.element.append(h("li", { class: "more", role: "none" }, button));
   }
@@ -216,8 +217,9 @@ export class KeyTree {
     if (first && !this.element.querySelector('[tabindex="0"]')) first.tabIndex = 0;
   }
 
-  /** Shows all keys that the user may read. */
-  async show(permissions: readonly Permission[] | undefined): Promise<void> {
+  /** Shows all keys that the user may read, at `revision` (0 for the current one). */
+  async show(permissions: readonly Permission[] | undefined, revision: number): Promise<void> {
+    this.#revision = revision;
     const listed = this.#listRoots(permissions);
     this.#loading.set(this.element, listed);
     await Promise.all([listed, this.#reveal()]);
@@ -230,17 +232,22 @@ export class KeyTree {
     }
 
     const readable = permissions?.filter(({ mayRead }) => mayRead);
-    for (const { key, rangeEnd } of readable ?? []) {
+    const { ranges = [], keys = [] } = Object.groupBy(readable ?? [], ({ rangeEnd }) =>
+      rangeEnd === "" ? "keys" : "ranges",
+    );
+    for (const { key, rangeEnd } of rangesIn("", ranges, "mayRead")) {
       if (signal.aborted) return;
-
-      if (rangeEnd === "") {
-        this.element.append(this.#item({ key, isDirectory: false, count: 1 }, "", 1));
-      } else {
-        const range = { prefix: dirOf(key), from: key, end: rangeEnd, depth: 1, isRoot: true };
-        await this.#fill(this.element, range);
-      }
+      await this.#fill(this.element, {
+        prefix: dirOf(key),
+        from: key,
+        end: rangeEnd,
+        depth: 1,
+        isRoot: true,
+      });
     }
     if (signal.aborted) return;
+
+    for (const { key } of keys) this.element.append(this.#item({ key, isDirectory: false, count: 1 }, "", 1));
 
     const isDenied = readable?.length === 0;
     this.#empty.textContent = isDenied ? "None of your roles has read permission." : "There are no keys yet.";
@@ -252,34 +259,40 @@ export class KeyTree {
     if (items.length === 1) this.#expand(items[0]!);
   }
 
-  /** Highlights the key that is shown in the detail pane, and opens the tree at that key. */
-  mark(key: string | undefined): void {
-    // On a phone the tree was hidden while the key was shown, so it could not scroll there.
-    if (key === undefined) scrollToItem(this.element.querySelector('[aria-selected="true"]'));
-    this.#marked = key;
-    this.#reveal().catch((error: unknown) => notify(messageOf(error), "bad"));
+  /** Highlights the entry that is shown in the detail pane, and opens the tree at that entry. */
+  mark(entry: Selected | undefined): void {
+    // On a phone the tree was hidden while the entry was shown, so it could not scroll there.
+    if (entry === undefined) scrollToItem(this.element.querySelector('[aria-selected="true"] > .node'));
+    // A directory that the user has just collapsed stays so.
+    const wasClicked = entry?.isDirectory === true && entry.key === this.#clicked;
+    this.#clicked = undefined;
+    this.#marked = entry;
+    if (!wasClicked) this.#reveal().catch((error: unknown) => notify(messageOf(error), "bad"));
     for (const item of this.element.querySelectorAll<HTMLElement>("[role=treeitem]")) {
-      item.setAttribute(
-        "aria-selected",
-        String(item.dataset["key"] === key && !item.hasAttribute("aria-expanded")),
-      );
+      item.setAttribute("aria-selected", String(this.#isMarked(item)));
     }
   }
 
-  /** Expands the directories above the marked key. In a long level, it skips the pages before the key. */
+  #isMarked(item: HTMLElement): boolean {
+    const marked = this.#marked;
+    if (marked === undefined) return false;
+    return item.dataset["key"] === marked.key && item.hasAttribute("aria-expanded") === marked.isDirectory;
+  }
+
+  /** Expands the marked entry and the directories above it. In a long level, it skips the pages before it. */
   async #reveal(): Promise<void> {
-    const key = this.#marked;
-    if (key === undefined) return;
+    const marked = this.#marked;
+    if (marked === undefined) return;
 
     const { signal } = this.#search;
     let list: HTMLElement | null = this.element;
     while (list) {
       const loading = this.#loading.get(list);
       await loading;
-      if (signal.aborted || key !== this.#marked) return;
+      if (signal.aborted || marked !== this.#marked) return;
 
       const isLoadingAgain = loading !== this.#loading.get(list);
-      if (!isLoadingAgain) list = this.#stepTowards(key, list);
+      if (!isLoadingAgain) list = this.#stepTowards(marked.key, list);
     }
   }
 
@@ -300,13 +313,11 @@ export class KeyTree {
     }
 
     const isDirectory = item.hasAttribute("aria-expanded");
-    if (!isDirectory) {
-      scrollToItem(item);
-      return null;
-    }
-
     this.#expand(item);
-    return item.querySelector("ul");
+    if (isDirectory && !this.#isMarked(item)) return item.querySelector("ul");
+
+    scrollToItem(item.querySelector(".node"));
+    return null;
   }
 
   /** Opens `item` if it is a closed directory. */
@@ -359,7 +370,7 @@ export class KeyTree {
       page.isStale = false;
 
       const limit = isUpdate ? 2 * pageEntries : pageEntries;
-      const { entries, next } = await readLevel({ ...range, limit }, isUpdate);
+      const { entries, next } = await readLevel({ ...range, limit, revision: this.#revision }, isUpdate);
       this.#setItems(page, entries, isUpdate);
       if (next === undefined) return;
 
@@ -446,12 +457,12 @@ export class KeyTree {
       role: "treeitem",
       tabindex: "-1",
       "aria-level": depth,
-      "aria-selected": String(!entry.isDirectory && entry.key === this.#marked),
       "aria-label": name,
       "aria-expanded": entry.isDirectory ? "false" : undefined,
       "aria-checked": this.isSelecting ? "false" : undefined,
     });
     item.dataset["key"] = entry.key;
+    item.setAttribute("aria-selected", String(this.#isMarked(item)));
     item.style.setProperty("--depth", String(depth));
     const row = h(
       "div",
@@ -473,10 +484,13 @@ export class KeyTree {
 
   #activate(item: HTMLElement, entry: Entry, depth: number): void {
     this.#focus(item);
-    if (!entry.isDirectory && this.isSelecting) this.#toggle(item);
-    else if (!entry.isDirectory) this.#options.onOpen(entry.key);
-    else if (item.getAttribute("aria-expanded") === "true") this.#close(item);
-    else this.#open(item, entry.key, depth);
+    const expanded = item.getAttribute("aria-expanded");
+    if (expanded === "true") this.#close(item);
+    if (expanded === "false") this.#open(item, entry.key, depth);
+    this.#clicked = entry.isDirectory ? entry.key : undefined;
+
+    if (!this.isSelecting) this.#options.onOpen(entry);
+    else if (!entry.isDirectory) this.#toggle(item);
   }
 
   #open(item: HTMLElement, prefix: string, depth: number): void {

@@ -1,80 +1,134 @@
-/** Bulk actions on keys: export, delete and import. */
-import { displayKey } from "../bytes.ts";
-import { notify, showDialog } from "../dom.ts";
+/** Bulk actions on keys: export, delete, undo, copy and import. `onChange` is called after keys have changed. */
+import { messageOf } from "../../lib/caught.ts";
+import { displayKey, parseKey } from "../bytes.ts";
+import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
-import { fileLines, parseKeyFile } from "../key-file.ts";
-import { countKeys, deleteKeys, findExisting, readKeys, type Selected, writeKeys } from "../selection.ts";
+import { fileLines, type KeyAndValue, parseKeyFile } from "../key-file.ts";
+import { keysText, namesText } from "../key-texts.ts";
+import { explainCompacted } from "../past.ts";
+import { countKeys, type Deletion, deleteKeys, readKeys, type Selected } from "../selection.ts";
+import { confirmAndWrite, type Preview, preview } from "./write-preview.ts";
 
-const keysText = (count: number): string => (count === 1 ? "1 key" : `${count.toLocaleString("en")} keys`);
+/** Reads the selected keys at `revision` (0 for the current one). */
+async function readAll(selected: readonly Selected[], revision: number, running?: Running) {
+  const keys: KeyAndValue[] = [];
+  try {
+    for await (const some of readKeys(selected, revision)) {
+      running?.signal.throwIfAborted();
+      keys.push(...some);
+      running?.report(`Read ${keysText(keys.length)}…`);
+    }
+  } catch (error) {
+    await explainCompacted(error, selected[0]!.key);
+  }
+  return keys;
+}
 
-export async function exportSelected(selected: readonly Selected[]): Promise<void> {
-  const lines: string[] = [];
-  for await (const keys of readKeys(selected)) lines.push(...fileLines(keys));
+export async function exportSelected(selected: readonly Selected[], revision = 0): Promise<void> {
+  const lines = fileLines(await readAll(selected, revision));
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "-");
   download(`keys-${time}.json`, ["[\n", lines.join(",\n"), "\n]\n"], "application/json");
   notify(`Exported ${keysText(lines.length)}.`);
 }
 
-/** Maximum number of names listed in the confirmation dialog. */
-const namesMax = 5;
-
-export async function deleteSelected(selected: readonly Selected[], onDone: () => void): Promise<void> {
+export async function deleteSelected(selected: readonly Selected[], onChange: () => void): Promise<void> {
   const count = await countKeys(selected);
-  const names = selected.slice(0, namesMax).map(({ key }) => displayKey(key));
-  const rest = selected.length - names.length;
+  // A repeated attempt adds to these, so that the undo covers all attempts.
+  const deletions: Deletion[] = [];
   await showDialog({
     title: `Delete ${keysText(count)}?`,
-    text: `${names.join(", ")}${rest > 0 ? ` and ${rest} more` : ""}`,
+    text: namesText(selected.map(({ key }) => key)),
     fields: [{ name: "save", label: "Export them to a file first", type: "checkbox", value: "true" }],
     button: "Delete",
     danger: true,
     submit: async ({ save }) => {
       if (save === "true") await exportSelected(selected);
-      notify(`Deleted ${keysText(await deleteKeys(selected))}.`);
-      onDone();
+      try {
+        for await (const deletion of deleteKeys(selected)) deletions.push(deletion);
+      } catch (error) {
+        if (deletions.length === 0) throw error;
+        offerUndo(deletions, onChange);
+        const text = `Stopped after deleting ${keysText(countOf(deletions))}: ${messageOf(error)}`;
+        throw new Error(text, { cause: error });
+      }
+      offerUndo(deletions, onChange);
+      onChange();
     },
   });
 }
 
-export async function importKeys(onDone: () => void): Promise<void> {
-  const file = await chooseFile(".json,application/json");
-  if (!file) return;
-  const keys = parseKeyFile(await file.text());
-  const existing = await findExisting(keys);
-  const different = [...existing.values()].filter(({ isSame }) => !isSame).length;
+const countOf = (deletions: readonly Deletion[]): number =>
+  deletions.reduce((sum, { count }) => sum + count, 0);
+
+/** Reports a deletion in a notification, whose button restores the keys from the history. */
+export function offerUndo(deletions: readonly Deletion[], onChange: () => void): void {
+  const undo = async () => {
+    const keys = new Map<string, KeyAndValue>();
+    for (const { selected, revision } of deletions) {
+      for (const one of await readAll(selected, revision - 1)) keys.set(one.key, one);
+    }
+
+    const source = `Before revision ${deletions[0]!.revision}`;
+    const isDone = await confirmAndWrite(
+      await preview({ verb: "Restore", source, keys: [...keys.values()] }),
+    );
+    if (isDone) onChange();
+    return isDone;
+  };
+  const offer = deletions.length > 0 ? { button: "Undo", run: undo } : undefined;
+  notifyUntilClosed(`Deleted ${keysText(countOf(deletions))}.`, offer);
+}
+
+/** Copies the keys that `prefix` has at `revision` (0 for the current one) to a prefix that the user enters. */
+export async function copyPrefix(prefix: string, revision: number, onChange: () => void): Promise<void> {
+  const source = `${displayKey(prefix) || "All keys"}${revision > 0 ? ` at revision ${revision}` : ""}`;
+  const hint = revision > 0 ? "Keep the prefix to restore the keys that have been deleted since. " : "";
+  let previewed: Preview | undefined;
+
   await showDialog({
-    title: `Import ${keysText(keys.length)}?`,
-    text: `${file.name}: ${keys.length - existing.size} new, ${existing.size - different} unchanged, ${different} with a different value.`,
-    fields:
-      different === 0
-        ? []
-        : [
-            {
-              name: "overwrite",
-              label: `Overwrite ${keysText(different)} with a different value`,
-              type: "checkbox",
-            },
-          ],
-    button: "Import",
-    submit: async ({ overwrite }) => {
-      const wanted = keys.filter(({ key }) => {
-        const now = existing.get(key);
-        return now === undefined || (overwrite === "true" && !now.isSame);
-      });
-      let written = 0;
-      try {
-        await writeKeys(wanted, existing, (count) => {
-          written = count;
-        });
-      } catch (error) {
-        if (written === 0) throw error;
-        const { message } = error as Error;
-        throw new Error(`failed after writing ${written} of ${keysText(wanted.length)}: ${message}`, {
-          cause: error,
-        });
-      }
-      notify(`Imported ${keysText(wanted.length)}.`);
-      onDone();
+    title: "Copy these keys",
+    text: source,
+    fields: [
+      {
+        name: "to",
+        label: "Target prefix",
+        value: displayKey(prefix),
+        hint: `${hint}Nothing is written before you have seen a preview.`,
+      },
+    ],
+    button: "Preview",
+    submit: async ({ to = "" }, running) => {
+      const target = parseKey(to);
+      const keys = await readAll([{ key: prefix, isDirectory: true }], revision, running);
+
+      running.report(`Comparing ${keysText(keys.length)}…`);
+      const request = target === prefix ? { verb: "Restore" as const, keys } : renamed(keys, prefix, target);
+      const result = await preview({ source, ...request });
+      running.signal.throwIfAborted();
+      previewed = result;
     },
   });
+
+  if (previewed === undefined) return;
+  const isDone = await confirmAndWrite(previewed);
+  if (isDone) onChange();
+}
+
+/** A lease belongs to the client that keeps it alive, which knows nothing of the copy. */
+function renamed(keys: readonly KeyAndValue[], prefix: string, target: string) {
+  const permanent = keys.filter(({ lease }) => lease === undefined);
+  return {
+    verb: "Copy" as const,
+    keys: permanent.map(({ key, value }) => ({ key: target + key.slice(prefix.length), value })),
+    leasedElsewhere: keys.filter(({ lease }) => lease !== undefined).map(({ key }) => key),
+  };
+}
+
+export async function importKeys(onChange: () => void): Promise<void> {
+  const file = await chooseFile(".json,application/json");
+  if (!file) return;
+
+  const keys = parseKeyFile(await file.text());
+  const isDone = await confirmAndWrite(await preview({ verb: "Import", source: file.name, keys }));
+  if (isDone) onChange();
 }

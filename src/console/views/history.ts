@@ -6,7 +6,7 @@ import { h, replace, tableHead } from "../dom.ts";
 import { hasManagedFields } from "../format-value.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { type Author, authorsOf, historyOf, timesOf, type Version } from "../store.ts";
-import { clockTime } from "../times.ts";
+import { clockTime, timeText } from "../times.ts";
 import { drawDiff } from "./diff.ts";
 import { managedFieldsOption } from "./value-pane.ts";
 
@@ -86,15 +86,6 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
   const scroll = () => section.scrollIntoView({ block: "nearest" });
   compare(scroll);
   scroll();
-}
-
-/**
- * Formats a revision's timestamp. A member that was offline when the revision was made knows only an upper
- * bound.
- */
-export function timeText(time: RevisionTime | undefined): string {
-  if (!time?.time_ms) return "";
-  return `${time.is_uncertain ? "before " : ""}${clockTime(Number(time.time_ms))}`;
 }
 
 export function preview(value: string): string {

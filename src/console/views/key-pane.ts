@@ -4,44 +4,48 @@ import { messageOf } from "../../lib/caught.ts";
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, readEnvelope, toHex } from "../decode-value.ts";
-import { action, h, notify, replace, showDialog } from "../dom.ts";
+import { action, h, replace, showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
-import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
+import { keysLink } from "../keys-link.ts";
+import { decompress } from "../kubernetes/compression.ts";
+import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
-import { deleteIfUnchanged, followKey, getKey, mayWrite, type Permission, type Version } from "../store.ts";
-import { saveValue } from "./save-value.ts";
+import { explainCompacted } from "../past.ts";
+import {
+  deleteIfUnchanged,
+  followKey,
+  getKey,
+  mayListLeases,
+  mayWrite,
+  type Permission,
+  type Version,
+} from "../store.ts";
+import { keyFacts } from "./key-facts.ts";
+import { type LeaseFor, saveValue } from "./save-value.ts";
 import { ValuePane } from "./value-pane.ts";
 
 /** A key that changes faster is drawn at this interval. */
 const drawMs = 250;
 
-function heading(key: string): HTMLElement {
+function heading(key: string, revision: number): HTMLElement {
   const copy = () => copyText(displayKey(key));
   return h(
     "header",
     { class: "key-head" },
-    h("a", { class: "back", href: "#/keys" }, "‹ Keys"),
+    h("a", { class: "back", href: keysLink({ revision }) }, "‹ Keys"),
     h("h2", { class: "mono" }, displayKey(key)),
     h("button", { class: "quiet", "aria-label": "Copy the key", onclick: copy }, "Copy"),
   );
 }
 
-function factsOf(version: Version): HTMLElement {
-  const { lease } = version;
-  const id = lease !== 0n && h("a", { href: "#/leases", class: "mono" }, lease.toString(16));
-  return factList([
-    { name: "Version", text: String(version.version) },
-    { name: "Modified at", text: `revision ${version.modRevision}` },
-    { name: "Created at", text: `revision ${version.createRevision}` },
-    ...(id ? [{ name: "Lease", text: id }] : []),
-  ]);
-}
-
 export class KeyPane {
   readonly #pane: HTMLElement;
   readonly #key: string;
+  /** The revision whose version is shown first; 0 for the current one. */
+  readonly #revision: number;
   readonly #canWrite: boolean;
+  readonly #canListLeases: boolean;
   readonly #closed = new AbortController();
   /**
    * Undefined if the key does not currently exist. An action applies to the version that was current when it
@@ -51,19 +55,27 @@ export class KeyPane {
   #isLoaded = false;
   #isLive = false;
   /** Whether a version from the history is shown. */
-  #showsOld = false;
+  #showsOld: boolean;
   readonly #stale = h("p", { class: "stale", role: "status" });
   readonly #facts = h("div", {}, h("p", { class: "dim" }, "Loading…"));
   readonly #actions = h("div", {});
   readonly #value: ValuePane;
   readonly #history = h("section", { "aria-label": "History" });
 
-  constructor(pane: HTMLElement, key: string, permissions: readonly Permission[] | undefined) {
+  constructor(
+    pane: HTMLElement,
+    key: string,
+    revision: number,
+    permissions: readonly Permission[] | undefined,
+  ) {
     this.#pane = pane;
     this.#key = key;
+    this.#revision = revision;
+    this.#showsOld = revision > 0;
     this.#canWrite = mayWrite(permissions, key);
+    this.#canListLeases = mayListLeases(permissions);
     this.#value = new ValuePane(key);
-    replace(pane, heading(key), this.#stale, this.#facts, this.#actions, this.#history);
+    replace(pane, heading(key, revision), this.#stale, this.#facts, this.#actions, this.#history);
     const onError = (error: unknown) =>
       this.#isLoaded
         ? replace(this.#stale, `This key may be out of date: ${messageOf(error)}`)
@@ -77,7 +89,10 @@ export class KeyPane {
 
   async #follow(visible: AbortSignal): Promise<void> {
     // A plain read takes one round trip, and needs no leader.
-    if (!this.#isLoaded) await this.#read();
+    if (!this.#isLoaded) {
+      await this.#read();
+      if (this.#revision > 0) await this.#openPast();
+    }
     try {
       for await (const version of followKey(this.#key, visible)) {
         this.#isLive = true;
@@ -95,9 +110,20 @@ export class KeyPane {
     if (!this.#isLive) this.#update(version);
   }
 
+  async #openPast(): Promise<void> {
+    const [key, revision] = [this.#key, this.#revision];
+    try {
+      const old = await getKey(key, revision).catch((error: unknown) => explainCompacted(error, key));
+      if (old) this.#open(old, "");
+      else this.#showOld(`This key did not exist at revision ${revision}.`);
+    } catch (error) {
+      this.#showOld(messageOf(error));
+    }
+  }
+
   #update(version: Version | undefined): void {
     if (this.#isLoaded && version?.modRevision === this.#version?.modRevision) return;
-    const keepsButtons = this.#isLoaded && Boolean(version) === Boolean(this.#version);
+    const keepsButtons = this.#isLoaded && writeButtonOf(version) === writeButtonOf(this.#version);
     this.#version = version;
     this.#isLoaded = true;
     if (!this.#showsOld) this.#showLatest(keepsButtons);
@@ -110,7 +136,10 @@ export class KeyPane {
   #showLatest(keepsButtons = false): void {
     const version = this.#version;
     this.#showsOld = false;
-    replace(this.#facts, version ? factsOf(version) : h("p", {}, "This key does not currently exist."));
+    replace(
+      this.#facts,
+      version ? keyFacts(version, this.#canListLeases) : h("p", {}, "This key does not currently exist."),
+    );
     if (!keepsButtons) replace(this.#actions, this.#buttons(), version && this.#value.element);
     if (version) this.#value.show(version.value);
   }
@@ -122,11 +151,11 @@ export class KeyPane {
       const { fillHistory } = await import("./history.ts");
       await fillHistory(this.#history, { key: this.#key, onOpen });
     };
+    const write = this.#canWrite && writeButtonOf(version);
     return h(
       "div",
       { class: "row wrap" },
-      this.#canWrite &&
-        h("button", { class: "primary", onclick: action(() => this.#edit()) }, version ? "Edit" : "Put"),
+      write && h("button", { class: "primary", onclick: action(() => this.#edit()) }, write),
       this.#canWrite &&
         version &&
         h("button", { class: "danger", onclick: action(() => this.#remove()) }, "Delete"),
@@ -138,37 +167,40 @@ export class KeyPane {
   #open(old: Version, time: string): void {
     const base = this.#version;
     const restore = action(async () => {
-      await this.#save(old.value, base);
+      await this.#save(old.value, base, (stored) => leaseToRestore(old, stored));
       this.#showLatest();
     });
-    const text = `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`;
-    this.#showsOld = true;
-    replace(
-      this.#facts,
-      h(
-        "div",
-        { class: "card old row wrap" },
-        h("p", { class: "grow" }, text),
-        this.#canWrite && h("button", { class: "primary", onclick: restore }, "Restore this version"),
-        h("button", { onclick: () => this.#showLatest() }, "Show latest"),
-      ),
+    this.#showOld(
+      `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`,
+      this.#canWrite && h("button", { class: "primary", onclick: restore }, "Restore this version"),
     );
     replace(this.#actions, this.#value.element);
     this.#value.show(old.value);
     this.#pane.scrollTo({ top: 0 });
   }
 
-  #remove(): Promise<void> {
+  #showOld(text: string, button?: HTMLElement | false): void {
+    const latest = h("button", { onclick: () => this.#showLatest() }, "Show latest");
+    this.#showsOld = true;
+    replace(
+      this.#facts,
+      h("div", { class: "card old row wrap" }, h("p", { class: "grow" }, text), button, latest),
+    );
+  }
+
+  async #remove(): Promise<void> {
     const { modRevision } = this.#version!;
+    const { offerUndo } = await import("./bulk.ts");
+    const reread = () => void this.#read().catch(() => {});
     return showDialog({
       title: "Delete this key?",
       text: displayKey(this.#key),
       button: "Delete",
       danger: true,
       submit: async () => {
-        await deleteIfUnchanged(this.#key, modRevision);
-        notify("Deleted.");
-        this.#read().catch(() => {});
+        const revision = await deleteIfUnchanged(this.#key, modRevision);
+        offerUndo([{ selected: [{ key: this.#key, isDirectory: false }], revision, count: 1 }], reread);
+        reread();
       },
     });
   }
@@ -177,7 +209,8 @@ export class KeyPane {
     const base = this.#version;
     const stored = base?.value ?? "";
     const dialog = { text: displayKey(this.#key), button: "Save" };
-    if (!isSafeToType(stored)) {
+    const lineEnd = lineEndOf(stored);
+    if (lineEnd === undefined) {
       return showDialog({
         ...dialog,
         title: "Edit the bytes",
@@ -185,30 +218,52 @@ export class KeyPane {
         submit: async ({ hex = "" }) => this.#save(fromHex(hex), base),
       });
     }
-    const before = textOf(stored) ?? "";
+    const before = (textOf(stored) ?? "").replaceAll(lineEnd, "\n");
     return showDialog({
       ...dialog,
       title: base ? "Edit the value" : "Create the key",
       fields: [await valueField(before)],
       submit: async ({ value = "" }) => {
         await checkBeforeSaving(this.#key, value, base && before);
-        await this.#save(fromText(value), base);
+        await this.#save(fromText(value.replaceAll("\n", lineEnd)), base);
       },
     });
   }
 
-  async #save(value: string, base: Version | undefined): Promise<void> {
-    await saveValue(this.#key, value, base);
+  async #save(value: string, base: Version | undefined, leaseFor?: LeaseFor): Promise<void> {
+    await saveValue(this.#key, value, base, leaseFor);
     this.#read().catch(() => {});
   }
 }
 
+/** Kubernetes objects in protobuf have no button: `kubectl edit` validates a change, and a hex editor does not. */
+function writeButtonOf(version: Version | undefined): "Put" | "Edit" | undefined {
+  if (version === undefined) return "Put";
+  return readEnvelope(decompress(version.value).content) ? undefined : "Edit";
+}
+
 /**
- * Whether the text editor preserves the value. It would corrupt binary data and normalize CRLF line endings.
+ * A key that has a lease keeps it. Any other gets the lease of the restored version.
+ * @throws Error if that lease has ended, because the key would become permanent.
  */
-function isSafeToType(value: string): boolean {
-  const isBinary = readEnvelope(value) !== undefined || ["protobuf", "hex"].includes(guessFormat(value));
-  return !isBinary && !value.includes("\r");
+async function leaseToRestore(old: Version, stored: Version | undefined): Promise<bigint> {
+  if (stored?.lease) return stored.lease;
+  if (old.lease === 0n || (await readLease(old.lease))) return old.lease;
+
+  const wayOut = `To store the value without a lease, copy it and use ${stored ? "Edit" : "Put"}.`;
+  throw new Error(
+    `Not restored: the lease of this version has ended, so the key would never expire. ${wayOut}`,
+  );
+}
+
+/**
+ * Returns the line ending of a text, which the editor shows as LF. Undefined if the editor would not preserve
+ * the value, because it is binary or has mixed line endings.
+ */
+function lineEndOf(value: string): "\n" | "\r\n" | undefined {
+  if (["protobuf", "hex"].includes(guessFormat(value)) || readEnvelope(value)) return undefined;
+  if (!value.includes("\r")) return "\n";
+  return /[\r\n]/.test(value.replaceAll("\r\n", "")) ? undefined : "\r\n";
 }
 
 function fromHex(text: string): string {

@@ -1,16 +1,26 @@
 /** The Keys view: the key tree next to the detail pane. */
 import { pause } from "../../client/waiting.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
+import { displayKey, parseKey, prefixEnd } from "../bytes.ts";
+import { cluster } from "../cluster.ts";
 import { action, h, notify, replace } from "../dom.ts";
+import { type KeysTarget, keysLink, parseKeysPath } from "../keys-link.ts";
 import { followKeys, whileVisible } from "../live.ts";
+import type { Selected } from "../selection.ts";
+import { chooseSeparator, dirOf, separator } from "../separator.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { KeyPane } from "./key-pane.ts";
+import { PastControl } from "./past-control.ts";
+import { PrefixPane } from "./prefix-pane.ts";
 
 /** The tree is refreshed at most this often, and spends at most a fifth of the time on it. */
 const refreshMs = 500;
+/** The first page measures a larger database only on request. This much takes at most about 0.3 s of CPU time. */
+const smallStoreBytesMax = 32 * 1024 * 1024;
+
+const plain = { spellcheck: "false", autocapitalize: "off" };
 
 export const keysView: ViewFactory = ({ permissions }) => new KeysView(permissions);
 
@@ -19,18 +29,24 @@ class KeysView implements View {
   readonly #permissions: readonly Permission[] | undefined;
   readonly #pane = h("section", { class: "pane detail", "aria-label": "Key" });
   readonly #tree = new KeyTree({
-    onOpen: (key) => {
-      location.hash = `#/keys/${toUrl(key)}`;
-    },
+    onOpen: (entry) => this.#open(entry),
     onCheck: () => this.#showSelection(),
   });
   readonly #search = h("input", {
     type: "search",
     placeholder: "Search keys by substring",
     "aria-label": "Key substring",
-    spellcheck: "false",
-    autocapitalize: "off",
+    ...plain,
   });
+  readonly #inValues = h("input", { type: "checkbox", onchange: () => this.#part !== "" && this.#load() });
+  readonly #separator = h("input", {
+    type: "text",
+    class: "separator mono",
+    value: displayKey(separator()),
+    onchange: () => this.#setSeparator(),
+    ...plain,
+  });
+  readonly #past: PastControl;
   readonly #found = h("p", { class: "dim found", role: "status" });
   readonly #tools = h("div", { class: "row wrap" });
   readonly #count = h("span", { class: "grow", role: "status" });
@@ -40,7 +56,9 @@ class KeysView implements View {
     { class: "danger", onclick: action(() => this.#deleteSelected()) },
     "Delete",
   );
-  /** The directory of the displayed key, used as the default prefix for a new key. */
+  /** What the URL specifies. Undefined until `show` is called. */
+  #target: KeysTarget | undefined;
+  /** The latest directory that the user has opened, or that of the displayed key. */
   #dir = "";
   /** The substring whose search results are listed; empty while the tree is shown. */
   #part = "";
@@ -48,30 +66,49 @@ class KeysView implements View {
   readonly #stale = h("p", { class: "stale", role: "status" });
   readonly #unread = h("p", { class: "stale", role: "status" });
   readonly #left = new AbortController();
-  #key: KeyPane | undefined;
+  #detail: KeyPane | PrefixPane | undefined;
 
   constructor(permissions: readonly Permission[] | undefined) {
     this.#permissions = permissions;
+    const readable = permissions?.find(({ mayRead }) => mayRead)?.key ?? "";
+    this.#past = new PastControl(readable, (revision) => {
+      location.hash = keysLink({ ...this.#target, revision });
+    });
+
     const find = (event: Event) => {
       event.preventDefault();
       this.#load();
     };
     // Clearing the search field restores the tree.
     this.#search.addEventListener("input", () => this.#search.value === "" && this.#load());
+    const showSizes = () => {
+      location.hash = keysLink({ key: this.#dir, isPrefix: true, revision: this.#revision });
+    };
+    const sizes = h("button", { class: "phone-only", onclick: showSizes }, "Sizes");
     const side = h(
       "section",
       { class: "pane side", "aria-label": "Keys" },
       h("form", { class: "row", role: "search", onsubmit: find }, this.#search, h("button", {}, "Find")),
+      h(
+        "div",
+        { class: "row wrap options" },
+        h("label", { class: "check grow" }, this.#inValues, "Also in values"),
+        h("label", { class: "check" }, "Separator", this.#separator),
+      ),
+      h("div", { class: "row options" }, this.#past.field, sizes),
       this.#tools,
       this.#found,
       this.#stale,
       this.#unread,
       h("div", { class: "scroll grow" }, this.#tree.element),
     );
-    this.element = h("div", { class: "split" }, side, this.#pane);
-    this.#showTools();
-    this.#load();
+    this.element = h("div", { class: "split" }, this.#past.note, side, this.#pane);
     this.#follow();
+  }
+
+  /** 0 for the present. */
+  get #revision(): number {
+    return this.#target?.revision ?? 0;
   }
 
   #follow(): void {
@@ -79,10 +116,13 @@ class KeysView implements View {
     const warn = (where: HTMLElement) => (error: unknown) =>
       replace(where, `This list may be out of date: ${messageOf(error)}`);
     const onChange = (key?: string) => {
+      if (this.#revision > 0) return replace(this.#stale);
+
       this.#tree.markStale(key);
+      const mayMatch =
+        this.#inValues.checked || (key?.toLowerCase().includes(this.#part.toLowerCase()) ?? true);
       if (this.#part === "") this.#stale.textContent = "";
-      else if (key?.toLowerCase().includes(this.#part.toLowerCase()) ?? true)
-        this.#stale.textContent = "Keys may have changed since this search.";
+      else if (mayMatch) this.#stale.textContent = "Keys may have changed since this search.";
     };
     const readable = this.#permissions?.filter(({ mayRead, rangeEnd }) => mayRead && rangeEnd !== "");
     followKeys(readable ?? [{ key: "", rangeEnd: prefixEnd("") }], signal, onChange, warn(this.#stale));
@@ -98,23 +138,68 @@ class KeysView implements View {
   }
 
   show(path: string): void {
-    this.#key?.close();
-    const key = path === "" ? undefined : fromUrl(path);
-    this.element.classList.toggle("has-detail", key !== undefined);
-    this.#tree.mark(key);
-    this.#dir = displayKey(key?.slice(0, key.lastIndexOf("/") + 1) ?? "");
-    if (key === undefined) {
-      const text = "Select a key to see its value, history and lease.";
-      replace(this.#pane, h("p", { class: "placeholder" }, text));
+    const previous = this.#target;
+    const target = parseKeysPath(path);
+    const { key, isPrefix, revision } = target;
+    this.#target = target;
+    this.#dir = isPrefix ? key : dirOf(key);
+    this.element.classList.toggle("has-detail", key !== "" || isPrefix);
+    if (key !== "") document.title = `${displayKey(key)} · etclite`;
+
+    if (revision !== previous?.revision) {
+      void this.#past.show(revision);
+      this.#showTools();
+      this.#load();
+    }
+    this.#tree.mark(key === "" ? undefined : { key, isDirectory: isPrefix });
+    this.#showDetail(target);
+  }
+
+  #showDetail({ key, isPrefix, revision }: KeysTarget): void {
+    const permissions = this.#permissions;
+    const isKey = key !== "" && !isPrefix;
+    this.#detail?.close();
+    this.#pane.ariaLabel = isKey ? "Key" : "Prefix";
+    if (isKey) {
+      this.#detail = new KeyPane(this.#pane, key, revision, permissions);
       return;
     }
-    document.title = `${displayKey(key)} · etclite`;
-    this.#key = new KeyPane(this.#pane, key, this.#permissions);
+
+    const isSmall = (cluster.own?.status?.dbSizeInUse ?? Number.POSITIVE_INFINITY) <= smallStoreBytesMax;
+    const scansAtOnce = isPrefix || (isSmall && this.#isPaneVisible);
+    const onChange = () => this.#reload();
+    this.#detail = new PrefixPane(this.#pane, { prefix: key, revision, permissions, scansAtOnce, onChange });
+  }
+
+  /** A phone shows either the tree or the pane. */
+  get #isPaneVisible(): boolean {
+    return this.#pane.offsetParent !== null;
+  }
+
+  #open({ key, isDirectory }: Selected): void {
+    const wouldHideTree = isDirectory && !this.#isPaneVisible;
+    if (wouldHideTree) this.#dir = key;
+    else location.hash = keysLink({ key, isPrefix: isDirectory, revision: this.#revision });
   }
 
   leave(): void {
     this.#left.abort();
-    this.#key?.close();
+    this.#detail?.close();
+  }
+
+  #setSeparator(): void {
+    chooseSeparator(parseKey(this.#separator.value));
+    this.#separator.value = displayKey(separator());
+    this.#reload();
+  }
+
+  /** Reads the list and the sizes again. An open key follows its changes by itself. */
+  #reload(): void {
+    // An undo can outlive the view.
+    if (this.#left.signal.aborted) return;
+
+    this.#load();
+    if (this.#detail instanceof PrefixPane) this.#showDetail(this.#target!);
   }
 
   #load(): void {
@@ -125,8 +210,12 @@ class KeysView implements View {
       this.#found.textContent = text;
     };
     onProgress("");
+    const revision = this.#revision;
+    const search = { part, inValues: this.#inValues.checked, revision };
     const shown =
-      part === "" ? this.#tree.show(this.#permissions) : this.#tree.find(part, this.#permissions, onProgress);
+      part === ""
+        ? this.#tree.show(this.#permissions, revision)
+        : this.#tree.find(search, this.#permissions, onProgress);
     this.#showSelection();
     shown.catch((error: unknown) => {
       onProgress("");
@@ -136,14 +225,17 @@ class KeysView implements View {
 
   #showTools(): void {
     this.#tree.isSelecting = false;
-    const reload = () => this.#load();
-    const newKey = async () => (await import("./new-key.ts")).newKey(this.#dir, reload);
+    const reload = () => this.#reload();
+    const newKey = async () =>
+      (await import("./new-key.ts")).newKey(displayKey(this.#dir), () => this.#load());
     const importKeys = async () => (await import("./bulk.ts")).importKeys(reload);
+
+    const isPresent = this.#revision === 0;
     replace(
       this.#tools,
-      h("button", { class: "primary", onclick: action(newKey) }, "New key"),
+      isPresent && h("button", { class: "primary", onclick: action(newKey) }, "New key"),
       h("button", { onclick: () => this.#select() }, "Select"),
-      h("button", { onclick: action(importKeys) }, "Import"),
+      isPresent && h("button", { onclick: action(importKeys) }, "Import"),
       h("button", { onclick: reload }, "Reload"),
     );
   }
@@ -152,7 +244,7 @@ class KeysView implements View {
     this.#tree.isSelecting = true;
     const all = h("button", { onclick: () => this.#tree.toggleAll() }, "All");
     const done = h("button", { onclick: () => this.#showTools() }, "Done");
-    replace(this.#tools, this.#count, all, this.#export, this.#delete, done);
+    replace(this.#tools, this.#count, all, this.#export, this.#revision === 0 && this.#delete, done);
     this.#showSelection();
     all.focus();
   }
@@ -166,14 +258,14 @@ class KeysView implements View {
 
   async #exportSelected(): Promise<void> {
     const { exportSelected } = await import("./bulk.ts");
-    return exportSelected(this.#tree.selected);
+    return exportSelected(this.#tree.selected, this.#revision);
   }
 
   async #deleteSelected(): Promise<void> {
     const { deleteSelected } = await import("./bulk.ts");
     return deleteSelected(this.#tree.selected, () => {
       this.#showTools();
-      this.#load();
+      this.#reload();
     });
   }
 }

@@ -1,27 +1,19 @@
 /** The Leases view, which shows each lease's remaining TTL. */
-import { leaseGrant, leaseLeases, leaseRevoke, leaseTimeToLive } from "../../client/methods/lease.ts";
-import { toBinaryKey } from "../../lib/binary-key.ts";
+import { leaseGrant, leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { call } from "../api.ts";
 import { displayKey, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { action, h, notify, replace, showDialog, tableHead } from "../dom.ts";
+import { countText, keysText, namesText } from "../key-texts.ts";
+import { type Lease, readLease, readLeases, secondsLeft } from "../leases.ts";
 import { humanSeconds } from "../times.ts";
 import type { View, ViewFactory } from "../view.ts";
 
-/** Maximum number of leases whose TTL is fetched. The rest show only their ID. */
-const detailedMax = 200;
-const maxConcurrentRequests = 8;
+/** Leases looked up at first, and for each "Show more". Each takes a request. */
+const pageLeases = 200;
 const refreshMs = 15_000;
 const tickMs = 500;
-
-interface Lease {
-  readonly id: bigint;
-  readonly grantedTtl: number;
-  /** The expiry in `performance.now()` time, or undefined if the TTL was not fetched. */
-  readonly endsAt: number | undefined;
-  readonly keys: readonly string[];
-}
 
 /** Parses a TTL that the user has typed. @throws Error unless it is a positive integer. */
 export function ttlOf(seconds: string): bigint {
@@ -30,35 +22,12 @@ export function ttlOf(seconds: string): bigint {
   return BigInt(seconds);
 }
 
-async function readLease(id: bigint): Promise<Lease | undefined> {
-  const { TTL, grantedTTL, keys } = await call(leaseTimeToLive, { ID: id, keys: true });
-  if (Number(TTL) < 0) return undefined;
-  const endsAt = performance.now() + Number(TTL) * 1_000;
-  return { id, grantedTtl: Number(grantedTTL), endsAt, keys: keys.map(toBinaryKey) };
-}
-
-async function readLeases(): Promise<Lease[]> {
-  const { leases } = await call(leaseLeases, {}, { isLocal: true });
-  // Only the leader knows the remaining TTLs.
-  const detailed = cluster.hasLeader ? detailedMax : 0;
-  const ids = leases.map(({ ID }) => ID);
-  const found: Lease[] = [];
-  for (let at = 0; at < Math.min(ids.length, detailed); at += maxConcurrentRequests) {
-    const some = await Promise.all(
-      ids.slice(at, Math.min(at + maxConcurrentRequests, detailed)).map(readLease),
-    );
-    found.push(...some.filter((lease) => lease !== undefined));
-  }
-  found.sort((a, b) => a.endsAt! - b.endsAt!);
-  const rest = ids.slice(detailed).map((id) => ({ id, grantedTtl: 0, endsAt: undefined, keys: [] }));
-  return [...found, ...rest];
-}
-
 export const leasesView: ViewFactory = () => new LeasesView();
 
 class LeasesView implements View {
   readonly element: HTMLElement;
   readonly #list = h("div", { class: "card scroll" }, h("p", { class: "dim" }, "Loading…"));
+  #wanted = pageLeases;
   #updates: (() => void)[] = [];
   readonly #tick = setInterval(() => {
     for (const update of this.#updates) update();
@@ -80,10 +49,30 @@ class LeasesView implements View {
   }
 
   async #load(): Promise<void> {
-    const leases = await readLeases();
+    const wanted = this.#wanted;
+    const ids = (await call(leaseLeases, {}, { isLocal: true })).leases.map(({ ID }) => ID);
+    // Only the leader knows the remaining TTLs.
+    const { hasLeader } = cluster;
+    const leases = hasLeader ? await readLeases(ids.slice(0, wanted), { withKeys: true }) : [];
+    if (wanted !== this.#wanted) return;
+
+    const total = ids.length === 1 ? "1 lease" : `${countText(ids.length)} leases`;
     this.#updates = [];
-    const none = h("p", { class: "empty" }, "There are no leases.");
-    replace(this.#list, leases.length === 0 ? none : this.#table(leases));
+    if (ids.length === 0) return replace(this.#list, h("p", { class: "empty" }, "There are no leases."));
+    if (!hasLeader)
+      return replace(this.#list, h("p", { class: "empty" }, `${total}. Listing them requires a leader.`));
+
+    const showMore = action(() => {
+      this.#wanted = wanted + pageLeases;
+      return this.#load();
+    });
+    const more = h(
+      "div",
+      { class: "row" },
+      h("p", { class: "dim grow" }, `Showing ${countText(leases.length)} of ${total}.`),
+      h("button", { onclick: showMore }, "Show more"),
+    );
+    replace(this.#list, this.#table(leases.sort((a, b) => a.endsAt - b.endsAt)), ids.length > wanted && more);
   }
 
   #loadQuietly(): void {
@@ -103,44 +92,51 @@ class LeasesView implements View {
   }
 
   #row(lease: Lease): HTMLElement {
-    const left = h("td", { class: "left" });
-    const { endsAt } = lease;
-    if (endsAt !== undefined) {
-      const bar = h("progress", { max: lease.grantedTtl, value: 0, "aria-label": "Time left" });
-      const text = h("span", { class: "num" });
-      left.append(text, bar);
-      const update = () => {
-        const seconds = Math.max(0, (endsAt - performance.now()) / 1_000);
-        text.textContent = humanSeconds(seconds);
-        bar.value = seconds;
-      };
-      update();
-      this.#updates.push(update);
-    }
+    const bar = h("progress", { max: lease.grantedTtl, value: 0, "aria-label": "Time left" });
+    const text = h("span", { class: "num" });
+    const update = () => {
+      const seconds = secondsLeft(lease);
+      text.textContent = humanSeconds(seconds);
+      bar.value = seconds;
+    };
+    update();
+    this.#updates.push(update);
+
     const revoke = h(
       "button",
-      { class: "danger small", onclick: action(() => this.#revoke(lease)) },
+      { class: "danger small", onclick: action(() => this.#revoke(lease.id)) },
       "Revoke",
     );
     return h(
       "tr",
       {},
       h("td", { class: "mono" }, lease.id.toString(16)),
-      left,
-      h("td", { class: "num" }, lease.grantedTtl === 0 ? "" : humanSeconds(lease.grantedTtl)),
+      h("td", { class: "left" }, text, bar),
+      h("td", { class: "num" }, humanSeconds(lease.grantedTtl)),
       h("td", { class: "mono key" }, keyLinks(lease.keys)),
       h("td", {}, revoke),
     );
   }
 
-  #revoke(lease: Lease): Promise<void> {
+  /** Reads the lease again, because it may have more keys than when it was listed. */
+  async #revoke(id: bigint): Promise<void> {
+    const lease = await readLease(id, { withKeys: true });
+    if (lease === undefined) {
+      this.#loadQuietly();
+      return notify("This lease has already ended.");
+    }
+
+    const { keys } = lease;
     return showDialog({
       title: "Revoke this lease?",
-      text: `This also deletes its ${lease.keys.length === 1 ? "key" : `${lease.keys.length} keys`}.`,
+      text:
+        keys.length === 0
+          ? "It has no keys."
+          : `This also deletes its ${keysText(keys.length)}: ${namesText(keys)}.`,
       button: "Revoke",
       danger: true,
       submit: async () => {
-        await call(leaseRevoke, { ID: lease.id });
+        await call(leaseRevoke, { ID: id });
         notify("Revoked.");
         this.#loadQuietly();
       },

@@ -35,7 +35,7 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
     submit: async ({ key: typed = "", value = "", lease = none, seconds = "" }) => {
       const key = parseKey(typed);
       await checkBeforeSaving(key, value);
-      await withLease(lease, seconds, (id) => saveValue(key, fromText(value), undefined, id));
+      await withLease(lease, seconds, (id) => saveValue(key, fromText(value), undefined, () => id));
       location.hash = `#/keys/${toUrl(key)}`;
       onDone();
     },

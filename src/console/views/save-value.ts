@@ -3,27 +3,30 @@ import { DetailedError, h, notify, userConfirms } from "../dom.ts";
 import { putIfUnchanged, type Version } from "../store.ts";
 import { drawDiff } from "./diff.ts";
 
+/** Returns the lease ID to write, or 0 for none, given the version that the write replaces. */
+export type LeaseFor = (stored: Version | undefined) => bigint | Promise<bigint>;
+
 /**
  * Writes `value` if the key is still at `base`, which is undefined for a new key. Otherwise shows how the
  * stored value differs, and offers to overwrite it.
- * @param lease A lease ID, or 0 for none. By default, the key keeps its lease.
+ * @param leaseFor By default, the key keeps its lease.
  * @throws DetailedError with the diff if the user declines.
  */
 export async function saveValue(
   key: string,
   value: string,
   base: Version | undefined,
-  lease?: bigint,
+  leaseFor: LeaseFor = (stored) => stored?.lease ?? 0n,
 ): Promise<void> {
   let expected = base;
   for (;;) {
-    const conflict = await putIfUnchanged(key, value, expected?.modRevision ?? 0, lease ?? expected?.lease);
+    const conflict = await putIfUnchanged(key, value, expected?.modRevision ?? 0, await leaseFor(expected));
     if (conflict === undefined) return notify("Saved.");
 
     const { current } = conflict;
     const question = current
       ? overwriteQuestion(current, value, expected === undefined)
-      : recreateQuestion(lease);
+      : recreateQuestion(await leaseFor(undefined));
     const isConfirmed = await userConfirms({ ...question, cancel: "Go back" });
     if (!isConfirmed) throw new DetailedError(`not saved: ${question.title.toLowerCase()}`, question.body);
 
@@ -52,10 +55,10 @@ function overwriteQuestion(stored: Version, value: string, isNewKey: boolean): Q
   };
 }
 
-function recreateQuestion(lease: bigint | undefined): Question {
+function recreateQuestion(lease: bigint): Question {
   return {
     title: "The key was deleted",
-    text: lease === undefined ? "Saving creates it again, without a lease." : "Saving creates it again.",
+    text: lease === 0n ? "Saving creates it again, without a lease." : "Saving creates it again.",
     button: "Create",
   };
 }

@@ -160,7 +160,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
     "li",
     { class: "row wrap" },
     h("strong", {}, name),
-    h("span", { class: "row wrap grow" }, tags),
+    h("span", { class: "row wrap tags" }, tags),
     others.length > 0 && h("button", { class: "small", onclick: grant }, "Grant a role"),
     h("button", { class: "small", onclick: password }, "Password"),
     h("button", { class: "small danger", onclick: remove }, "Delete"),
@@ -243,7 +243,7 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
     "li",
     { class: "row wrap" },
     h("strong", {}, name),
-    h("span", { class: "row wrap grow mono" }, isRoot ? h("span", { class: "dim" }, "everything") : tags),
+    h("span", { class: "row wrap tags mono" }, isRoot ? h("span", { class: "dim" }, "everything") : tags),
     !isRoot && h("button", { class: "small", onclick: grant }, "Grant"),
     h("button", { class: "small danger", onclick: remove }, "Delete"),
   );

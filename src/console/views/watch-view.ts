@@ -1,18 +1,19 @@
 /** The Watch view, which shows events live. */
 import { CompactedError } from "../../client/client-error.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
 import { h, replace, tableHead } from "../dom.ts";
 import { whileVisible } from "../live.ts";
-import { timesOf, type Version, watch } from "../store.ts";
-import { clockTime } from "../times.ts";
+import { type Permission, timesOf, type Version, watch } from "../store.ts";
+import { clockTime, timeText } from "../times.ts";
 import type { View, ViewFactory } from "../view.ts";
-import { preview, timeText } from "./history.ts";
+import { preview } from "./history.ts";
 
 /** Maximum number of rows kept; the oldest are dropped. */
 const rowsMax = 500;
 
-export const watchView: ViewFactory = () => new WatchView();
+export const watchView: ViewFactory = ({ permissions }) => new WatchView(permissions);
 
 const plain = { spellcheck: "false", autocapitalize: "off" };
 
@@ -29,7 +30,14 @@ class WatchView implements View {
   /** Rows to add in the next animation frame, oldest first. */
   #undrawn: Row[] = [];
 
-  constructor() {
+  constructor(permissions: readonly Permission[] | undefined) {
+    // A watch on all keys would be denied.
+    const readable = permissions?.find(({ mayRead }) => mayRead);
+    if (readable !== undefined && readable.key !== "\0") {
+      this.#prefix.value = displayKey(readable.key);
+      this.#exact.checked = readable.rangeEnd === "";
+    }
+
     const toggle = (event: Event): void => {
       event.preventDefault();
       if (this.#controller) this.#stop();
@@ -99,6 +107,12 @@ class WatchView implements View {
       }
     };
     await whileVisible(signal, follow, (error) => {
+      if (hasReason(error, "permissionDenied")) {
+        this.#stop();
+        this.#state.textContent = "Permission denied. Watch a prefix that one of your roles may read.";
+        return;
+      }
+
       if (error instanceof CompactedError) from = error.compactRevision ?? 0;
       this.#state.textContent = `${messageOf(error)}. Retrying…`;
     });

@@ -59,6 +59,11 @@ export async function writeSeed(
   keys: readonly KeyAndValue[],
   source: string,
 ): Promise<void> {
+  const leased = keys.filter(({ lease }) => lease !== undefined).length;
+  if (leased > 0) {
+    server.logger.warn("a seed has no leases, so its leased keys will not expire", { source, keys: leased });
+  }
+
   let batch: Promise<void>[] = [];
   let batchBytes = 0;
   for (const [at, { key, value }] of keys.entries()) {

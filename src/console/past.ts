@@ -1,0 +1,95 @@
+/** Finds the revision for a time, and explains how far back the history reaches. */
+import { ClientError, CompactedError } from "../client/client-error.ts";
+import { range } from "../client/methods/kv.ts";
+import { GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
+import { parseTime, timeFormatHint } from "../lib/parse-time.ts";
+import { call } from "./api.ts";
+import { rangeStart } from "./bytes.ts";
+import { read } from "./cluster.ts";
+import { explore } from "./extensions.ts";
+import { timesOf, watch } from "./store.ts";
+import { clockTime, dateAndTime } from "./times.ts";
+
+/** A member records the time of at most one revision per second. */
+const resolutionMs = 1_000;
+
+/**
+ * Resolves a revision or a time that the user has typed. A time of day is today's. `readable` is any key that
+ * the user may read.
+ * @throws Error that names the earliest revision and its time, if the history does not reach back that far.
+ */
+export async function resolvePast(text: string, readable: string): Promise<number> {
+  if (/^[1-9]\d{0,14}$/.test(text)) return checkRevision(Number(text), readable);
+
+  const nowMs = Date.now();
+  const [today] = dateAndTime(nowMs).split(" ");
+  const timeMs = parseTime(/^\d\d:\d\d/.test(text) ? `${today} ${text}` : text, nowMs);
+  if (timeMs === undefined) throw new Error(`expected a revision, a time such as 14:05, ${timeFormatHint}`);
+
+  try {
+    return Number((await call(explore.revisionAt, { time_ms: BigInt(timeMs) })).revision);
+  } catch (error) {
+    // A compaction also removes the member's record of the times before it.
+    const isOutOfRange = error instanceof ClientError && error.code === GrpcCode.outOfRange;
+    const earliest = isOutOfRange ? await earliestKept(readable) : undefined;
+    const isTooEarly = hasReason(error, "compacted") || timeMs < (earliest?.timeMs ?? 0);
+    throw earliest && isTooEarly ? compactedError(earliest) : error;
+  }
+}
+
+/** Resolves to `revision` if it can be read. Throws like `resolvePast`. */
+export async function checkRevision(revision: number, readable: string): Promise<number> {
+  await probe(revision, readable).catch((error: unknown) => explainCompacted(error, readable));
+  return revision;
+}
+
+/** Throws `error`, or if it is due to a compaction, one that names the earliest revision and its time. */
+export async function explainCompacted(error: unknown, readable: string): Promise<never> {
+  const earliest = hasReason(error, "compacted") ? await earliestKept(readable) : undefined;
+  throw earliest ? compactedError(earliest) : error;
+}
+
+const probe = (revision: number, key: string) =>
+  read(range, { key: rangeStart(key), revision: BigInt(revision), count_only: true });
+
+interface Earliest {
+  readonly revision: number;
+  /** The first full second at which that revision certainly existed, if the member has a record. */
+  readonly timeMs: number | undefined;
+}
+
+/** Returns undefined if nothing has been compacted. */
+async function earliestKept(readable: string): Promise<Earliest | undefined> {
+  const revision = await compactRevision(readable);
+  if (revision === undefined) return undefined;
+
+  const recordedMs = Number((await timesOf([revision])).get(revision)?.time_ms ?? 0);
+  const timeMs = (Math.ceil(recordedMs / resolutionMs) + 1) * resolutionMs;
+  return { revision, timeMs: recordedMs > 0 ? timeMs : undefined };
+}
+
+/** Only the cancellation of a watch reports the compact revision. */
+async function compactRevision(key: string): Promise<number | undefined> {
+  try {
+    await probe(1, key);
+    return undefined;
+  } catch (error) {
+    if (!hasReason(error, "compacted")) throw error;
+  }
+
+  try {
+    const batches = watch({ key, rangeEnd: "" }, 1, new AbortController().signal);
+    while (!(await batches.next()).done);
+    return undefined;
+  } catch (error) {
+    if (error instanceof CompactedError) return error.compactRevision;
+    throw error;
+  }
+}
+
+function compactedError({ revision, timeMs }: Earliest): Error {
+  const earliest =
+    timeMs === undefined ? `revision ${revision}` : `${clockTime(timeMs)}, revision ${revision}`;
+  const wayOut = "For older keys, import an export or restore a backup.";
+  return new Error(`That part of the history has been compacted. The earliest is ${earliest}. ${wayOut}`);
+}

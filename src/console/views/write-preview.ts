@@ -1,0 +1,127 @@
+/** The dialog that previews an import, a copy or an undo, and then writes the keys. */
+import { messageOf } from "../../lib/caught.ts";
+import { displayKey } from "../bytes.ts";
+import { h, notify, notifyUntilClosed, showDialog } from "../dom.ts";
+import type { KeyAndValue } from "../key-file.ts";
+import { countText, keysText, namesText } from "../key-texts.ts";
+import { KeyWriter, planWrites, type Write, type WritePlan } from "../write-keys.ts";
+
+const pastTense = { Import: "Imported", Copy: "Copied", Restore: "Restored" } as const;
+
+export interface WriteRequest {
+  readonly verb: keyof typeof pastTense;
+  /** Where the keys come from. */
+  readonly source: string;
+  readonly keys: readonly KeyAndValue[];
+  /** Leased keys that were left out of `keys`, because a copy would get another name. */
+  readonly leasedElsewhere?: readonly string[];
+}
+
+export interface Preview extends WriteRequest {
+  readonly plan: WritePlan;
+}
+
+export const preview = async (request: WriteRequest): Promise<Preview> => ({
+  ...request,
+  plan: await planWrites(request.keys),
+});
+
+/** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
+export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
+  const { verb, keys, plan, leasedElsewhere = [] } = previewed;
+  const overwrite = overwriteChoice(plan.different);
+  const writer = new KeyWriter();
+  let isDone = false;
+
+  await showDialog({
+    title: `${verb} ${keysText(keys.length + leasedElsewhere.length)}?`,
+    text: paragraphsOf(previewed),
+    body: overwrite.element,
+    button: verb,
+    submit: async (_, { signal, report }) => {
+      const wanted = [...plan.absent, ...overwrite.chosen()];
+      const progress = () => `${countText(writer.written.size)} of ${keysText(wanted.length)}`;
+      const onBatch = () => {
+        if (signal.aborted) throw new Error("cancelled");
+        report(`Written ${progress()}…`);
+      };
+
+      await writer.write(wanted, onBatch).catch((error: unknown) => {
+        const last = [...writer.written].at(-1);
+        const extent = last === undefined ? "" : `, up to ${displayKey(last)}`;
+        const doubt = signal.aborted ? "" : " The request that failed may have written more.";
+        const text = `Stopped after writing ${progress()}${extent}: ${messageOf(error)}.${doubt}`;
+        throw new Error(`${text} ${verb} again to write the rest.`, { cause: error });
+      });
+      isDone = true;
+      reportResult(previewed, writer);
+    },
+  });
+  return isDone;
+}
+
+function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview): string[] {
+  const { absent, different, sameCount, leaseEnded } = plan;
+  const counts = `${countText(absent.length)} new, ${countText(sameCount)} unchanged`;
+  const leased = [...absent, ...different].filter(({ lease }) => lease !== 0n).map(({ key }) => key);
+  return [
+    `${source}: ${counts}, ${countText(different.length)} with a different value.`,
+    ...listed("Attached to a lease, and deleted when it expires", leased),
+    ...listed("Skipped, because their lease has ended", leaseEnded),
+    ...listed("Skipped, because a leased key is not copied to another name", leasedElsewhere),
+  ];
+}
+
+/** Returns a sentence about `keys`, unless there are none. */
+const listed = (what: string, keys: readonly string[]): string[] =>
+  keys.length === 0 ? [] : [`${what}: ${keysText(keys.length)} (${namesText(keys)}).`];
+
+function reportResult({ verb, plan, leasedElsewhere = [] }: Preview, writer: KeyWriter): void {
+  const done = `${pastTense[verb]} ${keysText(writer.written.size)}.`;
+  const skipped = [
+    ...listed("Skipped, because they have changed since the preview", [...writer.changed]),
+    ...listed("Skipped, because their lease has ended", [...plan.leaseEnded, ...writer.leaseEnded]),
+    ...listed("Skipped, because they are leased", leasedElsewhere),
+  ];
+  if (skipped.length === 0) notify(done);
+  else notifyUntilClosed([done, ...skipped].join(" "));
+}
+
+/** Maximum number of keys that can be selected individually. */
+const choicesMax = 200;
+
+/** Creates the checkboxes that select which existing keys are overwritten. Initially none is. */
+function overwriteChoice(different: readonly Write[]): { element: HTMLElement; chosen(): Write[] } {
+  if (different.length === 0) return { element: h("div", {}), chosen: () => [] };
+
+  const chosen = new Set<Write>();
+  const all = h("input", { type: "checkbox" });
+  const boxes = different.slice(0, choicesMax).map((write) => ({
+    write,
+    box: h("input", { type: "checkbox" }),
+  }));
+  const choose = (writes: readonly Write[], isChosen: boolean) => {
+    for (const write of writes) {
+      if (isChosen) chosen.add(write);
+      else chosen.delete(write);
+    }
+    for (const { write, box } of boxes) box.checked = chosen.has(write);
+    all.checked = chosen.size === different.length;
+    all.indeterminate = chosen.size > 0 && !all.checked;
+  };
+  all.addEventListener("change", () => choose(different, all.checked));
+  for (const { write, box } of boxes) box.addEventListener("change", () => choose([write], box.checked));
+
+  const unlisted = different.length - boxes.length;
+  const list = h(
+    "div",
+    { class: "choices scroll mono" },
+    boxes.map(({ write, box }) => h("label", { class: "check" }, h("span", {}, displayKey(write.key)), box)),
+    unlisted > 0 && h("p", { class: "dim" }, `and ${countText(unlisted)} more`),
+  );
+  const label = h("span", {}, `Overwrite ${keysText(different.length)} with a different value`);
+  return {
+    element: h("div", {}, h("label", { class: "check" }, label, all), list),
+    chosen: () => different.filter((write) => chosen.has(write)),
+  };
+}
