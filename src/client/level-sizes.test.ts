@@ -29,10 +29,16 @@ it("keeps the 100 largest entries and the total, even if a branch is large only 
   }
 
   const query = { prefix: "", separator: "/", ranges: [{ key: "1", rangeEnd: "\0" }] };
-  const table = await measureSizes(query, async ({ key }) => {
+  const table = await measureSizes(query, async ({ key, resume_revision }) => {
     const at = Number(toBinaryKey(key!));
+    assert.equal(resume_revision, BigInt(at - 1));
     const next = fromBinaryKey(at < parts.length ? String(at + 1) : "");
-    return { entries: [parts[at - 1]!], others: entryOf("", 1), next } as ListSizesResponse;
+    return {
+      entries: [parts[at - 1]!],
+      others: entryOf("", 1),
+      next,
+      resume_revision: BigInt(at),
+    } as ListSizesResponse;
   });
 
   const largest = [...sizes].sort((a, b) => b[1] - a[1]).slice(0, 100);

@@ -47,15 +47,16 @@ export async function measureSizes(
 
   for (const range of ranges) {
     const range_end = fromBinaryKey(range.rangeEnd);
-    for (let key: Uint8Array = fromBinaryKey(range.key || "\0"); key.length > 0; ) {
-      const page = await send({ ...level, key, range_end });
+    let start = { key: fromBinaryKey(range.key || "\0") as Uint8Array, resume_revision: 0n };
+    while (start.key.length > 0) {
+      const page = await send({ ...level, ...start, range_end });
       for (const entry of page.entries) {
         largest.add({ key: toBinaryKey(entry.key), isBranch: entry.is_branch, size: sizeOf(entry) });
       }
       if (page.others) largest.addOthers(sizeOf(page.others));
 
       onPage?.(tableOf(largest.result()));
-      key = page.next;
+      start = { key: page.next, resume_revision: page.resume_revision };
     }
   }
   return tableOf(largest.result());

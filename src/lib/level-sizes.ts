@@ -44,7 +44,7 @@ export const largestFirst = (a: SizedEntry, b: SizedEntry): number =>
 
 /**
  * Keeps the `largestEntriesMax` largest entries. It also keeps the first and the last one, because the
- * adjacent pages may have further keys of their branches.
+ * adjacent pages may have further parts of them.
  */
 export class LargestEntries {
   #first: SizedEntry | undefined;

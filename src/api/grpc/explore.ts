@@ -75,7 +75,7 @@ const listSizesMethod: RpcMethod = {
 
 function listSizesHandler(server: ServerView): SingleRequestHandler {
   return unaryList(server, "ListSizesRequest", "ListSizesResponse", async (request, call) => {
-    const { key, rangeEnd, separator, prefixLength, revision, serializable } = request;
+    const { key, rangeEnd, separator, prefixLength, revision, resumeRevision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (separator.length === 0 || separator.length > separatorBytesMax) {
       throw invalid(`the separator has ${separator.length} bytes, expected 1 to ${separatorBytesMax}`);
@@ -87,6 +87,7 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       prefixLength: Number(prefixLength),
       separator: toBinaryKey(separator),
+      resumeRevision: Number(resumeRevision),
       scannedMax,
     };
     const level = await asCaller(server, call, async (caller) => {
@@ -103,6 +104,7 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
         ...sizeFields(entry.size),
       })),
       others: sizeFields(level.others),
+      resumeRevision: BigInt(level.resumeRevision),
       next: level.next === undefined ? new Uint8Array(0) : fromBinaryKey(level.next),
     };
   });

@@ -227,12 +227,20 @@ export interface ScanPart {
 /** A version with the length of its value in place of the value. */
 export interface VersionSize extends Omit<KeyMetadata, "createRevision"> {
   readonly valueBytes: number;
-  /** For `Backend.sizesBefore`. If it is 0, the key has no earlier version. */
+  /** For `Backend.olderSizes`. If it is 0, the key has no earlier version. */
   readonly link?: number | undefined;
 }
 
 export function sizeOfVersion({ key, modRevision, sub, version, lease, value }: Version): VersionSize {
   return { key, modRevision, sub, version, lease, valueBytes: value.length };
+}
+
+/** The version of `key` that was the latest at `revision`. */
+export interface VersionReference {
+  readonly key: BinaryKey;
+  readonly revision: Revision;
+  /** Saves the search. It must come from the key's next version. */
+  readonly link?: number | undefined;
 }
 
 export interface SizesPart {
@@ -393,11 +401,10 @@ export interface Backend {
    */
   latestSizes(span: KeySpan): SizesPart;
   /**
-   * Returns a bounded number of the versions that precede one from `latestSizes` or from this method, latest
-   * first. It may stop after the first one at or before `compactRevision`. An empty result marks the end.
-   * Reads no large value.
+   * Returns a bounded number of a key's versions, latest first and starting with `from`. It may stop after the
+   * first one at or before `compactRevision`. An empty result marks the end. Reads no large value.
    */
-  sizesBefore(version: VersionSize, compactRevision: Revision): VersionSize[];
+  olderSizes(from: VersionReference, compactRevision: Revision): VersionSize[];
   /**
    * Returns the versions strictly after `after` and up to `position.revision` or `upTo`, including
    * tombstones, in (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An

@@ -23,6 +23,7 @@ import type {
   SealedMemtable,
   SizesPart,
   Version,
+  VersionReference,
   VersionSize,
 } from "../../../src/storage/backend/backend.ts";
 import { BackendCorruptError, BackendIoError } from "../../../src/storage/backend/errors.ts";
@@ -254,8 +255,8 @@ export class DurableStore implements Backend {
     return this.#read(() => this.#inner.latestSizes(span));
   }
 
-  sizesBefore(version: VersionSize): VersionSize[] {
-    return this.#read(() => this.#inner.sizesBefore(version));
+  olderSizes(from: VersionReference): VersionSize[] {
+    return this.#read(() => this.#inner.olderSizes(from));
   }
 
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {

@@ -37,7 +37,7 @@ export type ReadableBackend = Pick<
   | "scanPart"
   | "count"
   | "latestSizes"
-  | "sizesBefore"
+  | "olderSizes"
   | "history"
   | "encodedHistory"
   | "prefetchHistory"

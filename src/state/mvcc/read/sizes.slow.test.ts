@@ -9,6 +9,7 @@ import type { Backend } from "../../../storage/backend/backend.ts";
 import { MvccStore } from "../store.ts";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { deleteRequest, indexes, putRequest, term } from "../testing/requests.ts";
+import type { MeasuredLevel } from "./sizes.ts";
 
 /** A put, which was current from revision `from` until just before `until`. */
 interface Put {
@@ -80,18 +81,19 @@ class World {
     return sizes;
   }
 
-  measure(prefix: string, from: string, revision: number, scannedMax: number) {
+  measure(prefix: string, from: string, revision: number, scannedMax: number, resumeRevision = 0) {
     const span = { from, to: `${prefix}~` };
-    const request = { span, prefixLength: prefix.length, separator: "/", scannedMax };
+    const request = { span, prefixLength: prefix.length, separator: "/", scannedMax, resumeRevision };
     return this.store.measureLevel(request, revision);
   }
 
   measureInPages(prefix: string, revision: number, scannedMax: number): Map<string, Size> {
     const all = new LargestEntries();
-    for (let from: string | undefined = prefix; from !== undefined; ) {
-      const { entries, next } = finish(this.measure(prefix, from, revision, scannedMax));
-      for (const entry of entries) all.add(entry);
-      from = next as string | undefined;
+    let page: Pick<MeasuredLevel, "next" | "resumeRevision"> = { next: prefix, resumeRevision: 0 };
+    while (page.next !== undefined) {
+      const level = finish(this.measure(prefix, page.next, revision, scannedMax, page.resumeRevision));
+      for (const entry of level.entries) all.add(entry);
+      page = level;
     }
     return byName(all.result().entries);
   }
@@ -157,9 +159,11 @@ for (const [name, open] of Object.entries(backendsUnderTest)) {
           const expected = world.expected("", world.store.revision);
           assert.equal(expected.get("gone/")?.keys, 0);
           assert.deepEqual(world.measureInPages("", 0, Infinity), expected, where);
-          assert.ok([...world.measure("hot", "hot", 0, 1)].length >= 2, where);
+          assert.ok([...world.measure("hot", "hot", 0, Infinity)].length >= 2, where);
+          assert.deepEqual(world.measureInPages("", 0, 300), expected, where);
           await world.flush();
         }
+        assert.equal(finish(world.measure("hot", "hot", 0, 300)).next, "hot");
       }));
   });
 }

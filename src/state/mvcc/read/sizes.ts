@@ -32,13 +32,17 @@ export const separatorBytesMax = 8;
 export interface SizesRequest extends Pick<LevelRequest, "span" | "prefixLength"> {
   /** From one to `separatorBytesMax` bytes. */
   readonly separator: BinaryKey;
-  /** The scan ends at the first key after this many versions. */
+  /** Unless it is 0, an earlier scan has counted the versions of `span.from` after this revision. */
+  readonly resumeRevision: number;
+  /** The scan ends soon after this many versions, even within a key. */
   readonly scannedMax: number;
 }
 
 export interface MeasuredLevel extends LevelSizes {
   /** The key at which to resume, or undefined if all keys were measured. */
   readonly next: BinaryKey | undefined;
+  /** For the request that resumes at `next`. */
+  readonly resumeRevision: number;
 }
 
 const versionsPerStep = 512;
@@ -49,7 +53,7 @@ export function* measureLevel(
   compactRevision: Revision,
   request: SizesRequest,
 ): Steps<MeasuredLevel> {
-  const meter = new KeyMeter(view, compactRevision);
+  const meter = new KeyMeter(view, compactRevision, request);
   const keys = new KeyCursor(view, request.span, yield* overlayVersions(view, request.span));
   const page = new SizesPage(request);
 
@@ -61,20 +65,20 @@ export function* measureLevel(
     }
 
     const key = keys.advance();
-    const isFull = meter.scanned >= request.scannedMax;
-    const size = key === undefined || isFull ? undefined : page.sizeFor(key);
-    if (size === undefined) return { ...page.largest.result(), next: key };
+    const size = key === undefined || meter.isExhausted ? undefined : page.sizeFor(key);
+    if (size === undefined) return page.result(key, 0);
 
     // Most keys have one version, and a generator for each would cost more than reading it.
-    const hasMore = meter.startKey(size, keys.stored, keys.inOverlay);
-    if (hasMore) yield* meter.finishKey();
+    const hasMore = meter.startKey(key!, size, keys);
+    const resumeRevision = hasMore ? yield* meter.finishKey(keys) : 0;
+    if (resumeRevision > 0) return page.result(key, resumeRevision);
     if (meter.endsStep()) yield;
   }
 }
 
 /** Assigns keys to their entries, up to the size of a response. */
 class SizesPage {
-  readonly largest = new LargestEntries();
+  readonly #largest = new LargestEntries();
   readonly #request: SizesRequest;
   #entry: SizedEntry | undefined;
   #nameBytes = 0;
@@ -97,8 +101,12 @@ class SizesPage {
 
     this.#entry = { key: name, isBranch, size: emptySize() };
     this.#nameBytes += name.length;
-    this.largest.add(this.#entry);
+    this.#largest.add(this.#entry);
     return this.#entry.size;
+  }
+
+  result(next: BinaryKey | undefined, resumeRevision: number): MeasuredLevel {
+    return { ...this.#largest.result(), next, resumeRevision };
   }
 }
 
@@ -180,94 +188,108 @@ class KeyCursor {
 
 /** Adds the versions of one key after another to their entries, latest first. */
 class KeyMeter {
-  /** The number of versions visited. */
-  scanned = 0;
   readonly #view: ReadView;
   readonly #atCompaction: ReadView;
+  readonly #request: SizesRequest;
+  /** The number of versions visited. */
+  #scanned = 0;
   #stepEnd = versionsPerStep;
   #slowReads: number;
+
   #size = emptySize();
   #isLatest = true;
-  /** The key's earlier versions are compacted, even if the backend has not removed them yet. */
-  #isComplete = false;
-  /** The key's earliest version so far in the backend. */
-  #stored: VersionSize | undefined;
-  #inOverlay: readonly VersionSize[] | undefined;
+  /** The key's versions up to this revision remain to be counted. 0 if none remains. */
+  #upTo = 0;
+  /** Leads to the latest of them in the backend, if that is known. */
+  #link: number | undefined;
 
-  constructor(view: ReadView, compactRevision: Revision) {
+  constructor(view: ReadView, compactRevision: Revision, request: SizesRequest) {
     this.#view = view;
     this.#atCompaction = view.at(compactRevision);
+    this.#request = request;
     this.#slowReads = view.layers.slowReads;
   }
 
+  get isExhausted(): boolean {
+    return this.#scanned >= this.#request.scannedMax;
+  }
+
   /** Counts the key if it has only one version. Otherwise returns true, and `finishKey` must follow. */
-  startKey(
-    size: Size,
-    stored: VersionSize | undefined,
-    inOverlay: readonly VersionSize[] | undefined,
-  ): boolean {
+  startKey(key: BinaryKey, size: Size, { stored, inOverlay }: KeyCursor): boolean {
+    const { resumeRevision, span } = this.#request;
+    const isResumed = resumeRevision > 0 && key === span.from;
     this.#size = size;
-    this.#isLatest = true;
-    this.#isComplete = false;
-    this.#stored = stored;
-    this.#inOverlay = inOverlay;
+    this.#isLatest = !isResumed;
+    this.#upTo = this.#view.revision;
+    if (isResumed) this.#continueUpTo(Math.min(resumeRevision, this.#upTo));
     if (inOverlay !== undefined) return true;
 
-    this.#addStored(stored!);
-    return this.#hasOlder;
+    this.#enterBackend(stored);
+    return this.#upTo > 0;
   }
 
-  *finishKey(): Steps<void> {
-    if (this.#inOverlay !== undefined) yield* this.#addOverlay(this.#inOverlay);
+  /** Returns 0, or if the scan must end within this key, the revision at which to resume. */
+  *finishKey({ stored, inOverlay }: KeyCursor): Steps<number> {
+    if (inOverlay !== undefined) {
+      yield* this.#addOverlay(inOverlay);
+      this.#enterBackend(stored);
+    }
 
-    const stopRevision = Math.min(this.#atCompaction.revision, this.#view.baseRevision) as Revision;
-    while (this.#hasOlder) {
-      const versions = this.#view.backend.sizesBefore(this.#stored!, stopRevision);
-      if (versions.length === 0) return;
+    while (this.#upTo > 0) {
+      const from = { key: stored!.key, revision: this.#upTo as Revision, link: this.#link };
+      const versions = this.#view.backend.olderSizes(from, this.#atCompaction.revision);
+      if (versions.length === 0) return 0;
 
-      for (const version of versions) this.#addStored(version);
+      for (const version of versions) this.#add(version);
+      this.#link = versions.at(-1)!.link;
+      if (this.isExhausted) break;
       if (this.endsStep()) yield;
     }
-  }
-
-  /** Also adds the latest version in the backend. */
-  *#addOverlay(versions: readonly VersionSize[]): Steps<void> {
-    for (let at = versions.length - 1; at >= 0; at--) {
-      this.scanned++;
-      this.#add(versions[at]!);
-      if (this.endsStep()) yield;
-    }
-    if (this.#stored !== undefined) this.#addStored(this.#stored);
-  }
-
-  #addStored(version: VersionSize): void {
-    this.scanned++;
-    this.#stored = version;
-    // The backend may already have the overlay's versions, and later ones.
-    if (version.modRevision <= this.#view.baseRevision) this.#add(version);
-  }
-
-  get #hasOlder(): boolean {
-    return !this.#isComplete && this.#stored !== undefined && this.#stored.link !== 0;
+    return this.#upTo;
   }
 
   /** Returns true if the caller must yield, and then starts the next step. */
   endsStep(): boolean {
     const { slowReads } = this.#view.layers;
-    if (this.scanned < this.#stepEnd && slowReads === this.#slowReads) return false;
+    if (this.#scanned < this.#stepEnd && slowReads === this.#slowReads) return false;
 
-    this.#stepEnd = this.scanned + versionsPerStep;
+    this.#stepEnd = this.#scanned + versionsPerStep;
     this.#slowReads = slowReads;
     return true;
   }
 
+  *#addOverlay(versions: readonly VersionSize[]): Steps<void> {
+    for (let at = versions.length - 1; at >= 0; at--) {
+      this.#add(versions[at]!);
+      if (this.endsStep()) yield;
+    }
+  }
+
+  /** The backend may already have the overlay's versions, and later ones. */
+  #enterBackend(latest: VersionSize | undefined): void {
+    this.#upTo = latest === undefined ? 0 : Math.min(this.#upTo, this.#view.baseRevision);
+    if (latest === undefined) return;
+
+    this.#link = latest.modRevision <= this.#upTo ? latest.link : undefined;
+    this.#add(latest);
+  }
+
+  /** Earlier versions are compacted, even if the backend has not removed them yet. */
+  #continueUpTo(revision: number): void {
+    this.#upTo = revision >= this.#atCompaction.revision ? revision : 0;
+  }
+
   #add(version: VersionSize): void {
-    if (this.#isComplete) return;
+    const { modRevision, link } = version;
+    this.#scanned++;
+    if (modRevision > this.#upTo) return;
 
     const isLatest = this.#isLatest;
     this.#isLatest = false;
-    this.#isComplete = version.modRevision <= this.#atCompaction.revision;
-    const isCompacted = this.#isComplete && this.#atCompaction.isRangeDeleted(version);
+    this.#continueUpTo(link === 0 ? 0 : modRevision - 1);
+
+    const isCompacted =
+      modRevision <= this.#atCompaction.revision && this.#atCompaction.isRangeDeleted(version);
     if (version.version === 0 || isCompacted) return;
 
     const size = this.#size;

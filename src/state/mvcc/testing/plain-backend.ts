@@ -18,10 +18,11 @@ import type {
   SealedMemtable,
   SizesPart,
   Version,
+  VersionReference,
   VersionSize,
 } from "../../../storage/backend/backend.ts";
 import { sizeOfVersion, spanAfter } from "../../../storage/backend/backend.ts";
-import { expandedVersions, precedes, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
+import { expandedVersions, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
 
 const noBytes = new Uint8Array(0);
 
@@ -88,9 +89,9 @@ export class PlainBackend implements Backend {
   }
 
   /** Returns one version at a time. */
-  sizesBefore(version: VersionSize): VersionSize[] {
-    const before = this.#versions.findLast((v) => v.key === version.key && precedes(v, version));
-    return before ? [sizeOfVersion(before)] : [];
+  olderSizes({ key, revision }: VersionReference): VersionSize[] {
+    const version = this.versionAt(key, revision);
+    return version ? [sizeOfVersion(version)] : [];
   }
 
   history(

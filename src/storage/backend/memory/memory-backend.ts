@@ -23,11 +23,12 @@ import type {
   SealedMemtable,
   SizesPart,
   Version,
+  VersionReference,
   VersionSize,
 } from "../backend.ts";
 import { sizeOfVersion, spanAfter } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
-import { expandedVersions, precedes } from "../range-tombstone.ts";
+import { expandedVersions } from "../range-tombstone.ts";
 import { History } from "./history.ts";
 
 export interface MemoryBackendOptions {
@@ -149,10 +150,10 @@ export class MemoryBackend implements Backend {
     return { sizes, rest: undefined };
   }
 
-  sizesBefore(version: VersionSize): VersionSize[] {
+  olderSizes({ key, revision }: VersionReference): VersionSize[] {
     this.#throwIfClosed();
-    const versions = this.#keys.get(version.key) ?? [];
-    const end = binarySearch(versions.length, (at) => !precedes(versions[at]!, version));
+    const versions = this.#keys.get(key) ?? [];
+    const end = countUntil(versions, revision);
     return versions
       .slice(Math.max(0, end - rowsPerBatch), end)
       .reverse()

@@ -7,6 +7,7 @@ import {
   plainKeyBytesMax,
   type SizesPart,
   spanAfter,
+  type VersionReference,
   type VersionSize,
 } from "../../backend.ts";
 import { KeyTable } from "../format/key-tables.ts";
@@ -14,6 +15,7 @@ import { LogTable } from "../format/log-table.ts";
 import { KeyCodec } from "../format/long-keys.ts";
 import type { Row } from "../format/record.ts";
 import type { ReadTimer } from "../page-cache/read-timer.ts";
+import type { PastReader } from "./past.ts";
 
 /** Maximum number of rows that one call reads from a table. */
 const rowsMax = 512;
@@ -26,8 +28,10 @@ export class SizeReader {
   readonly #cur: KeyTable;
   readonly #tombstone: KeyTable;
   readonly #log: LogTable;
+  readonly #past: PastReader;
 
-  constructor(db: SqliteDatabase, file: string, timer: ReadTimer) {
+  constructor(db: SqliteDatabase, file: string, past: PastReader, timer: ReadTimer) {
+    this.#past = past;
     this.#timer = timer;
     this.#codec = new KeyCodec(db, file);
     this.#cur = new KeyTable(db, file, "cur");
@@ -89,20 +93,27 @@ export class SizeReader {
     return sizes;
   }
 
-  /** @see Backend.sizesBefore */
-  sizesBefore({ key, link }: VersionSize, compactRevision: number): VersionSize[] {
+  /** @see Backend.olderSizes */
+  olderSizes(from: VersionReference, compactRevision: number): VersionSize[] {
     const sizes: VersionSize[] = [];
+    let row = from.link === undefined ? this.#search(from) : this.#log.get(from.link);
 
     this.#timer.startLoop();
-    for (let seq = link; seq && sizes.length < rowsMax; ) {
-      const row = this.#log.get(seq);
-      if (row === undefined) break;
+    while (row !== undefined) {
+      sizes.push(sizeOf(row, from.key));
+      const { link, modRevision } = row;
+      const isOldest = link === 0 || modRevision <= compactRevision;
+      if (isOldest || sizes.length === rowsMax || this.#timer.isOver()) break;
 
-      sizes.push(sizeOf(row, key));
-      if (row.modRevision <= compactRevision || this.#timer.isOver()) break;
-      seq = row.link;
+      row = this.#log.get(link);
     }
     return sizes;
+  }
+
+  #search({ key, revision }: VersionReference): Row | undefined {
+    const stored = this.#codec.encode(key);
+    const latest = this.#cur.get(stored) ?? this.#tombstone.get(stored);
+    return latest && this.#past.versionAt(latest, revision);
   }
 }
 
