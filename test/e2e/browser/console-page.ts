@@ -11,8 +11,12 @@ export const toUrl = (key: string): string => encodeURIComponent(key);
 
 /** Reads and writes keys as another client. */
 export const keysOf = ({ clientPort }: ServerProcess) => ({
-  put: (key: string, value: string, lease = "0") =>
-    postJson(clientPort, "/v3/kv/put", { key: base64(key), value: base64(value), lease }),
+  /** Resolves to the revision of the put. */
+  async put(key: string, value: string, lease = "0"): Promise<number> {
+    const request = { key: base64(key), value: base64(value), lease };
+    const { header } = await postJson<{ header: { revision: string } }>(clientPort, "/v3/kv/put", request);
+    return Number(header.revision);
+  },
   remove: (key: string) => postJson(clientPort, "/v3/kv/deleterange", { key: base64(key) }),
   async storedAt(key: string): Promise<string | undefined> {
     const { kvs } = await postJson<{ kvs?: { value?: string }[] }>(clientPort, "/v3/kv/range", {
@@ -86,17 +90,34 @@ export const setVisible = (page: Page, isVisible: boolean) =>
 export const node = (page: Page, name: string) =>
   page.getByRole("treeitem", { name, exact: true }).locator(".node").first();
 
+export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+export const pressInDialog = (page: Page, name: string) =>
+  page.getByRole("dialog").getByRole("button", { name, exact: true }).click();
+
+/** Waits for the scan of a prefix, and returns the cells of its table without the headings. */
+export async function sizeRows(page: Page): Promise<string[][]> {
+  await page.getByText("Measured at").waitFor();
+  return page.evaluate(`
+    [...document.querySelectorAll(".sizes tr:has(td)")].map((row) => [...row.cells].map((cell) => cell.textContent))
+  `);
+}
+
 export const screenshot = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
 /**
- * Takes a screenshot at each screen size, after checking that nothing is too wide. Restores the desktop size.
+ * Takes a screenshot at each screen size and in each theme, after checking that nothing is too wide. Ends with
+ * the desktop size and the light theme.
  */
 export async function screenshots(suite: ConsoleSuite, page: Page, name: string): Promise<void> {
   for (const screen of screens.toReversed()) {
     await page.setViewportSize(screen.viewport);
     assert.deepEqual(await tooWide(page), [], `too wide in ${name}`);
-    await screenshot(suite, page, `${name}-${screen.name}`);
+    for (const colorScheme of colorSchemes.toReversed()) {
+      await page.emulateMedia({ colorScheme });
+      await screenshot(suite, page, `${name}-${screen.name}-${colorScheme}`);
+    }
   }
 }
 

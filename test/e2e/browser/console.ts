@@ -194,7 +194,10 @@ async function manyKeys(suite: ConsoleSuite, server: ServerProcess): Promise<voi
   const { page, close } = await openConsole(suite, server.url);
   await node(page, "many/").waitFor();
   let calls = 0;
-  page.on("request", () => calls++);
+  // The pane measures each directory beside the tree, which does not wait for that.
+  page.on("request", (request) => {
+    if (!request.url().endsWith("/ListSizes")) calls++;
+  });
   const started = performance.now();
   await node(page, "many/").click();
   await node(page, "06/").waitFor();

@@ -3,11 +3,14 @@ import { join } from "node:path";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
 import { setUpSuite } from "../../framework/suite.ts";
+import { checkApiServer } from "./api-server.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
 import { checkFaults } from "./faults.ts";
+import { checkLeases } from "./leases.ts";
 import { checkMaintenance } from "./maintenance.ts";
 import { checkMutualTls } from "./mutual-tls.ts";
+import { checkPrefixes } from "./prefixes.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkSharedLog } from "./shared-log.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
@@ -15,9 +18,10 @@ import { checkWitness } from "./witness.ts";
 
 const { options, binary, dir } = setUpSuite(
   "browser",
-  { only: { type: "string" }, pictures: { type: "string" } },
+  { only: { type: "string" }, pictures: { type: "string" }, "kube-bin": { type: "string" } },
   `  --only REGEX    run the checks whose names match
-  --pictures PATH directory for screenshots (default: the temporary directory)`,
+  --pictures PATH directory for screenshots (default: the temporary directory)
+  --kube-bin DIR  directory with kube-apiserver (default: build Kubernetes, which is slow the first time)`,
 );
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
@@ -26,6 +30,9 @@ const suite = { browser, binary, dir, report };
 await checkProtocols(suite);
 const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
+await checkLeases({ ...suite, pictures });
+await checkPrefixes({ ...suite, pictures });
+await checkApiServer({ ...suite, pictures }, options["kube-bin"]);
 await checkWithoutQuorum({ ...suite, pictures });
 await checkSharedLog({ ...suite, pictures });
 await checkWitness({ ...suite, pictures });

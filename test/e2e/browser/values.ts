@@ -78,6 +78,15 @@ export async function checkValues(suite: ConsoleSuite, server: ServerProcess): P
     await close();
   });
 
+  await report.check("edits a text with CRLF in the editor, and keeps its line endings", async () => {
+    await put("/values/windows", "one\r\ntwo\r\n");
+    const { page, close } = await openConsole(suite, server.url, { at: "keys//values/windows" });
+    await edit(page, "one\n2\n3");
+    await page.getByText("Saved.").waitFor();
+    assert.equal(await storedAt("/values/windows"), "one\r\n2\r\n3");
+    await close();
+  });
+
   await report.check("gives a new key a lease", async () => {
     const { page, close } = await openConsole(suite, server.url);
     await page.getByRole("button", { name: "New key" }).click();
