@@ -34,7 +34,7 @@ export interface SizesRequest extends Pick<LevelRequest, "span" | "prefixLength"
   readonly separator: BinaryKey;
   /** Unless it is 0, an earlier scan has counted the versions of `span.from` after this revision. */
   readonly resumeRevision: number;
-  /** The scan ends soon after this many versions, even within a key. */
+  /** The scan ends after about the work of this many keys with one version, even within a key. */
   readonly scannedMax: number;
 }
 
@@ -46,6 +46,8 @@ export interface MeasuredLevel extends LevelSizes {
 }
 
 const versionsPerStep = 512;
+/** An older version is a random read, which takes about as long as this many keys. */
+const olderVersionCost = 8;
 
 /** The view's pin must retain the history from `compactRevision` on. */
 export function* measureLevel(
@@ -191,7 +193,7 @@ class KeyMeter {
   readonly #view: ReadView;
   readonly #atCompaction: ReadView;
   readonly #request: SizesRequest;
-  /** The number of versions visited. */
+  /** The work so far, in the unit of `scannedMax`. */
   #scanned = 0;
   #stepEnd = versionsPerStep;
   #slowReads: number;
@@ -241,6 +243,7 @@ class KeyMeter {
       if (versions.length === 0) return 0;
 
       for (const version of versions) this.#add(version);
+      this.#scanned += (olderVersionCost - 1) * versions.length;
       this.#link = versions.at(-1)!.link;
       if (this.isExhausted) break;
       if (this.endsStep()) yield;
@@ -253,6 +256,8 @@ class KeyMeter {
     const { slowReads } = this.#view.layers;
     if (this.#scanned < this.#stepEnd && slowReads === this.#slowReads) return false;
 
+    // A step that has waited for the disk counts in full, so that a call on a cold cache also ends in time.
+    this.#scanned = Math.max(this.#scanned, this.#stepEnd);
     this.#stepEnd = this.#scanned + versionsPerStep;
     this.#slowReads = slowReads;
     return true;
