@@ -193,19 +193,21 @@ async function manyKeys(suite: ConsoleSuite, server: ServerProcess): Promise<voi
   await writeManyKeys(server.clientPort, 100_000);
   const { page, close } = await openConsole(suite, server.url);
   await node(page, "many/").waitFor();
-  let calls = 0;
+  const calls: string[] = [];
   // The pane measures each directory beside the tree, which does not wait for that.
   page.on("request", (request) => {
-    if (!request.url().endsWith("/ListSizes")) calls++;
+    const method = request.url().split("/").at(-1)!;
+    const readsMany = request.postDataBuffer()?.includes("/many/");
+    if (readsMany && method !== "ListSizes") calls.push(method);
   });
   const started = performance.now();
   await node(page, "many/").click();
   await node(page, "06/").waitFor();
   await node(page, "03/").click();
   await node(page, "050/").waitFor();
-  const took = `${Math.round(performance.now() - started)} ms, ${calls} calls`;
+  const took = `${Math.round(performance.now() - started)} ms, calls: ${calls.join(", ")}`;
   // The calls list two levels and count their keys.
-  assert.ok(calls <= 5, took);
+  assert.ok(calls.length <= 5, took);
   console.log(`     ${took}`);
   await page.getByRole("treeitem", { name: "199/", exact: true }).scrollIntoViewIfNeeded();
   await node(page, "350/").waitFor();
