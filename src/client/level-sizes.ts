@@ -17,7 +17,9 @@ import {
 export interface SizesQuery {
   readonly prefix: string;
   readonly separator: string;
-  /** The parts of the prefix to measure, as in a RangeRequest. They must be in order, and must not overlap. */
+  /**
+   * The parts of the prefix to measure, as in a RangeRequest. They must be in order, and must not overlap.
+   */
   readonly ranges: readonly { readonly key: string; readonly rangeEnd: string }[];
 }
 

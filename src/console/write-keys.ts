@@ -59,7 +59,9 @@ const bytesPerTxn = 500_000;
 /** Writes keys in batches, and records what became of each. */
 export class KeyWriter {
   readonly written = new Set<string>();
-  /** The keys that were skipped, because they had changed or their lease had ended since the plan was made. */
+  /**
+   * The keys that were skipped, because they had changed or their lease had ended since the plan was made.
+   */
   readonly changed = new Set<string>();
   readonly leaseEnded = new Set<string>();
 

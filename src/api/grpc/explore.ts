@@ -63,8 +63,8 @@ function listLevelHandler(server: ServerView): SingleRequestHandler {
 const scannedMax = 100_000;
 
 /**
- * Explore.ListSizes: measures one level of the key hierarchy. Requires read permission on the range, and reads
- * nothing outside it.
+ * Explore.ListSizes: measures one level of the key hierarchy. Requires read permission on the range, and
+ * reads nothing outside it.
  */
 const listSizesMethod: RpcMethod = {
   path: "/etclitepb.Explore/ListSizes",
@@ -121,8 +121,8 @@ const sizeFields = ({ keys, bytes, versions, historyBytes }: Size) => ({
 const keysMax = 1_000;
 
 /**
- * Explore.FindKeys: searches keys and values by substring. Requires read permission on the range. The work per
- * call is bounded and scheduled together with other long reads.
+ * Explore.FindKeys: searches keys and values by substring. Requires read permission on the range. The work
+ * per call is bounded and scheduled together with other long reads.
  */
 const findKeysMethod: RpcMethod = {
   path: "/etclitepb.Explore/FindKeys",

@@ -1,4 +1,6 @@
-/** Bulk actions on keys: export, delete, undo, copy and import. `onChange` is called after keys have changed. */
+/**
+ * Bulk actions on keys: export, delete, undo, copy and import. `onChange` is called after keys have changed.
+ */
 import { messageOf } from "../../lib/caught.ts";
 import { displayKey, parseKey } from "../bytes.ts";
 import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
@@ -79,7 +81,9 @@ export function offerUndo(deletions: readonly Deletion[], onChange: () => void):
   notifyUntilClosed(`Deleted ${keysText(countOf(deletions))}.`, offer);
 }
 
-/** Copies the keys that `prefix` has at `revision` (0 for the current one) to a prefix that the user enters. */
+/**
+ * Copies the keys that `prefix` has at `revision` (0 for the current one) to a prefix that the user enters.
+ */
 export async function copyPrefix(prefix: string, revision: number, onChange: () => void): Promise<void> {
   const source = `${displayKey(prefix) || "All keys"}${revision > 0 ? ` at revision ${revision}` : ""}`;
   const hint = revision > 0 ? "Keep the prefix to restore the keys that have been deleted since. " : "";

@@ -236,7 +236,10 @@ export class KeyPane {
   }
 }
 
-/** Kubernetes objects in protobuf have no button: `kubectl edit` validates a change, and a hex editor does not. */
+/**
+ * Kubernetes objects in protobuf have no button: `kubectl edit` validates a change, and a hex editor does
+ * not.
+ */
 function writeButtonOf(version: Version | undefined): "Put" | "Edit" | undefined {
   if (version === undefined) return "Put";
   return readEnvelope(decompress(version.value).content) ? undefined : "Edit";

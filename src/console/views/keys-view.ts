@@ -17,7 +17,7 @@ import { PrefixPane } from "./prefix-pane.ts";
 
 /** The tree is refreshed at most this often, and spends at most a fifth of the time on it. */
 const refreshMs = 500;
-/** The first page measures a larger database only on request. This much takes at most about 0.3 s of CPU time. */
+/** The first page measures a larger database only on request. */
 const smallStoreBytesMax = 32 * 1024 * 1024;
 
 const plain = { spellcheck: "false", autocapitalize: "off" };

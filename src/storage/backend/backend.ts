@@ -401,8 +401,8 @@ export interface Backend {
    */
   latestSizes(span: KeySpan): SizesPart;
   /**
-   * Returns a bounded number of a key's versions, latest first and starting with `from`. It may stop after the
-   * first one at or before `compactRevision`. An empty result marks the end. Reads no large value.
+   * Returns a bounded number of a key's versions, latest first and starting with `from`. It may stop after
+   * the first one at or before `compactRevision`. An empty result marks the end. Reads no large value.
    */
   olderSizes(from: VersionReference, compactRevision: Revision): VersionSize[];
   /**

@@ -107,8 +107,8 @@ export const screenshot = ({ pictures }: ConsoleSuite, page: Page, name: string)
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
 /**
- * Takes a screenshot at each screen size and in each theme, after checking that nothing is too wide. Ends with
- * the desktop size and the light theme.
+ * Takes a screenshot at each screen size and in each theme, after checking that nothing is too wide. Ends
+ * with the desktop size and the light theme.
  */
 export async function screenshots(suite: ConsoleSuite, page: Page, name: string): Promise<void> {
   for (const screen of screens.toReversed()) {
