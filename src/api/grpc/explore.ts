@@ -5,11 +5,12 @@ import { errors } from "../../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Size } from "../../lib/level-sizes.ts";
+import type { Steps } from "../../lib/steps.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import { separatorBytesMax } from "../../state/mvcc/read/sizes.ts";
-import type { SingleRequestHandler } from "../../transport/grpc.ts";
+import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
@@ -41,12 +42,9 @@ function listLevelHandler(server: ServerView): SingleRequestHandler {
       limit: Math.min(Number(limit) || entriesMax, entriesMax),
       count,
     };
-    const level = await asCaller(server, call, async (caller) => {
-      checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.listLevel(query, Number(revision)));
-      checkNotStale(server, caller);
-      return read;
-    });
+    const level = await readPermitted(server, call, request, () =>
+      server.store.listLevel(query, Number(revision)),
+    );
     return {
       header: responseHeader(server, level.revision),
       entries: level.entries.map((entry) => ({
@@ -90,12 +88,9 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
       resumeRevision: Number(resumeRevision),
       scannedMax,
     };
-    const level = await asCaller(server, call, async (caller) => {
-      checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.measureLevel(query, Number(revision)));
-      checkNotStale(server, caller);
-      return read;
-    });
+    const level = await readPermitted(server, call, request, () =>
+      server.store.measureLevel(query, Number(revision)),
+    );
     return {
       header: responseHeader(server, level.revision),
       entries: level.entries.map((entry) => ({
@@ -146,12 +141,9 @@ function findKeysHandler(server: ServerView): SingleRequestHandler {
       limit: Math.min(Number(limit) || keysMax, keysMax),
       scannedMax,
     };
-    const found = await asCaller(server, call, async (caller) => {
-      checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.findKeys(query, Number(revision)));
-      checkNotStale(server, caller);
-      return read;
-    });
+    const found = await readPermitted(server, call, request, () =>
+      server.store.findKeys(query, Number(revision)),
+    );
     return {
       header: responseHeader(server, found.revision),
       keys: found.keys.map(fromBinaryKey),
@@ -239,6 +231,21 @@ export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
   timesOfMethod,
   auditLinesMethod,
 ];
+
+/** Runs a read of a key range, if the caller may read all of it. */
+function readPermitted<T>(
+  server: ServerView,
+  call: GrpcCall,
+  { key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+  start: () => Steps<T>,
+): Promise<T> {
+  return asCaller(server, call, async (caller) => {
+    checkRange(server.auth.state, caller, key, rangeEnd);
+    const read = await stepped(server, call, start());
+    checkNotStale(server, caller);
+    return read;
+  });
+}
 
 /** Creates the InvalidArgument error of the Explore service. */
 function invalid(message: string): EtcdError {

@@ -147,6 +147,15 @@ for (const [name, open] of Object.entries(backendsUnderTest)) {
         }
       }));
 
+    it("omits the keys of a large deletion as soon as it is compacted", () =>
+      withWorld(async (world) => {
+        for (let n = 0; n < 1_500; n++) world.put(`gone/${n}`, 10);
+        await world.flush();
+        world.remove("gone/");
+        world.compact(world.store.revision);
+        assert.deepEqual(world.measureInPages("", 0, Infinity), new Map());
+      }));
+
     it("measures many live and deleted keys, and a long history, in several steps", () =>
       withWorld(async (world) => {
         for (let n = 0; n < 1_500; n++) world.put(`${["gone", "kept", "mixed"][n % 3]}/${n}`, 10);
