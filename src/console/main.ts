@@ -224,6 +224,8 @@ async function open(): Promise<void> {
   await start();
   // The state bar links to this view when the member no longer responds. `route` reports a failed load.
   await memberTabs["cluster"]!.load().catch(() => {});
+  // The first key then opens without a further round trip.
+  await import("./views/key-pane.ts").catch(() => {});
 }
 
 loginRequired.handle = () => void logIn();

@@ -11,7 +11,6 @@ import { keysLink } from "../keys-link.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
-import { explainCompacted } from "../past.ts";
 import {
   deleteIfUnchanged,
   followKey,
@@ -113,6 +112,7 @@ export class KeyPane {
   async #openPast(): Promise<void> {
     const [key, revision] = [this.#key, this.#revision];
     try {
+      const { explainCompacted } = await import("../past.ts");
       const old = await getKey(key, revision).catch((error: unknown) => explainCompacted(error, key));
       if (old) this.#open(old, "");
       else this.#showOld(`This key did not exist at revision ${revision}.`);

@@ -11,7 +11,7 @@ import { chooseSeparator, dirOf, separator } from "../separator.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
-import { KeyPane } from "./key-pane.ts";
+import type { KeyPane } from "./key-pane.ts";
 import { PastControl } from "./past-control.ts";
 import { PrefixPane } from "./prefix-pane.ts";
 
@@ -155,13 +155,15 @@ class KeysView implements View {
     this.#showDetail(target);
   }
 
-  #showDetail({ key, isPrefix, revision }: KeysTarget): void {
+  #showDetail(target: KeysTarget): void {
+    const { key, isPrefix, revision } = target;
     const permissions = this.#permissions;
     const isKey = key !== "" && !isPrefix;
     this.#detail?.close();
+    this.#detail = undefined;
     this.#pane.ariaLabel = isKey ? "Key" : "Prefix";
     if (isKey) {
-      this.#detail = new KeyPane(this.#pane, key, revision, permissions);
+      void this.#showKey(target);
       return;
     }
 
@@ -169,6 +171,16 @@ class KeysView implements View {
     const scansAtOnce = isPrefix || (isSmall && this.#isPaneVisible);
     const onChange = () => this.#reload();
     this.#detail = new PrefixPane(this.#pane, { prefix: key, revision, permissions, scansAtOnce, onChange });
+  }
+
+  async #showKey(target: KeysTarget): Promise<void> {
+    replace(this.#pane);
+    const code = await import("./key-pane.ts").catch(() => undefined);
+    if (target !== this.#target || this.#left.signal.aborted) return;
+
+    const failure = "Cannot load this view. Reload the page once the member responds.";
+    if (code === undefined) replace(this.#pane, h("p", { class: "problem", role: "alert" }, failure));
+    else this.#detail = new code.KeyPane(this.#pane, target.key, target.revision, this.#permissions);
   }
 
   /** A phone shows either the tree or the pane. */

@@ -1,7 +1,6 @@
 /** The field that sets the revision of the Keys view, and the note that the view shows the past. */
 import { messageOf } from "../../lib/caught.ts";
 import { h, replace } from "../dom.ts";
-import { checkRevision, resolvePast } from "../past.ts";
 import { timesOf } from "../store.ts";
 import { timeText } from "../times.ts";
 
@@ -36,6 +35,7 @@ export class PastControl {
   async #choose(text: string): Promise<void> {
     const lookup = ++this.#lookups;
     try {
+      const { resolvePast } = await import("../past.ts");
       const revision = text === "" || text === "now" ? 0 : await resolvePast(text, this.#readable);
       if (lookup !== this.#lookups) return;
 
@@ -55,6 +55,7 @@ export class PastControl {
     if (revision === 0) return;
 
     try {
+      const { checkRevision } = await import("../past.ts");
       await checkRevision(revision, this.#readable);
       const time = timeText((await timesOf([revision])).get(revision));
       if (lookup === this.#lookups) this.#draw(time);

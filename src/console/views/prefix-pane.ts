@@ -1,5 +1,6 @@
 /** The detail pane for a prefix: what each of its entries stores, and actions on all of its keys. */
 import { measureSizes, type SizeTable } from "../../client/level-sizes.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Size, SizedEntry } from "../../lib/level-sizes.ts";
@@ -10,7 +11,6 @@ import { explore, isUnimplemented, unavailableError } from "../extensions.ts";
 import { countText } from "../key-texts.ts";
 import { keysLink } from "../keys-link.ts";
 import { nameOf } from "../level.ts";
-import { explainCompacted } from "../past.ts";
 import { parentOf, separator } from "../separator.ts";
 import { covers, type KeyRange, type Permission, rangesIn } from "../store.ts";
 import { clockTime } from "../times.ts";
@@ -134,8 +134,11 @@ export class PrefixPane {
     }
   }
 
-  #explain(error: unknown): Promise<never> {
+  async #explain(error: unknown): Promise<never> {
     if (isUnimplemented(error)) throw unavailableError("Measuring sizes");
+    if (!hasReason(error, "compacted")) throw error;
+
+    const { explainCompacted } = await import("../past.ts");
     return explainCompacted(error, this.#ranges[0]!.key);
   }
 
