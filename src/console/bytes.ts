@@ -22,7 +22,10 @@ export const textOf = (binary: string): string | undefined => tryDecodeUtf8(from
 export function displayKey(key: string): string {
   const text = textOf(key);
   const plain = (text ?? key).replaceAll("\\", "\\\\");
-  return plain.replaceAll(text === undefined ? /[\x80-\xff]|\p{Cc}/gu : /\p{Cc}/gu, escaped);
+  if (text === undefined) return plain.replaceAll(/[\x80-\xff]|\p{Cc}/gu, escaped);
+
+  // A control character above U+007F has two bytes.
+  return plain.replaceAll(/\p{Cc}/gu, (control) => [...fromText(control)].map(escaped).join(""));
 }
 
 const hexOf = (character: string): string => character.charCodeAt(0).toString(16).padStart(2, "0");

@@ -22,6 +22,7 @@ describe("keys as binary strings", () => {
     for (const key of keys) assert.equal(parseKey(displayKey(key)), key, JSON.stringify(key));
     assert.equal(displayKey("\x00\xff"), "\\x00\\xff");
     assert.equal(displayKey(fromText("é")), "é");
+    assert.equal(displayKey(fromText("é\u0085")), "é\\xc2\\x85");
   });
 
   it("round-trip through URLs and byte arrays", () => {
