@@ -42,6 +42,7 @@ describe("keys in an export file", () => {
       ['[{"key": "?", "value": "b", "encoding": "base64"}]', /^entry 1 is not valid base64/],
       ['[{"key": "a", "value": "b", "encoding": "hex"}]', /^entry 1 has the encoding "hex"/],
       ['[{"key": "a", "value": "b", "lease": 10}]', /^entry 1 has the lease 10, expected up to 16 hex/],
+      ['{"kvs": [{"key": "YQ==", "lease": 9999999999999999999}]}', /expected a 64-bit decimal number/],
     ] as const) {
       assert.throws(() => parseKeyFile(text), { message: problem }, text);
     }

@@ -62,12 +62,15 @@ export function parseKeyFile(text: string): KeyAndValue[] {
     throw new Error(`invalid JSON: ${(error as Error).message}`, { cause: error });
   }
   const isPrinted = (parsed as { kvs?: unknown } | null)?.kvs !== undefined;
-  return keysOf(isPrinted ? JSON.parse(text, exactLeases) : parsed);
+  return keysOf(isPrinted ? JSON.parse(withQuotedLeases(text)) : parsed);
 }
 
-/** etcdctl prints a lease ID as a JSON number, which has more digits than a JavaScript number keeps. */
-const exactLeases = (name: string, value: unknown, context?: { readonly source?: string }): unknown =>
-  name === "lease" && typeof value === "number" ? (context?.source ?? value) : value;
+/**
+ * etcdctl prints a lease ID as a JSON number, which has more digits than a JavaScript number keeps. A rounded
+ * ID can be that of another lease, and older browsers do not give a reviver the source text.
+ */
+const withQuotedLeases = (text: string): string =>
+  text.replaceAll(/("lease"\s*:\s*)(-?\d+)(?=\s*[,}])/g, '$1"$2"');
 
 /**
  * Validates the parsed content of a file and returns its keys.
@@ -110,12 +113,13 @@ type Invalid = (field: keyof Line, problem: string) => Error;
 /** Returns 0 for no lease. */
 function leaseIn(id: unknown, isPrinted: boolean, invalid: Invalid): bigint {
   if (id === undefined) return 0n;
-  if (isPrinted && /^-?\d{1,19}$/.test(String(id))) return BigInt(String(id));
 
   const [, isLeaseId] = rule.id;
+  const decimal = /^-?\d{1,19}$/.test(String(id)) ? BigInt(String(id)) : undefined;
+  if (isPrinted && decimal !== undefined && isLeaseId(decimal)) return decimal;
   if (!isPrinted && typeof id === "string" && isLeaseId(id)) return leaseIdOf(id);
 
-  const expected = isPrinted ? "a decimal number" : "up to 16 hexadecimal digits in quotes";
+  const expected = isPrinted ? "a 64-bit decimal number" : "up to 16 hexadecimal digits in quotes";
   throw invalid("lease", `has the lease ${JSON.stringify(id)}, expected ${expected}`);
 }
 
