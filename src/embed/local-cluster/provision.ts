@@ -61,7 +61,10 @@ export async function writeSeed(
 ): Promise<void> {
   const leased = keys.filter(({ lease }) => lease !== undefined).length;
   if (leased > 0) {
-    server.logger.warn("a seed has no leases, so its leased keys will not expire", { source, keys: leased });
+    // By default, the commands log only errors, and the library logs nothing.
+    process.emitWarning(
+      `etclite: ${source}: a seed has no leases, so its leased keys (${leased}) will not expire`,
+    );
   }
 
   let batch: Promise<void>[] = [];

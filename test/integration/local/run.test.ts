@@ -1,9 +1,12 @@
 /** Tests `etclite run`, which runs a command against a temporary cluster. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { withoutWaitHints } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../framework/exec.ts";
+import { scratchDir } from "../../framework/scratch.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 
@@ -52,6 +55,16 @@ describe("etclite run", () => {
       const result = await run(...args);
       assert.deepEqual([result.status, result.stderr], [status, message], args.join(" "));
     }
+  });
+
+  it("warns at the default log level that a seed's leased keys will not expire", {
+    timeout: 120_000,
+  }, async () => {
+    const seed = join(scratchDir("seed"), "keys.json");
+    writeFileSync(seed, JSON.stringify([{ key: "lock", value: "", lease: "1f" }]));
+    const { status, stderr } = await run("--seed", seed, "true");
+    assert.match(stderr, /keys\.json: a seed has no leases, so its leased keys \(1\) will not expire/);
+    assert.equal(status, 0);
   });
 
   it("does not pass on the credentials of another cluster", { timeout: 120_000 }, async () => {
