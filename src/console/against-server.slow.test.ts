@@ -122,9 +122,35 @@ describe("writing many keys", () => {
     const writer = new KeyWriter();
     await writer.write([...absent, ...different]);
     assert.deepEqual([...writer.written], ["/plan/plain"]);
-    assert.deepEqual([...writer.leaseEnded], ["/plan/leased"]);
+    assert.deepEqual(Object.fromEntries(writer.skipped), {
+      "/plan/created": "changed",
+      "/plan/leased": "leaseEnded",
+      "/plan/changed": "changed",
+    });
     assert.equal(await getKey("/plan/leased"), undefined);
     for (const key of ["/plan/created", "/plan/changed"]) assert.equal((await getKey(key))?.value, "later");
+  });
+
+  it("skips a key that is too large for a transaction, and writes the later ones", async () => {
+    const { absent } = await planWrites([
+      { key: "/limit/large", value: "x".repeat(1.5 * 1024 * 1024) },
+      { key: "/limit/small", value: "" },
+    ]);
+    const writer = new KeyWriter();
+    await writer.write(absent);
+    assert.deepEqual([...writer.written], ["/limit/small"]);
+    assert.deepEqual([...writer.skipped], [["/limit/large", "tooLarge"]]);
+  });
+
+  it("counts the keys of a request whose response was lost as written", async () => {
+    const { absent } = await planWrites([{ key: "/lost", value: "planned" }]);
+    // To a second writer, this is a request without a response.
+    await new KeyWriter().write(absent);
+
+    const writer = new KeyWriter();
+    await writer.write(absent);
+    assert.deepEqual([[...writer.written], [...writer.skipped]], [["/lost"], []]);
+    assert.equal((await getKey("/lost"))?.version, 1);
   });
 
   it("leaves an overwritten key with its present lease", async () => {

@@ -34,21 +34,14 @@ export async function planWrites(keys: readonly KeyAndValue[]): Promise<WritePla
     return now?.isSame ? [] : { key, value, lease: now?.lease || lease, modRevision: now?.modRevision ?? 0 };
   });
 
-  const { possible, leaseEnded } = await checkLeases(writes);
+  const ids = new Set(writes.map(({ lease }) => lease));
+  ids.delete(0n);
+  const usable = new Set([0n, ...(await readLeases([...ids])).map(({ id }) => id)]);
+  const possible = writes.filter(({ lease }) => usable.has(lease));
   return {
     absent: possible.filter(({ modRevision }) => modRevision === 0),
     different: possible.filter(({ modRevision }) => modRevision !== 0),
     sameCount: keys.length - writes.length,
-    leaseEnded,
-  };
-}
-
-async function checkLeases(writes: readonly Write[]): Promise<{ possible: Write[]; leaseEnded: string[] }> {
-  const ids = new Set(writes.map(({ lease }) => lease));
-  ids.delete(0n);
-  const usable = new Set([0n, ...(await readLeases([...ids])).map(({ id }) => id)]);
-  return {
-    possible: writes.filter(({ lease }) => usable.has(lease)),
     leaseEnded: writes.filter(({ lease }) => !usable.has(lease)).map(({ key }) => key),
   };
 }
@@ -56,48 +49,73 @@ async function checkLeases(writes: readonly Write[]): Promise<{ possible: Write[
 /** Stays safely below the server's 1.5 MiB request limit. */
 const bytesPerTxn = 500_000;
 
+export type SkipReason = "changed" | "leaseEnded" | "leaseDenied" | "tooLarge";
+
 /** Writes keys in batches, and records what became of each. */
 export class KeyWriter {
   readonly written = new Set<string>();
-  /**
-   * The keys that were skipped, because they had changed or their lease had ended since the plan was made.
-   */
-  readonly changed = new Set<string>();
-  readonly leaseEnded = new Set<string>();
+  readonly skipped = new Map<string, SkipReason>();
 
   /**
    * Writes those of `writes` that no earlier call has written or skipped, so a failed call can be repeated.
    * `onBatch` is called before each transaction, and may throw to stop.
    */
   async write(writes: readonly Write[], onBatch = () => {}): Promise<void> {
-    const outcomes = [this.written, this.changed, this.leaseEnded];
-    const left = writes.filter(({ key }) => !outcomes.some((keys) => keys.has(key)));
+    const left = writes.filter(({ key }) => !this.written.has(key) && !this.skipped.has(key));
 
     for (let at = 0; at < left.length; ) {
       const batch = firstBatch(left.slice(at, at + keysPerTxn));
-      onBatch();
-      await this.#writeBatch(batch);
+      await this.#writeOrSplit(batch, onBatch);
       at += batch.length;
     }
   }
 
-  async #writeBatch(batch: readonly Write[]): Promise<void> {
+  /** One key can fail the entire transaction, and would then block all later keys at each repetition. */
+  async #writeOrSplit(batch: readonly Write[], onBatch: () => void): Promise<void> {
+    onBatch();
     try {
-      const { responses } = await call(txn, { success: batch.map(putIfUnchanged) });
-      for (const [at, { key }] of batch.entries()) {
-        const outcome = responses[at]!.response_txn!.succeeded ? this.written : this.changed;
-        outcome.add(key);
-      }
+      await this.#writeBatch(batch);
     } catch (error) {
-      if (!hasReason(error, "leaseNotFound")) throw error;
+      const reason = skipReasonOf(error, batch);
+      if (reason === undefined) throw error;
+      if (batch.length === 1) {
+        this.skipped.set(batch[0]!.key, reason);
+        return;
+      }
 
-      // One missing lease fails the entire transaction.
-      const { possible, leaseEnded } = await checkLeases(batch);
-      if (leaseEnded.length === 0) throw error;
-      for (const key of leaseEnded) this.leaseEnded.add(key);
-      await this.#writeBatch(possible);
+      const half = Math.ceil(batch.length / 2);
+      await this.#writeOrSplit(batch.slice(0, half), onBatch);
+      await this.#writeOrSplit(batch.slice(half), onBatch);
     }
   }
+
+  async #writeBatch(batch: readonly Write[]): Promise<void> {
+    const { responses } = await call(txn, { success: batch.map(putIfUnchanged) });
+    const changed: Write[] = [];
+    for (const [at, write] of batch.entries()) {
+      if (responses[at]!.response_txn!.succeeded) this.written.add(write.key);
+      else changed.push(write);
+    }
+
+    // The change may be this write itself, from a request whose response was lost.
+    const existing = await findExisting(changed);
+    for (const { key, lease } of changed) {
+      const now = existing.get(key);
+      const isWritten = now?.isSame && now.lease === lease;
+      if (isWritten) this.written.add(key);
+      else this.skipped.set(key, "changed");
+    }
+  }
+}
+
+/** Returns undefined unless the server has rejected `batch` for a reason that may concern only one key. */
+function skipReasonOf(error: unknown, batch: readonly Write[]): SkipReason | undefined {
+  if (hasReason(error, "leaseNotFound")) return "leaseEnded";
+  if (hasReason(error, "requestTooLarge", "tooManyOps")) return "tooLarge";
+
+  // Attaching a key to a lease requires permission to write all keys of that lease.
+  const hasLease = batch.some(({ lease }) => lease !== 0n);
+  return hasLease && hasReason(error, "permissionDenied") ? "leaseDenied" : undefined;
 }
 
 /** Each key has its own transaction, so that one that has changed does not hold up the others. */

@@ -26,8 +26,12 @@ async function readAll(selected: readonly Selected[], revision: number, running?
   return keys;
 }
 
-export async function exportSelected(selected: readonly Selected[], revision = 0): Promise<void> {
-  const lines = fileLines(await readAll(selected, revision));
+export async function exportSelected(
+  selected: readonly Selected[],
+  revision = 0,
+  running?: Running,
+): Promise<void> {
+  const lines = fileLines(await readAll(selected, revision, running));
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "-");
   download(`keys-${time}.json`, ["[\n", lines.join(",\n"), "\n]\n"], "application/json");
   notify(`Exported ${keysText(lines.length)}.`);
@@ -43,8 +47,8 @@ export async function deleteSelected(selected: readonly Selected[], onChange: ()
     fields: [{ name: "save", label: "Export them to a file first", type: "checkbox", value: "true" }],
     button: "Delete",
     danger: true,
-    submit: async ({ save }) => {
-      if (save === "true") await exportSelected(selected);
+    submit: async ({ save }, running) => {
+      if (save === "true") await exportSelected(selected, 0, running);
       try {
         for await (const deletion of deleteKeys(selected)) deletions.push(deletion);
       } catch (error) {

@@ -4,7 +4,7 @@ import { displayKey } from "../bytes.ts";
 import { h, notify, notifyUntilClosed, showDialog } from "../dom.ts";
 import type { KeyAndValue } from "../key-file.ts";
 import { countText, keysText, namesText } from "../key-texts.ts";
-import { KeyWriter, planWrites, type Write, type WritePlan } from "../write-keys.ts";
+import { KeyWriter, planWrites, type SkipReason, type Write, type WritePlan } from "../write-keys.ts";
 
 const pastTense = { Import: "Imported", Copy: "Copied", Restore: "Restored" } as const;
 
@@ -78,9 +78,13 @@ const listed = (what: string, keys: readonly string[]): string[] =>
 
 function reportResult({ verb, plan, leasedElsewhere = [] }: Preview, writer: KeyWriter): void {
   const done = `${pastTense[verb]} ${keysText(writer.written.size)}.`;
+  const keysWith = (reason: SkipReason) =>
+    [...writer.skipped.keys()].filter((key) => writer.skipped.get(key) === reason);
   const skipped = [
-    ...listed("Skipped, because they have changed since the preview", [...writer.changed]),
-    ...listed("Skipped, because their lease has ended", [...plan.leaseEnded, ...writer.leaseEnded]),
+    ...listed("Skipped, because they have changed since the preview", keysWith("changed")),
+    ...listed("Skipped, because their lease has ended", [...plan.leaseEnded, ...keysWith("leaseEnded")]),
+    ...listed("Skipped, because you may not write all keys of their lease", keysWith("leaseDenied")),
+    ...listed("Skipped, because they need a larger --max-request-bytes", keysWith("tooLarge")),
     ...listed("Skipped, because they are leased", leasedElsewhere),
   ];
   if (skipped.length === 0) notify(done);

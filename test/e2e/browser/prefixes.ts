@@ -1,7 +1,7 @@
 /** Tests the sizes of a prefix, the past, copies, the search in values, and the separator. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { postJson } from "../../framework/http.ts";
 import { releasedBuild } from "../../framework/released.ts";
@@ -47,6 +47,7 @@ export async function checkPrefixes(suite: ConsoleSuite): Promise<void> {
   await check("shows sizes by prefix, with deleted keys", sizes);
   await check("scans only on request if the store is large, and can cancel", scans);
   await check("shows the past, and copies it", past);
+  await check("deletes nothing if the dialog is cancelled during the export", cancelledDeletion);
   await check("searches in values, and splits keys at another separator", search);
   await check("says what an older member cannot do", olderMember, 1_800_000);
   await check("names the earliest time after a compaction", compacted);
@@ -174,6 +175,26 @@ async function past(page: Page, { suite, server }: World): Promise<void> {
   await page.locator("pre", { hasText: "second" }).waitFor();
 }
 
+async function cancelledDeletion(page: Page, { server }: World): Promise<void> {
+  await keysOf(server).put("/kept/key", "value");
+  await page.goto(`${server.url}/console#/keys//kept/?prefix`);
+  const dialog = page.getByRole("dialog", { name: /^Delete/ });
+  await button(page, "Delete").click();
+  await dialog.waitFor();
+
+  const held = Promise.withResolvers<Route>();
+  await page.route("**/etcdserverpb.KV/Range", held.resolve, { times: 1 });
+  await pressInDialog(page, "Delete");
+  const route = await held.promise;
+  await pressInDialog(page, "Cancel");
+  await route.fulfill({ response: await route.fetch() });
+
+  // A deletion would be sent as soon as the export has its response, and so before this dialog's request.
+  await button(page, "Delete").click();
+  await dialog.waitFor();
+  assert.equal(await keysOf(server).storedAt("/kept/key"), "value");
+}
+
 async function search(page: Page, { suite }: World): Promise<void> {
   await find(page, "NAME B");
   await page.getByText("No matching keys.").waitFor();
@@ -247,6 +268,8 @@ async function onePrefix(page: Page, { suite, server }: World): Promise<void> {
   const auth = (path: string, body: unknown) => postJson(server.clientPort, `/v3/auth/${path}`, body);
   const revision = await keysOf(server).put("/app/users/d", "Name d");
   await keysOf(server).remove("/app/users/d");
+  await postJson(server.clientPort, "/v3/lease/grant", { ID: "7", TTL: "3600" });
+  await keysOf(server).put("/secret/leased", "", "7");
   await createRootUser(server.clientPort);
   await auth("user/add", { name: "alice", password: "wonder" });
   // The two roles overlap, and their keys must count once.
@@ -278,6 +301,21 @@ async function onePrefix(page: Page, { suite, server }: World): Promise<void> {
   await page.getByText("4 keys found").waitFor();
   await page.goto(`${server.url}/console#/keys//secret/?prefix`);
   assert.doesNotMatch((await page.locator("main").textContent())!, /token|config/);
+
+  // This lease also has a key that the user may not write.
+  const keys = [
+    { key: "/app/users/leased", value: "", lease: "7" },
+    { key: "/app/users/plain", value: "" },
+  ];
+  const chooser = page.waitForEvent("filechooser");
+  await button(page, "Import").click();
+  const buffer = Buffer.from(JSON.stringify(keys));
+  await (await chooser).setFiles({ name: "keys.json", mimeType: "application/json", buffer });
+  await pressInDialog(page, "Import");
+  await page
+    .getByText("Imported 1 key. Skipped, because you may not write all keys of their lease")
+    .waitFor();
+  await button(page, "Close").click();
 
   await page.getByRole("link", { name: "Watch" }).click();
   await button(page, "Watch").click();
