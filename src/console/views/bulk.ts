@@ -101,7 +101,7 @@ export async function copyPrefix(prefix: string, revision: number, onChange: () 
         name: "to",
         label: "Target prefix",
         value: displayKey(prefix),
-        hint: `${hint}Nothing is written before you have seen a preview.`,
+        hint: `${hint}A directory needs its trailing separator. You will see a preview first.`,
       },
     ],
     button: "Preview",
