@@ -419,8 +419,14 @@ function findingsIn(
 
 /** In order of preference. */
 function wantedBases(files: WalFiles, { wal, indexMin, revisionWithoutWal }: BaseOptions): WantedBase[] {
-  const floors = new Set(wal.baseIndexes.map((index) => Math.max(index, indexMin)));
-  const common = { files, wal, replacesRows: revisionWithoutWal !== undefined };
+  const replacesRows = revisionWithoutWal !== undefined;
+
+  // A repair ends at a gap even if that held no entry. A base that ends there reaches further with the WAL.
+  const bridgesEmptyGap = (index: number) => replacesRows && index + 1 === indexMin && index < wal.end.index;
+  const floorOf = (index: number) => (bridgesEmptyGap(index) ? index : Math.max(index, indexMin));
+
+  const floors = new Set(wal.baseIndexes.map(floorOf));
+  const common = { files, wal, replacesRows };
   const continued = [...floors].map((floor) => ({ ...common, indexMin: floor }));
 
   // The lowest floor may have admitted every base already.

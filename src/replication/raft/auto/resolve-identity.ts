@@ -546,7 +546,7 @@ function bootstrapWaitFields(
   if (corrupt.length === 0) return { why: "the members are agreeing on a new cluster" };
   const why =
     "no member has usable data, and some have corrupt data: stop those, and run `etclite utl repair --config-file FILE` on each. " +
-    "If that fails, restore a backup. " +
+    "If that fails, follow the advice in its error, or restore a backup. " +
     "A member that logs that the cluster has removed it has older data, which it serves after one start with --force-new-cluster. " +
     "To bootstrap an empty cluster instead, remove these members' data directories";
   return { why, corrupt };
