@@ -11,7 +11,7 @@ import {
 import { type RepairSite, singleSources } from "../../src/recovery/rebuild/rebuild-member.ts";
 import { newGeneration } from "../../src/server/datadir/history-state.ts";
 import type { LossCheck } from "./check/loss-check.ts";
-import { basesOf } from "./check/readable.ts";
+import { basesOf, isUnloadable } from "./check/readable.ts";
 import type { SimBackup } from "./world/sim-backup.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
@@ -38,6 +38,8 @@ export class HealingOperator {
   readonly #toRepair = new Set<SimMember>();
   /** The members on which that has failed since the cluster last served. */
   readonly #unrepaired = new Set<SimMember>();
+  /** Those of them that the repair has advised to force, if no member has better data. */
+  readonly #forcible = new Set<SimMember>();
   /** The members that have logged their removal. Their data needs no repair, and serves only if forced. */
   readonly #removed = new Set<SimMember>();
   /** Whether a member has advised to force one of those. */
@@ -69,6 +71,7 @@ export class HealingOperator {
   /** Call it when the cluster serves, or a fault has changed it. */
   forget(): void {
     this.#unrepaired.clear();
+    this.#forcible.clear();
     this.#removed.clear();
     this.withLaterWrites = undefined;
     this.#advised = undefined;
@@ -108,6 +111,7 @@ export class HealingOperator {
       .catch((error: Error) => {
         log(`the repair of ${member.name} has failed: ${error.message}`);
         if (!mayRetry(error)) this.#unrepaired.add(member);
+        if (error.message.includes("start this one with --force-new-cluster")) this.#forcible.add(member);
       });
   }
 
@@ -148,8 +152,11 @@ export class HealingOperator {
     if (running.length > 0) return this.#forceBest(running);
     if (stale !== undefined) return this.#chooseHistory(stale);
 
-    const removed = [...this.#removed].find((member) => waitsWithWal(member) && !member.hasUnusableData);
-    if (removed !== undefined && this.#mayForceRemoved) return this.#force(removed, revisionOf(removed));
+    const removed = [...this.#removed].filter((member) => this.#mayForceRemoved && !member.hasUnusableData);
+    const [best] = [...removed, ...[...this.#forcible].filter(isLoadable)]
+      .filter(waitsWithWal)
+      .sort((a, b) => revisionOf(b) - revisionOf(a));
+    if (best !== undefined) return this.#force(best, revisionOf(best));
     return this.#restore();
   }
 
@@ -235,6 +242,9 @@ function useAuto(member: SimMember): void {
 
 const isStale = ({ staleReason, history, isUp }: SimMember): boolean =>
   !isUp && staleReason !== undefined && history.kind === "behind";
+
+const isLoadable = (member: SimMember): boolean =>
+  !member.images.stores.some((image) => isUnloadable(member, image));
 
 export const isSegment = (path: string): boolean => path.endsWith(".wal");
 

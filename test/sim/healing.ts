@@ -617,7 +617,7 @@ export class HealingSimulation {
     if (this.#random.chance(0.5)) {
       const lost = member.images.stores[0]?.journal.pop();
       if (lost?.event === "rejected") this.check.used.add("lost rejection");
-      this.#attempts.forget(member);
+      if (lost?.event === "attempt") this.#attempts.forget(member);
     } else if (this.#earlierPositions.has(member) && member.backupPosition !== undefined) {
       member.backupPosition = this.#earlierPositions.get(member);
     }
