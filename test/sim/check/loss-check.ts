@@ -462,7 +462,8 @@ function hasWholeWal(base: Base, copy: Copy): boolean {
   const hasReadableFrame = hasIdentity || [...copy.log.values()].some(({ isReadable }) => isReadable);
   const passesOwnFiles = hasReadableFrame && passesWal && passesDatabase;
 
-  const isEndShown = hasIdentity && !endsWithMark;
+  // After a crash within a repair, the bumped database is beyond the WAL, as if that had lost its end.
+  const isEndShown = hasIdentity && !endsWithMark && databases.every(({ index }) => index <= endIndex);
   const startsAtGap = copy.log.get(base.index + 1)?.followsGap === true;
   const isContinuedToEnd = !startsAtGap && reachOf(base, copy).index >= endIndex;
   return passesOwnFiles || (isEndShown && isContinuedToEnd);
