@@ -74,9 +74,10 @@ export function offerUndo(deletions: readonly Deletion[], onChange: () => void):
       for (const one of await readAll(selected, revision - 1)) keys.set(one.key, one);
     }
 
-    const source = `Before revision ${deletions[0]!.revision}`;
+    const { revision } = deletions[0]!;
+    const source = `Before revision ${revision}`;
     const isDone = await confirmAndWrite(
-      await preview({ verb: "Restore", source, keys: [...keys.values()] }),
+      await preview({ verb: "Restore", source, revision: revision - 1, keys: [...keys.values()] }),
     );
     if (isDone) onChange();
     return isDone;
@@ -111,7 +112,7 @@ export async function copyPrefix(prefix: string, revision: number, onChange: () 
 
       running.report(`Comparing ${keysText(keys.length)}…`);
       const request = target === prefix ? { verb: "Restore" as const, keys } : renamed(keys, prefix, target);
-      const result = await preview({ source, ...request });
+      const result = await preview({ source, revision, ...request });
       running.signal.throwIfAborted();
       previewed = result;
     },

@@ -1,4 +1,5 @@
 /** The dialog that previews an import, a copy or an undo, and then writes the keys. */
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { displayKey } from "../bytes.ts";
 import { h, notify, notifyUntilClosed, showDialog } from "../dom.ts";
@@ -12,6 +13,8 @@ export interface WriteRequest {
   readonly verb: keyof typeof pastTense;
   /** Where the keys come from. */
   readonly source: string;
+  /** The past revision at which the keys were read. 0 or absent if they are not from the history. */
+  readonly revision?: number;
   readonly keys: readonly KeyAndValue[];
   /** Leased keys that were left out of `keys`, because a copy would get another name. */
   readonly leasedElsewhere?: readonly string[];
@@ -28,13 +31,14 @@ export const preview = async (request: WriteRequest): Promise<Preview> => ({
 
 /** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
 export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
-  const { verb, keys, plan, leasedElsewhere = [] } = previewed;
+  const { verb, plan } = previewed;
+  const hasWrites = plan.absent.length + plan.different.length > 0;
   const overwrite = overwriteChoice(plan.different);
   const writer = new KeyWriter();
   let isDone = false;
 
   await showDialog({
-    title: `${verb} ${keysText(keys.length + leasedElsewhere.length)}?`,
+    title: hasWrites ? `${verb} these keys?` : `Nothing to ${verb.toLowerCase()}`,
     text: paragraphsOf(previewed),
     body: overwrite.element,
     button: verb,
@@ -49,9 +53,12 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
       await writer.write(wanted, onBatch).catch((error: unknown) => {
         const last = [...writer.written].at(-1);
         const extent = last === undefined ? "" : `, up to ${displayKey(last)}`;
+        const text = `Stopped after writing ${progress()}${extent}: ${messageOf(error)}.`;
+        if (hasReason(error, "noSpace"))
+          throw new Error(`${text} ${noSpaceAdvice(previewed)}`, { cause: error });
+
         const doubt = signal.aborted ? "" : " The request that failed may have written more.";
-        const text = `Stopped after writing ${progress()}${extent}: ${messageOf(error)}.${doubt}`;
-        throw new Error(`${text} ${verb} again to write the rest.`, { cause: error });
+        throw new Error(`${text}${doubt} ${verb} again to write the rest.`, { cause: error });
       });
       isDone = true;
       reportResult(previewed, writer);
@@ -60,12 +67,22 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
   return isDone;
 }
 
+function noSpaceAdvice({ verb, revision = 0 }: WriteRequest): string {
+  if (revision === 0) return `Clear the NOSPACE alarm in the Cluster view, then ${verb.toLowerCase()} again.`;
+
+  const risk = '"Reclaim space" discards the history that holds these keys.';
+  const first = `First export them: open their prefix as of revision ${revision}, and choose "Export".`;
+  return `${risk} ${first} Then reclaim space, and import the file.`;
+}
+
 function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview): string[] {
   const { absent, different, sameCount, leaseEnded } = plan;
   const counts = `${countText(absent.length)} new, ${countText(sameCount)} unchanged`;
+  const created = absent.map(({ key }) => key);
   const leased = [...absent, ...different].filter(({ lease }) => lease !== 0n).map(({ key }) => key);
   return [
     `${source}: ${counts}, ${countText(different.length)} with a different value.`,
+    ...listed("New", created),
     ...listed("Attached to a lease, and deleted when it expires", leased),
     ...listed("Skipped, because their lease has ended", leaseEnded),
     ...listed("Skipped, because a leased key is not copied to another name", leasedElsewhere),
