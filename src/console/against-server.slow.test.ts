@@ -10,6 +10,7 @@ import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
+import { resolvePast } from "./past.ts";
 import { findExisting, readKeys } from "./selection.ts";
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
 import { KeyWriter, planWrites } from "./write-keys.ts";
@@ -54,6 +55,19 @@ function hanging(handler: GrpcHandler): GrpcHandler {
 const compact = (revision: number) => call(kv.compact, { revision: BigInt(revision) });
 const historyValues = async (key: string) =>
   (await historyOf(key)).map(({ value, isDeleted }) => (isDeleted ? "deleted" : value));
+
+describe("a time that the member has no record of", () => {
+  it("is rejected in local time, with a way out", async () => {
+    await putIfUnchanged("/first", "", 0);
+    await assert.rejects(resolvePast("10m", ""), /no record of [\d :-]+\. Enter a time closer to now/);
+  });
+
+  it("may have an hour of one digit", async () => {
+    await assert.rejects(resolvePast("2001-02-03 9:05", ""), /no record of 2001-02-03 09:05:00/);
+    const outcome = await resolvePast("9:05", "").then(String, String);
+    assert.match(outcome, /^\d+$|no record of .*09:05:00/);
+  });
+});
 
 describe("the history of a key", () => {
   it("is complete even with large versions", async () => {

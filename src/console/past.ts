@@ -23,17 +23,23 @@ export async function resolvePast(text: string, readable: string): Promise<numbe
 
   const nowMs = Date.now();
   const [today] = dateAndTime(nowMs).split(" ");
-  const timeMs = parseTime(/^\d\d:\d\d/.test(text) ? `${today} ${text}` : text, nowMs);
+  const padded = text.replace(/(?<=^| )\d:/, "0$&");
+  const timeMs = parseTime(/^\d\d:\d\d/.test(padded) ? `${today} ${padded}` : padded, nowMs);
   if (timeMs === undefined) throw new Error(`expected a revision, a time such as 14:05, ${timeFormatHint}`);
 
   try {
     return Number((await call(explore.revisionAt, { time_ms: BigInt(timeMs) })).revision);
   } catch (error) {
-    // A compaction also removes the member's record of the times before it.
     const isOutOfRange = error instanceof ClientError && error.code === GrpcCode.outOfRange;
-    const earliest = isOutOfRange ? await earliestKept(readable) : undefined;
+    if (!isOutOfRange) throw error;
+
+    // A compaction also removes the member's record of the times before it.
+    const earliest = await earliestKept(readable);
     const isTooEarly = hasReason(error, "compacted") || timeMs < (earliest?.timeMs ?? 0);
-    throw earliest && isTooEarly ? compactedError(earliest) : error;
+    if (earliest && isTooEarly) throw compactedError(earliest, error);
+
+    const wayOut = "Enter a time closer to now, or a revision.";
+    throw new Error(`This member has no record of ${clockTime(timeMs)}. ${wayOut}`, { cause: error });
   }
 }
 
@@ -46,7 +52,7 @@ export async function checkRevision(revision: number, readable: string): Promise
 /** Throws `error`, or if it is due to a compaction, one that names the earliest revision and its time. */
 export async function explainCompacted(error: unknown, readable: string): Promise<never> {
   const earliest = hasReason(error, "compacted") ? await earliestKept(readable) : undefined;
-  throw earliest ? compactedError(earliest) : error;
+  throw earliest ? compactedError(earliest, error) : error;
 }
 
 const probe = (revision: number, key: string) =>
@@ -87,9 +93,10 @@ async function compactRevision(key: string): Promise<number | undefined> {
   }
 }
 
-function compactedError({ revision, timeMs }: Earliest): Error {
+function compactedError({ revision, timeMs }: Earliest, cause: unknown): Error {
   const earliest =
     timeMs === undefined ? `revision ${revision}` : `${clockTime(timeMs)}, revision ${revision}`;
   const wayOut = "For older keys, import an export or restore a backup.";
-  return new Error(`That part of the history has been compacted. The earliest is ${earliest}. ${wayOut}`);
+  const text = `That part of the history has been compacted. The earliest is ${earliest}. ${wayOut}`;
+  return new Error(text, { cause });
 }

@@ -156,7 +156,7 @@ export class KeyTree {
     permissions: readonly Permission[] | undefined,
     onProgress: (text: string) => void,
   ): Promise<void> {
-    const search = this.#reset();
+    const search = this.reset();
     let listed = 0;
     let scanned = 0;
     let wanted = foundPerPage;
@@ -204,7 +204,8 @@ export class KeyTree {
     });
   }
 
-  #reset(): AbortSignal {
+  /** Removes all items and aborts their listing. Returns the signal for the next listing. */
+  reset(): AbortSignal {
     this.#search.abort();
     this.#search = new AbortController();
     this.element.replaceChildren();
@@ -226,7 +227,7 @@ export class KeyTree {
   }
 
   async #listRoots(permissions: readonly Permission[] | undefined): Promise<void> {
-    const signal = this.#reset();
+    const signal = this.reset();
     if (permissions === undefined) {
       await this.#fill(this.element, { prefix: "", from: "", end: prefixEnd(""), depth: 1 });
     }

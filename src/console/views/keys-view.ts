@@ -71,9 +71,10 @@ class KeysView implements View {
   constructor(permissions: readonly Permission[] | undefined) {
     this.#permissions = permissions;
     const readable = permissions?.find(({ mayRead }) => mayRead)?.key ?? "";
-    this.#past = new PastControl(readable, (revision) => {
+    const showRevision = (revision: number) => {
       location.hash = keysLink({ ...this.#target, revision });
-    });
+    };
+    this.#past = new PastControl(readable, showRevision, () => this.#clear());
 
     const find = (event: Event) => {
       event.preventDefault();
@@ -153,6 +154,15 @@ class KeysView implements View {
     }
     this.#tree.mark(key === "" ? undefined : { key, isDirectory: isPrefix });
     this.#showDetail(target);
+  }
+
+  /** Empties the tree and the pane, which would each repeat the error of a compacted revision. */
+  #clear(): void {
+    this.#tree.reset();
+    this.#detail?.close();
+    this.#detail = undefined;
+    replace(this.#pane);
+    replace(this.#unread);
   }
 
   #showDetail(target: KeysTarget): void {

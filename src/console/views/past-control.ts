@@ -1,4 +1,5 @@
 /** The field that sets the revision of the Keys view, and the note that the view shows the past. */
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { h, replace } from "../dom.ts";
 import { timesOf } from "../store.ts";
@@ -16,14 +17,19 @@ export class PastControl {
   });
   readonly #readable: string;
   readonly #onChoose: (revision: number) => void;
+  readonly #onCompacted: () => void;
   #revision = 0;
   /** Identifies the latest lookup, which supersedes any earlier one. */
   #lookups = 0;
 
-  /** `readable` is any key that the user may read. `onChoose` receives 0 for the present. */
-  constructor(readable: string, onChoose: (revision: number) => void) {
+  /**
+   * `readable` is any key that the user may read. `onChoose` receives 0 for the present. `onCompacted` is
+   * called when the note reports that the view's revision has been compacted.
+   */
+  constructor(readable: string, onChoose: (revision: number) => void, onCompacted: () => void) {
     this.#readable = readable;
     this.#onChoose = onChoose;
+    this.#onCompacted = onCompacted;
     const onsubmit = (event: Event) => {
       event.preventDefault();
       void this.#choose(this.#input.value.trim());
@@ -60,7 +66,11 @@ export class PastControl {
       const time = timeText((await timesOf([revision])).get(revision));
       if (lookup === this.#lookups) this.#draw(time);
     } catch (error) {
-      if (lookup === this.#lookups) this.#draw("", error);
+      if (lookup !== this.#lookups) return;
+
+      this.#draw("", error);
+      const isCompacted = error instanceof Error && hasReason(error.cause, "compacted");
+      if (isCompacted) this.#onCompacted();
     }
   }
 

@@ -47,6 +47,7 @@ export async function checkPrefixes(suite: ConsoleSuite): Promise<void> {
   await check("shows sizes by prefix, with deleted keys", sizes);
   await check("scans only on request if the store is large, and can cancel", scans);
   await check("shows the past, and copies it", past);
+  await check("says to export first if an undo meets a NOSPACE alarm", undoWithoutSpace);
   await check("deletes nothing if the dialog is cancelled during the export", cancelledDeletion);
   await check("searches in values, and splits keys at another separator", search);
   await check("says what an older member cannot do", olderMember, 1_800_000);
@@ -153,14 +154,22 @@ async function past(page: Page, { suite, server }: World): Promise<void> {
   await page.getByLabel("Target prefix").fill("/copy/");
   await screenshots(suite, page, "copy");
   await pressInDialog(page, "Preview");
+  await page.getByText("New: 3 keys (/copy/a, /copy/b, /copy/c).").waitFor();
   await pressInDialog(page, "Copy");
   await page.getByText("Copied 3 keys.").waitFor();
   assert.equal(await storedAt("/copy/b"), "first");
+
+  await button(page, "Copy to…").click();
+  await page.getByLabel("Target prefix").fill("/copy/");
+  await pressInDialog(page, "Preview");
+  await page.getByRole("dialog", { name: "Nothing to copy" }).waitFor();
+  await pressInDialog(page, "Cancel");
 
   // A copy onto itself overwrites only the selected key.
   await button(page, "Copy to…").click();
   await pressInDialog(page, "Preview");
   await page.getByText("1 new, 0 unchanged, 2 with a different value.").waitFor();
+  await page.getByRole("dialog", { name: "Restore these keys?" }).waitFor();
   await page.getByLabel("/old/c").check();
   await screenshots(suite, page, "restore");
   await pressInDialog(page, "Restore");
@@ -173,6 +182,26 @@ async function past(page: Page, { suite, server }: World): Promise<void> {
   await screenshots(suite, page, "past-key");
   await button(page, "Show now").click();
   await page.locator("pre", { hasText: "second" }).waitFor();
+}
+
+async function undoWithoutSpace(page: Page, { server }: World): Promise<void> {
+  const alarm = (action: string) =>
+    postJson(server.clientPort, "/v3/maintenance/alarm", { action, memberID: "1", alarm: "NOSPACE" });
+  const revision = await keysOf(server).put("/full/key", "value");
+  await page.goto(`${server.url}/console#/keys//full/?prefix`);
+  await button(page, "Delete").click();
+  await pressInDialog(page, "Delete");
+  await button(page, "Undo").click();
+
+  await alarm("ACTIVATE");
+  try {
+    await pressInDialog(page, "Restore");
+    const text = (await page.getByText("Stopped after writing 0 of 1 key").textContent())!;
+    assert.match(text, new RegExp(`First export them: open their prefix as of revision ${revision},`));
+    assert.doesNotMatch(text, /may have written|again/);
+  } finally {
+    await alarm("DEACTIVATE");
+  }
 }
 
 async function cancelledDeletion(page: Page, { server }: World): Promise<void> {
@@ -262,6 +291,13 @@ async function compacted(page: Page, { suite, server }: World): Promise<void> {
   });
   await showAsOf(page, "2");
   await error.waitFor();
+
+  await page.goto("about:blank");
+  await page.goto(`${server.url}/console#/keys//app/?prefix&revision=2`);
+  await page.locator(".past").getByText("has been compacted").waitFor();
+  await eventually("one error remains", async () => (await page.getByText("compacted").count()) === 1);
+  await button(page, "Show now").click();
+  await node(page, "users/").waitFor();
 }
 
 async function onePrefix(page: Page, { suite, server }: World): Promise<void> {
