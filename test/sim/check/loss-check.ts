@@ -131,7 +131,7 @@ export class LossCheck {
     await this.#excuseUnreadable(new Set());
 
     const copies = await this.#copies();
-    this.hasLookedStale ||= copies.every((copy) => !isWiped(copy) && this.#looksLikeOldImage(copy));
+    this.hasLookedStale ||= copies.every((copy) => !isWiped(copy) && this.#lacksLastUpload(copy));
     this.#excuseLostPromotion(copies);
 
     const ignoresBackup = this.#backup !== undefined && this.#members[0]!.recovery === "off";
@@ -309,11 +309,16 @@ export class LossCheck {
 
   /** Whether the WAL, the database and the member's record of its uploads all end before the backup. */
   #looksLikeOldImage(copy: Copy): boolean {
-    const end = this.#backup?.position;
-    if (end === undefined || isSameUpload(end, copy.member.backupPosition)) return false;
+    return this.#lacksLastUpload(copy) && endsBefore(copy, this.#backup!.position.index);
+  }
 
-    const hasEnd = copy.databases.some(({ index, isTorn }) => !isTorn && index >= end.index);
-    return !hasEnd && endsBefore(copy, end.index);
+  /** Whether none of them has the backup's last entry. After a repair, that looks like an old image too. */
+  #lacksLastUpload({ member, databases, log }: Copy): boolean {
+    const end = this.#backup?.position;
+    if (end === undefined || end.index === 0 || isSameUpload(end, member.backupPosition)) return false;
+
+    const isInDatabase = databases.some(({ index, isTorn }) => !isTorn && index >= end.index);
+    return !isInDatabase && log.get(end.index)?.isReadable !== true;
   }
 
   /** A member that rejoins is removed first, and is then a learner. */
