@@ -15,6 +15,7 @@ const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
   "docs/internals/releasing.md": "its only command is part of npm run release",
   "docs/clients/recipes.md": "the clients suite runs it",
+  "docs/clients/from-redis.md": "the package suite runs it",
   "docs/clients/javascript-tooling.md": "the package suite runs it",
 };
 

@@ -31,6 +31,13 @@ export interface Document {
 const fillQuota = `head -c 1000000 /dev/zero | tr '\\0' x > value
 while etclite ctl put big < value; do :; done`;
 
+/** Writes the keys whose sizes the console's guide shows. */
+const fillApp = `put() { head -c "$2" /dev/zero | tr '\\0' x | etclite ctl put "$1"; }
+for version in 1 2 3 4 5; do put /app/config/all 20000; done
+for user in ada bob cy; do put /app/users/$user 10000; done
+put /app/jobs/1 50000
+etclite ctl del /app/jobs/1`;
+
 /** The README comes first, because it builds the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
@@ -148,6 +155,16 @@ ${page.take("alarm list", "alarm disarm", "endpoint hashkv", "utl hashkv", "utl 
       "the limit and the use are reported":
         /^etclite_memory_(?:limit|used)_bytes \d[\s\S]*^etclite_memory_(?:limit|used)_bytes \d/m,
       "the memory of clients is reported by kind": /^etclite_admission_bytes\{kind="state"\} \d/m,
+    },
+  },
+  {
+    path: "docs/clients/console.md",
+    workDir: "empty",
+    hasServer: true,
+    script: (page) => `${fillApp}\n${page.take("ls --size")}`,
+    expected: {
+      "the sizes include old versions and deleted keys":
+        /^ +1 +20 kB +100 kB +5 +\/app\/config\/\n +0 +0 B +50 kB +1 +\/app\/jobs\/\n.*\n +4 +50 kB +180 kB +9 +\(total\)$/m,
     },
   },
   {
