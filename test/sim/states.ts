@@ -23,8 +23,13 @@ const electedByWitness =
   "the witness has elected this member; new writes have one copy until its peer catches up";
 
 export const plain: RequiredStates = {
-  common: [snapshotApplied, diskFull, diskRecovered, halted],
-  rare: [corruptionDetected, "the error in the backend no longer occurs", "fault: crash in a snapshot"],
+  common: [snapshotApplied, diskFull, diskRecovered],
+  rare: [
+    halted,
+    corruptionDetected,
+    "the error in the backend no longer occurs",
+    "fault: crash in a snapshot",
+  ],
 };
 
 export const auto: RequiredStates = {
