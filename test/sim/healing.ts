@@ -414,8 +414,11 @@ export class HealingSimulation {
     this.#progressMs = this.#servedMs;
     this.#operator.forget();
     this.#learners.clear();
-    this.#operator.hasSeenRollback = false;
     check.forgetFaults();
+
+    // An old image without a write counts as healed even before its comparison with the backup.
+    const isCompared = this.#backup === undefined || this.cluster.leader!.history.kind === "in sync";
+    if (isCompared) this.#operator.hasSeenRollback = false;
   }
 
   /** The steps of the backup writer, and of recovery/backup-history.ts. */
