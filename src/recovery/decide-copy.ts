@@ -8,6 +8,7 @@ import type { HistoryState } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";
 import type { Failed, Loss, RebaseFailure, RepairFailure } from "./facts.ts";
+import { hasPeers } from "./failure.ts";
 import type { Candidate, LostWrites, OldState, RepairReport } from "./report.ts";
 import type { RebaseStep, RepairStep, ReplaceStep } from "./steps.ts";
 
@@ -44,6 +45,11 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
 
   const base = baseInsteadOf(repair, tried.servedRevision);
   return repair.kind === "loses last writes" ? { ...base, precedesLoss: true } : base;
+}
+
+/** Returns what the failure of a base adds to the results. If it has shown peers, the order starts again. */
+export function afterBase(failure: RebaseFailure): Tried {
+  return failure.hasPeers ? { repair: hasPeers } : { rebase: failure };
 }
 
 function lastResortAfter(
@@ -128,8 +134,8 @@ export function lossOf(report: RepairReport): Loss {
   if (!keepsEveryKey) return "keys";
 
   // A WAL that has lost whole frames at its end looks intact. Only the old database shows that loss.
-  const { walLoss, hasPeers, recoveredRevision, revisionBefore = 0 } = report;
-  const endsEarlier = !hasPeers && recoveredRevision < revisionBefore;
+  const { walLoss, recoveredRevision, revisionBefore = 0 } = report;
+  const endsEarlier = !report.hasPeers && recoveredRevision < revisionBefore;
   return walLoss !== undefined || endsEarlier ? "last writes" : "nothing";
 }
 

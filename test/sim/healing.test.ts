@@ -13,6 +13,7 @@ const seedsWithBugs = {
   "a read fails while a repair replays the entries before a bump": 1124097,
   "only a base shows an operator's repair that its member has peers": 1124695,
   "a corrupt frame without an entry follows the backup's last one": 1135054,
+  "only a base shows a member with a cut WAL that it has peers": 1150011,
 };
 
 describe("the simulation of healing loses nothing if", () => {

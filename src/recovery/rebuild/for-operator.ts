@@ -1,4 +1,4 @@
-import { baseInCluster, nextCopy, type Tried } from "../decide-copy.ts";
+import { afterBase, baseInCluster, nextCopy, type Tried } from "../decide-copy.ts";
 import type { RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import { surveyOnce } from "../survey-once.ts";
@@ -24,8 +24,8 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
 
   let tried: Tried = {};
   for (;;) {
-    const { repair, rebase } = tried;
-    const hasPeers = repair?.kind === "has peers" || rebase?.hasPeers;
+    const { repair } = tried;
+    const hasPeers = repair?.kind === "has peers";
     const step = hasPeers
       ? baseInCluster()
       : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
@@ -58,7 +58,7 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
         "If no member has better data, start this one with --force-new-cluster, and repair it then",
     );
   }
-  if (!options.hasBackup || result.hasPeers) return { rebase: result };
+  if (!options.hasBackup || result.hasPeers) return afterBase(result);
 
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked") {

@@ -221,8 +221,8 @@ async function baseOptionsOf(
     const objection = objectionTo(step, candidate, old);
     if (objection !== undefined) throw new UnfitBaseError(objection);
 
-    // An operator's repair then asks the peers, which may have a better base.
-    if (operator && step.isSingle && candidate.report.hasPeers) throw new ClusterMemberError();
+    // The terms of the step hold for one kind of member only, and the peers may have a better base.
+    if (step.isSingle && candidate.report.hasPeers) throw new ClusterMemberError();
 
     if (operator === undefined) requirePermitted(step, candidate, old);
     else if (disablesAuth(candidate, old)) operator.onWarning(withoutAuth);
@@ -253,10 +253,7 @@ const failureOf = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reas
 
 /** @throws if only an operator may install the candidate. */
 function requirePermitted({ isSingle }: RebaseStep, candidate: Candidate, old: OldState): void {
-  // The terms of the step hold for one kind of member only.
-  const { hasPeers = false } = candidate.report;
-  if (hasPeers === isSingle)
-    throw new UnfitBaseError(hasPeers ? "it has other members" : "it has no other member");
+  if (!isSingle && !candidate.report.hasPeers) throw new UnfitBaseError("it has no other member");
 
   // A restore would lack that too, so the base does not count as unfit.
   if (disablesAuth(candidate, old))
