@@ -12,7 +12,7 @@ import { type RepairSite, singleSources } from "../../src/recovery/rebuild/rebui
 import { newGeneration } from "../../src/server/datadir/history-state.ts";
 import type { LossCheck } from "./check/loss-check.ts";
 import { basesOf, isUnloadable } from "./check/readable.ts";
-import type { SimBackup } from "./world/sim-backup.ts";
+import { ownWrites, type SimBackup } from "./world/sim-backup.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
@@ -171,9 +171,9 @@ export class HealingOperator {
   async #chooseHistory(member: SimMember): Promise<void> {
     const { cluster, check, backup, random } = this.#options;
     const point = basesOf(backup).at(-1);
-    const keepsData = this.hasSeenRollback
-      ? random.chance(0.5)
-      : member.history.since!.index > (point?.index ?? 0);
+    const hasOwnWrites =
+      member.history.since!.index > (point?.index ?? 0) || member.staleReason!.endsWith(ownWrites);
+    const keepsData = this.hasSeenRollback ? random.chance(0.5) : hasOwnWrites;
 
     if (this.hasSeenRollback) check.used.add("stale data");
     if (this.hasSeenRollback && !keepsData) check.keepOnly(point?.keys ?? new Set());

@@ -39,6 +39,9 @@ import type { SimMember } from "./sim-member.ts";
 
 export const backedUpKey = "key";
 
+/** Ends the reason why data is stale, if its member has accepted writes without a comparison. */
+export const ownWrites = ", and this data has writes of its own";
+
 export interface SimRestorer extends SupervisedTask<void> {
   isTargetEmpty(): Promise<boolean>;
   isReachable(): boolean;
@@ -241,7 +244,8 @@ export class SimBackup {
     const isStale = (appliedIndex > end.index || revision > end.revision) && (!isChosen || isUploaded);
     if (!isStale) return Promise.resolve({ staleness: undefined, ofCluster });
 
-    const reason = `the backup reaches entry ${appliedIndex}`;
+    const hasWritten = "idleRevision" in end && data.revision > end.idleRevision;
+    const reason = `the backup reaches entry ${appliedIndex}${hasWritten ? ownWrites : ""}`;
     const staleness = { reason, backupRevision: revision, requiredIndex: appliedIndex };
 
     // As in recovery/ask-backup.ts.
