@@ -40,6 +40,8 @@ export class HealingOperator {
   readonly #unrepaired = new Set<SimMember>();
   /** Those of them that the repair has advised to force, if no member has better data. */
   readonly #forcible = new Set<SimMember>();
+  /** The members that have been forced, and have not started since. */
+  readonly #unforcible = new Set<SimMember>();
   /** The members that have logged their removal. Their data needs no repair, and serves only if forced. */
   readonly #removed = new Set<SimMember>();
   /** Whether a member has advised to force one of those. */
@@ -55,7 +57,10 @@ export class HealingOperator {
   read(member: SimMember, message: string, fields: LogFields | undefined): void {
     if (message === "restarting local member") this.#advised = undefined;
 
-    if (message.endsWith("starting local member")) this.#removed.delete(member);
+    if (message.endsWith("starting local member")) {
+      this.#removed.delete(member);
+      this.#unforcible.delete(member);
+    }
     if (String(fields?.["error"]).startsWith("the cluster has removed member")) this.#removed.add(member);
 
     const why = String(fields?.["why"]);
@@ -154,7 +159,7 @@ export class HealingOperator {
 
     const removed = [...this.#removed].filter((member) => this.#mayForceRemoved && !member.hasUnusableData);
     const [best] = [...removed, ...[...this.#forcible].filter(isLoadable)]
-      .filter(waitsWithWal)
+      .filter((member) => waitsWithWal(member) && !this.#unforcible.has(member))
       .sort((a, b) => revisionOf(b) - revisionOf(a));
     if (best !== undefined) return this.#force(best, revisionOf(best));
     return this.#restore();
@@ -200,6 +205,7 @@ export class HealingOperator {
     for (const member of cluster.members) member.crash("kill");
     for (const member of cluster.members) if (member !== chosen) member.loseDisk();
     chosen.forcesNewCluster = true;
+    this.#unforcible.add(chosen);
     this.#restartAll(`forces ${chosen.name}`);
   }
 

@@ -55,7 +55,8 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
   if (!step.isSingle) {
     throw new Error(
       `${problem}. Start the other members, or replace this one if they have a quorum. ` +
-        "If no member has better data, start this one with --force-new-cluster, and repair it then",
+        "If no member has better data, start this one with --force-new-cluster, and repair it then. " +
+        "If that start fails too, restore a backup",
     );
   }
   if (!options.hasBackup || result.hasPeers) return afterBase(result);
