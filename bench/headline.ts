@@ -1,7 +1,4 @@
-/**
- * The README's figures: the table on its first screen, the JIT build's below it, and the range among its
- * limitations.
- */
+/** The README's figures: its table and, among its limitations, the JIT build's and the range of scans. */
 import type { Recording } from "./chart.ts";
 import { format, isTie } from "./results.ts";
 

@@ -15,6 +15,10 @@ it("has the figures of the recorded benchmarks in the README", () => {
   assert.ok(readme === expected, "run bun bench/publish.ts");
 });
 
+it("has a line that etcd wins in the README's table", () => {
+  assert.match(read("README.md"), /^\| [^|]+ \| \*\*[^|]+\*\* \| [^*|]+ \|$/m);
+});
+
 it("updates the README's range and its winners from another recording", () => {
   const swapped = recording.metrics.map((metric) => ({ ...metric, ours: metric.etcd!, etcd: metric.ours }));
   const [before, after] = [recording.metrics, swapped].map((metrics) =>

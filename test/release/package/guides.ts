@@ -35,7 +35,6 @@ setInterval(() => client.kv.put("config/color", "blue"), 100);
  * finish.
  */
 const expectations: Readonly<Record<string, readonly [output: RegExp, isEndless?: true]>> = {
-  "// app.mts": [/KeyValue \{\n {2}key: 'greeting',\n {2}value: 'hello',[\s\S]*value: '10\.0\.0\.5:80'/],
   "// hello.mts": [/^put greeting hello from TypeScript$/m],
   SIGTERM: [/^connected$/m],
   "services/web/10.0.0.7": [/'services\/web\/10\.0\.0\.7:8080'/, true],

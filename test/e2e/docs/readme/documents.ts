@@ -38,24 +38,18 @@ for user in ada bob cy; do put /app/users/$user 10000; done
 put /app/jobs/1 50000
 etclite ctl del /app/jobs/1`;
 
-/** The README comes first, because it builds the binary that the other documents use. */
+/** The first three install the dependencies, and build the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
     path: "README.md",
     workDir: "clone",
-    script: (page) => `${page.take("npm start", "v3/kv/put", "ctl get greeting")}
-${page.write("etclite.yml", "# etclite.yml")}${page.take("--config-file")}
-echo 'kill leader' | ${page.take("etclite dev").trimEnd()} --port 0 > dev.log &
-until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
+    script: (page) => page.take("npm start", "v3/kv/put"),
     notRun: { "etclite init": "the hosts suite runs it", "npm run pack": "the package suite runs it" },
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
       "curl reads the key": /"key":"greeting",.*"value":"hello"/,
       "npm test passes": /^This was the fast tier.*\n(?:\d+ skipped\n)?[1-9]\d* passed, 0 failed$/m,
-      "the binary reads the key": /^greeting\nhello$/m,
-      "the configuration file starts a member": /"starting an etcd server".*"name":"node1"/,
-      "the development cluster kills its leader": /m\d is killed/,
     },
   },
   {
@@ -76,7 +70,7 @@ until grep -s 'is killed' dev.log; do kill -0 $!; sleep 0.2; done`,
     },
   },
   {
-    // Getting started leaves a JIT build. This page restores the default build for the remaining documents.
+    // Getting started leaves a JIT build. This page makes the default build for the remaining documents.
     path: "docs/operations/installation.md",
     workDir: "clone",
     script: (page) => page.take("dist/etclite --version", "--target"),

@@ -1,8 +1,8 @@
 /**
  * `npm run suite -- readme`: executes the code blocks of README.md and other documents, each document from
- * top to bottom in one shell. The README runs in a fresh copy of the repository, so it installs, compiles and
- * starts the code under test. The ports are changed, to avoid conflicts with a server running on the
- * host; guides.ts lists the further substitutions for guides that span several hosts.
+ * top to bottom in one shell. The first documents run in a fresh copy of the repository, so they install,
+ * start and compile the code under test. The ports are changed, to avoid conflicts with a server running on
+ * the host; guides.ts lists the further substitutions for guides that span several hosts.
  */
 
 import assert from "node:assert/strict";
@@ -56,7 +56,7 @@ const downloadSettings = Object.fromEntries(
 );
 const scratch = scratchDir("readme", options);
 const clone = join(scratch, "etclite");
-/** The README builds the binary in the copy. With `--only`, the repository's existing binary is used. */
+/** The guides build the binary in the copy. With `--only`, the repository's existing binary is used. */
 const binaryDir = join(options.only === undefined ? clone : repository, "dist");
 const reports: Report[] = [];
 
@@ -109,23 +109,16 @@ async function runDocument(document: Document): Promise<void> {
   }
 }
 
-/**
- * The README runs its servers in the foreground. Here each runs in the background and replaces the previous
- * one.
- */
+/** The README runs its server in the foreground. Here it runs in the background. */
 function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports);
   if (path !== "README.md") return script;
+
   const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
-  // The shell that npm starts does not forward signals, so the server of `npm start` is found by its
-  // arguments.
-  const serve = `serve() {
-  if [ -n "\${server:-}" ]; then pkill -f '^bun .* --listen-client-urls ${client} '; wait $server || true; fi
-  "$@" & server=$!
-  until curl -sf ${client}/health; do kill -0 $server; sleep 1; done
-}`;
   const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
-  return `${serve}\n${script.replace(/^npm start(?= +#)/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
+  const start = `npm start -- ${flags} &
+until curl -sf ${client}/health; do kill -0 $!; sleep 1; done`;
+  return script.replace(/^npm start(?= +#)/m, () => start);
 }
 
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
