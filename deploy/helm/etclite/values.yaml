@@ -79,7 +79,7 @@ backup:
   snapshotInterval: ""
   # How long recovery points are kept. Defaults to 168h.
   retention: ""
-  # What members do about missing or corrupt data: automatic, manual or off. By default they restore the backup and rejoin their peers.
+  # What members do about missing or corrupt data: automatic, manual or off. By default they repair their databases, rejoin their peers and restore the backup.
   recovery: ""
   s3:
     # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty to use the role of the service account.
