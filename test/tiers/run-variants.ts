@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { type Counts, suiteCountsOf } from "../framework/counts.ts";
 import { exec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
+import { runOnSchedule } from "./schedule.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
 
 /** Only detects a hang. A suite may first build its tools. */
@@ -38,23 +39,7 @@ export async function runVariants(
 ): Promise<void> {
   mkdirSync(settings.logDir, { recursive: true });
   const run = async (variant: Variant) => onOutcome(variant, await runVariant(variant, settings));
-  const scheduled = (schedule: Variant["schedule"]) =>
-    variants.filter((variant) => variant.schedule === schedule);
-
-  const runQueue = async (queued: readonly Variant[], workerCount: number) => {
-    // All workers take their next variant from this iterator.
-    const queue = queued.values();
-    const work = async () => {
-      for (const variant of queue) await run(variant);
-    };
-    await Promise.all(Array.from({ length: workerCount }, work));
-  };
-
-  // Beside several suites, a background variant would get so little CPU time that it would seem to hang.
-  await Promise.all([runQueue(scheduled("alone"), 1), runQueue(scheduled("background"), 1)]);
-
-  // Most suites spend much of their time waiting for elections and timeouts.
-  await runQueue([...scheduled("long"), ...scheduled(undefined)], 2 * availableParallelism());
+  await runOnSchedule(variants, availableParallelism(), run);
 }
 
 async function runVariant(variant: Variant, settings: RunSettings): Promise<Outcome> {

@@ -32,12 +32,13 @@ const variantSchema = z.strictObject({
    */
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
-   * Variants that need a fast response from the host or rebuild dist/npm run first, `alone`. Meanwhile, the
+   * The `exclusive` variants run first, with nothing beside them: their verdict depends on how the CPU is
+   * shared. Those that need a fast response from the host or rebuild dist/npm follow, `alone`. Meanwhile, the
    * `background` variants, which only compute, run one at a time at the lowest priority. Then the others
    * share the host, and the `long` ones start first. A `nightly` variant is too slow for a tier, and runs
    * only in that workflow.
    */
-  schedule: z.enum(["long", "background", "alone", "nightly"]).optional(),
+  schedule: z.enum(["exclusive", "alone", "background", "long", "nightly"]).optional(),
 });
 
 export interface Variant extends z.infer<typeof variantSchema> {
