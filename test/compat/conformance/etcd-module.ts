@@ -79,6 +79,14 @@ const edits: readonly Edit[] = [
     count: 4,
   },
   {
+    // These tests share a working directory, and each has the same PID in its own namespace.
+    purpose: "give the sockets of embedded servers unique names",
+    path: "integration/embed/embed_test.go",
+    find: /os\.Getpid\(\)/g,
+    replacement: "$&+time.Now().Nanosecond()",
+    count: 1,
+  },
+  {
     purpose: "let the adapter provide the bbolt file",
     path: "integration",
     find: /\.DataDir, "member", "snap", "db"/g,
