@@ -32,7 +32,7 @@ export async function migrate({ output }: CommandCall): Promise<number> {
     output,
     ExitCode.error,
     "etclite data directories have the same format for every etcd version and need no migration. " +
-      "To switch to etcd, create an etcd data directory with `etclite utl export --to-etcd DIR`, " +
-      "and migrate that with etcdutl; to downgrade a cluster, use `etcdctl downgrade`",
+      "To switch to etcd, create an etcd data directory with `etclite utl export --to-etcd DIR`; " +
+      "for an older etcd, run `etcdctl downgrade enable` before the export",
   );
 }
