@@ -245,6 +245,12 @@ describe("importing an older etcd database", () => {
       await imported(version, await oldEtcd(version, { rows: ofVersion(version, 3), entries }));
   });
 
+  it("rejects a newer cluster version, which `etcdutl migrate` leaves", { timeout }, async () => {
+    const migrated = { rows: ofVersion("3.8.0", 2), entries: logOf(1, initialMembers[0]!, nothing) };
+    const result = imported("migrated", await oldEtcd("migrated", migrated));
+    await assert.rejects(result, /invalid downgrade; .*etcdctl downgrade enable 3\.7/);
+  });
+
   it("accepts etcd 3.4 data of a single member or a restored snapshot", {
     timeout,
   }, async () => {

@@ -13,6 +13,7 @@ import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
 import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../../lib/versions.ts";
 import { metaBucket } from "../../../state/membership/conf-state-row.ts";
 import { formatId } from "../../../state/membership/member.ts";
+import { detectDowngrade } from "../../../state/requests/cluster/detect-downgrade.ts";
 import { readFileRow } from "../../../state/snapshot/file-rows.ts";
 import type { Imported } from "../../../state/snapshot/import-database.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
@@ -120,10 +121,13 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
 }
 
 /**
- * Rejects clusters older than 3.5. etcd 3.4 exits on unknown requests in its log, and members have proposed
- * such requests since 3.5.
+ * Rejects a cluster that is too new, while etcd can still use the directory, and one that is older than 3.5.
+ * etcd 3.4 exits on unknown requests in its log, and members have proposed such requests since 3.5.
  */
 async function checkClusterVersion({ file, options, confState, log }: Source): Promise<void> {
+  const version = await clusterVersionOf(file);
+  detectDowngrade(version && `${formatMinor(version)}.0`);
+
   const { voters, learners } = confState;
   if (voters.length + learners.length < 2) return;
 
@@ -131,7 +135,6 @@ async function checkClusterVersion({ file, options, confState, log }: Source): P
   // its initial members.
   if (options.index <= voters.length && log.entries.length === 0) return;
 
-  const version = await clusterVersionOf(file);
   const oldest = parseVersion(oldestPeer)!;
   if (version === undefined || !isBefore(version, oldest)) return;
   throw new Error(

@@ -12,6 +12,7 @@ export function detectDowngrade(clusterVersion: string | undefined): void {
   if (cluster === undefined || !isBefore(server, cluster)) return;
   throw new BootstrapError(
     "invalid downgrade; server version is lower than determined cluster version " +
-      `(current-server-version: ${formatMinor(server)}.0, determined-cluster-version: ${formatMinor(cluster)})`,
+      `(current-server-version: ${formatMinor(server)}.0, determined-cluster-version: ${formatMinor(cluster)}): ` +
+      `run \`etcdctl downgrade enable ${formatMinor(server)}\` on the newer etcd first`,
   );
 }
