@@ -1,13 +1,13 @@
 /**
  * The kernel's page cache keeps wrong bytes that a disk returned once, and serves them to every later read.
  */
-import { fstatSync, readSync } from "node:fs";
+import { fstatSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { openLibc } from "../libc.ts";
 
 /** On Deno, an asynchronous call on an open file releases the process's POSIX locks on it. */
-const asyncCallsReleaseLocks = "deno" in process.versions;
+export const asyncCallsReleaseLocks = "deno" in process.versions;
 
 /** POSIX_FADV_DONTNEED. */
 const dontNeed = 4;
@@ -35,17 +35,6 @@ export async function dropCachedPages(file: FileHandle, from = 0): Promise<void>
     libc.posix_fadvise(file.fd, at, at + stepBytes < size ? stepBytes : 0, dontNeed);
     await nextIteration();
   }
-}
-
-/**
- * Fills `chunk` from the offset `position`, and keeps the process's locks on the file. On Deno, that blocks
- * the event loop for one read. Resolves with the number of bytes read.
- */
-export async function readLockedFile(file: FileHandle, chunk: Uint8Array, position: number): Promise<number> {
-  if (!asyncCallsReleaseLocks) return (await file.read(chunk, 0, chunk.length, position)).bytesRead;
-
-  await nextIteration();
-  return readSync(file.fd, chunk, 0, chunk.length, position);
 }
 
 /**

@@ -50,8 +50,10 @@ function lockOn(file: string): string | undefined {
   return undefined;
 }
 
-/** How many bytes this process has read, also from the page cache. */
-const bytesRead = () => Number(/^rchar: (\d+)/.exec(readFileSync("/proc/self/io", "utf8"))![1]);
+/** How many bytes this process or this thread has read, also from the page cache. */
+function bytesReadBy(reader: "self" | "thread-self"): number {
+  return Number(/^rchar: (\d+)/.exec(readFileSync(`/proc/${reader}/io`, "utf8"))![1]);
+}
 
 function putMany(history: HistoryBuilder): HistoryBuilder {
   for (let at = 0; at < 500; at++) history.put(`key ${at}`, "v".repeat(at % 10 === 0 ? 10_000 : 1_000));
@@ -110,7 +112,7 @@ describe("the lock on the database", options, () => {
     });
   }
 
-  it("outlasts the loading of the page cache", async (t) => {
+  it("outlasts the loading of the page cache, which does not block the event loop", async (t) => {
     // Each read seems to wait 200 ms for the disk.
     const clock = new FakeClock();
     let diskReads = 0;
@@ -122,9 +124,11 @@ describe("the lock on the database", options, () => {
     await store.write(putMany(new HistoryBuilder()).memtable());
     await store.sync();
 
-    const endBytes = bytesRead() + statSync(store.file).size;
+    const { size } = statSync(store.file);
+    const bytesOfOtherThreads = () => bytesReadBy("self") - bytesReadBy("thread-self");
+    const endBytes = bytesOfOtherThreads() + size / 2;
     store.history({ revision: 0 as Revision, sub: 0 }, 1, 1e7);
-    await eventually("the database is loaded", () => bytesRead() >= endBytes);
+    await eventually("another thread loads the database", () => bytesOfOtherThreads() >= endBytes);
     assert.equal(lockOn(store.file), "WRITE");
   });
 

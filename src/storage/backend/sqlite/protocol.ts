@@ -61,6 +61,8 @@ export type Request =
       readonly content: HistoryContent;
       readonly budgetMs: number;
     }
+  /** Loads a part of the database file into the kernel's page cache. */
+  | { readonly kind: "warm"; readonly position: number; readonly bytes: number }
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
   /** Rebuilds the row that a CorruptRowError names, if that is possible. */
   | { readonly kind: "rebuild"; readonly row: RowId }
@@ -116,6 +118,8 @@ export type Reply =
       readonly scanned: number;
       /** The rows prefetched; undefined at the end of `log`. */
       readonly prefetched?: PrefetchResult | undefined;
+      /** In the reply to "warm": the bytes read, which is 0 at the end of the file. */
+      readonly warmedBytes?: number;
       readonly done: boolean;
       /** In the reply to `WorkerStart` or `CheckRequest`: the result, if the entire store was checked. */
       readonly check?: CheckResult | undefined;
