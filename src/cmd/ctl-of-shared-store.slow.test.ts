@@ -43,20 +43,23 @@ describe("ctl with the data directory of a shared store", () => {
     assert.equal((await ctlOf(dataDir, "--user=root:secret", "put", "a", "1")).out, "OK\n");
   });
 
-  it("ends with the holder, and never takes over", posix, async () => {
+  it("continues with the next holder, and never takes over", posix, async () => {
     const dataDir = newDataDir();
     await using holder = await StoreProcess.start({ dataDir });
-    const watch = ctlOf(dataDir, "watch", "a");
+    // The failure of its command ends the watch after the first event.
+    const watch = ctlOf(dataDir, "watch", "a", "--", "false");
     const isWatched = () =>
       holder.run<boolean>("return /^etcd_debugging_mvcc_watcher_total 1/m.test(etcd.metrics())");
     await eventually("the watch", isWatched);
 
     await holder.kill();
-    assertFails(await watch, /server stopped/);
-
     const files = readdirSync(dataDir, { recursive: true });
     assertFails(await ctlOf(dataDir, "get", "a"), /no application .* has it open/);
     assert.deepEqual(readdirSync(dataDir, { recursive: true }), files);
+
+    await using successor = await StoreProcess.start({ dataDir });
+    await successor.run('await kv.put("a", "1")');
+    assert.equal((await watch).out, "PUT\na\n1\n");
   });
 
   it("names a way out if it cannot connect", posix, async () => {

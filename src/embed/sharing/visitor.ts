@@ -6,7 +6,7 @@ import { silentLogger } from "../../lib/logger.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { type ChannelStore, LocalChannel } from "../local-channel.ts";
 import type { CallHead } from "../role.ts";
-import { currentRecord, tryAttach } from "./find-role.ts";
+import { currentRecord, pollIntervalMs, tryAttach } from "./find-role.ts";
 import type { Guest } from "./guest.ts";
 import { isObstacle, obstacles } from "./obstacles.ts";
 import { ProcessesDir } from "./processes-dir.ts";
@@ -18,22 +18,30 @@ const exclusive = "its holder has listeners or a cluster, so it accepts no guest
 const silent = "its holder is blocked or still starting; try again, or raise --dial-timeout";
 
 export class Visitor implements ChannelStore {
+  /** As with a port, a call waits for the next holder within its own time limit. */
+  readonly hasEnded = false;
   readonly waitsFor = undefined;
-  #guest!: Guest;
+  readonly #dataDir: string;
+  readonly #timeoutMs: number | undefined;
+  /** Undefined between two holders. */
+  #guest: Guest | undefined;
+  #isSearching = false;
   #change = Promise.withResolvers<void>();
-  #failure: Error | undefined;
 
-  private constructor() {}
+  private constructor(dataDir: string, timeoutMs: number | undefined) {
+    this.#dataDir = dataDir;
+    this.#timeoutMs = timeoutMs;
+  }
 
   /**
    * Connects to the holder of `dataDir`, and changes no file. Resolves with a function that creates channels.
-   * Their calls fail with `stopped` once that holder has ended.
+   * When a holder ends, their open calls fail with `stopped`, and later calls go to its successor.
    * @throws Error if no holder has accepted the connection within `timeoutMs`.
    */
   static async connect(dataDir: string, timeoutMs: number | undefined): Promise<() => CallChannel> {
-    const visitor = new Visitor();
+    const visitor = new Visitor(dataDir, timeoutMs);
     const releaseProcess = holdProcess();
-    const problem = await visitor.#attach(dataDir, timeoutMs).finally(releaseProcess);
+    const problem = await visitor.#attach().finally(releaseProcess);
     if (problem !== undefined)
       throw new Error(`cannot connect to the store in ${resolve(dataDir)}: ${problem}`);
 
@@ -41,8 +49,8 @@ export class Visitor implements ChannelStore {
   }
 
   /** Resolves with the reason of a failure. */
-  async #attach(dataDir: string, timeoutMs: number | undefined): Promise<string | undefined> {
-    const dir = ProcessesDir.find(dataDir);
+  async #attach(): Promise<string | undefined> {
+    const dir = ProcessesDir.find(this.#dataDir);
     const record = dir && currentRecord(dir);
     if (dir === undefined || record === undefined) return noHolder;
     if (record.obstacle === obstacles.exclusive) return exclusive;
@@ -56,7 +64,7 @@ export class Visitor implements ChannelStore {
       logger: silentLogger,
       listener,
       signal,
-      timeoutMs,
+      timeoutMs: this.#timeoutMs,
     };
     const outcome = await tryAttach(search, dir, record.address);
     if (outcome === undefined) return noHolder;
@@ -64,7 +72,7 @@ export class Visitor implements ChannelStore {
 
     this.#guest = outcome;
     void outcome.disconnected.then((writes) => {
-      this.#failure = new Error("the holder of the store has ended");
+      this.#guest = undefined;
       for (const write of writes) write.complete("unknown");
       this.#notify();
     });
@@ -72,23 +80,29 @@ export class Visitor implements ChannelStore {
   }
 
   get isServing(): boolean {
-    return this.#guest.isServing;
+    return this.#guest?.isServing ?? false;
   }
 
-  get hasEnded(): boolean {
-    return this.#failure !== undefined;
-  }
-
-  failure(): Error | undefined {
-    return this.#failure;
-  }
+  failure(): undefined {}
 
   openNow(head: CallHead, listener: StreamListener): OpenCall | undefined {
-    return this.#guest.openNow(head, listener);
+    return this.#guest?.openNow(head, listener);
   }
 
   untilChange(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    if (this.#guest === undefined && !this.#isSearching) void this.#search();
     return pause(timeoutMs, signal, this.#change.promise);
+  }
+
+  /** Makes one attempt. The calls that still wait afterwards start the next one. */
+  async #search(): Promise<void> {
+    this.#isSearching = true;
+    await pause(pollIntervalMs);
+
+    // The directory may be moved or replaced during the attempt.
+    await this.#attach().catch(() => {});
+    this.#isSearching = false;
+    this.#notify();
   }
 
   #notify(): void {
