@@ -61,6 +61,12 @@ function listLevelHandler(server: ServerView): SingleRequestHandler {
 const scannedMax = 100_000;
 
 /**
+ * A page of sizes also ends after this time, well within the 5 s that `ctl` waits. No amount of work can
+ * ensure that: on a cold cache, a single step and its pause can take half a second.
+ */
+const sizesPageMs = 1_000;
+
+/**
  * Explore.ListSizes: measures one level of the key hierarchy. Requires read permission on the range, and
  * reads nothing outside it.
  */
@@ -81,12 +87,14 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
     if (prefixLength < 0n) throw invalid("prefix_length cannot be negative");
 
     if (!serializable) await linearized(server);
+    const endMs = server.clock.monotonicMs() + sizesPageMs;
     const query = {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       prefixLength: Number(prefixLength),
       separator: toBinaryKey(separator),
       resumeRevision: Number(resumeRevision),
       scannedMax,
+      isLate: () => server.clock.monotonicMs() >= endMs,
     };
     const level = await readPermitted(server, call, request, () =>
       server.store.measureLevel(query, Number(revision)),

@@ -25,6 +25,8 @@ class World {
   readonly #backend: Backend;
   readonly #puts: Put[] = [];
   readonly #next = indexes();
+  /** Whether each scan has used up its time. */
+  isLate = false;
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -84,7 +86,7 @@ class World {
   measure(prefix: string, from: string, revision: number, scannedMax: number, resumeRevision = 0) {
     const span = { from, to: `${prefix}~` };
     const request = { span, prefixLength: prefix.length, separator: "/", scannedMax, resumeRevision };
-    return this.store.measureLevel(request, revision);
+    return this.store.measureLevel({ ...request, isLate: () => this.isLate }, revision);
   }
 
   measureInPages(prefix: string, revision: number, scannedMax: number): Map<string, Size> {
@@ -154,6 +156,18 @@ for (const [name, open] of Object.entries(backendsUnderTest)) {
         world.remove("gone/");
         world.compact(world.store.revision);
         assert.deepEqual(world.measureInPages("", 0, Infinity), new Map());
+      }));
+
+    it("ends a page after the step in which its time has run out", () =>
+      withWorld(async (world) => {
+        for (let n = 0; n < 1_500; n++) world.put(`keys/${n}`, 10);
+        for (let n = 0; n < 1_200; n++) world.put("hot", 5);
+        await world.flush();
+        world.isLate = true;
+
+        assert.notEqual(finish(world.measure("keys/", "keys/", 0, Infinity)).next, undefined);
+        assert.equal(finish(world.measure("hot", "hot", 0, Infinity)).next, "hot");
+        assert.deepEqual(world.measureInPages("", 0, Infinity), world.expected("", world.store.revision));
       }));
 
     it("measures many live and deleted keys, and a long history, in several steps", () =>

@@ -36,6 +36,8 @@ export interface SizesRequest extends Pick<LevelRequest, "span" | "prefixLength"
   readonly resumeRevision: number;
   /** The scan ends after about the work of this many keys with one version, even within a key. */
   readonly scannedMax: number;
+  /** Called after each step. True ends the scan as `scannedMax` does. */
+  readonly isLate: () => boolean;
 }
 
 export interface MeasuredLevel extends LevelSizes {
@@ -197,6 +199,7 @@ class KeyMeter {
   #scanned = 0;
   #stepEnd = versionsPerStep;
   #slowReads: number;
+  #isLate = false;
 
   #size = emptySize();
   #isLatest = true;
@@ -213,7 +216,7 @@ class KeyMeter {
   }
 
   get isExhausted(): boolean {
-    return this.#scanned >= this.#request.scannedMax;
+    return this.#isLate || this.#scanned >= this.#request.scannedMax;
   }
 
   /** Counts the key if it has only one version. Otherwise returns true, and `finishKey` must follow. */
@@ -256,8 +259,7 @@ class KeyMeter {
     const { slowReads } = this.#view.layers;
     if (this.#scanned < this.#stepEnd && slowReads === this.#slowReads) return false;
 
-    // A step that has waited for the disk counts in full, so that a call on a cold cache also ends in time.
-    this.#scanned = Math.max(this.#scanned, this.#stepEnd);
+    this.#isLate = this.#request.isLate();
     this.#stepEnd = this.#scanned + versionsPerStep;
     this.#slowReads = slowReads;
     return true;
