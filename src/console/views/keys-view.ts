@@ -17,7 +17,7 @@ import { PrefixPane } from "./prefix-pane.ts";
 
 /** The tree is refreshed at most this often, and spends at most a fifth of the time on it. */
 const refreshMs = 500;
-/** The first page measures a larger database only on request. */
+/** A larger database is measured only on request: on a small device, a scan can slow writes for minutes. */
 const smallStoreBytesMax = 32 * 1024 * 1024;
 
 const plain = { spellcheck: "false", autocapitalize: "off" };
@@ -178,7 +178,7 @@ class KeysView implements View {
     }
 
     const isSmall = (cluster.own?.status?.dbSizeInUse ?? Number.POSITIVE_INFINITY) <= smallStoreBytesMax;
-    const scansAtOnce = isPrefix || (isSmall && this.#isPaneVisible);
+    const scansAtOnce = isSmall && this.#isPaneVisible;
     const onChange = () => this.#reload();
     this.#detail = new PrefixPane(this.#pane, { prefix: key, revision, permissions, scansAtOnce, onChange });
   }

@@ -127,6 +127,12 @@ async function scans(page: Page, { suite, server }: World): Promise<void> {
   assert.equal((await sizeRows(page)).at(-1)![1], "36");
   assert.equal(calls, 6);
 
+  // Opening a directory is no request either.
+  await page.goto(`${large.url}/console#/keys/dir/?prefix`);
+  await page.getByRole("heading", { name: "dir/" }).waitFor();
+  await page.getByText("Measuring the sizes scans").waitFor();
+  assert.equal(calls, 6);
+
   await page.goto(`${server.url}/console`);
   await large.stop();
 }
