@@ -80,6 +80,10 @@ export class LeaseLostError extends ClientError {
   }
 }
 
+/** Whether the server lacks the method or a part of it, as etcd or an older etclite does. */
+export const isUnimplemented = (error: unknown): boolean =>
+  error instanceof ClientError && error.code === GrpcCode.unimplemented;
+
 /** The server reset the stream. Unlike a gRPC status, its code does not show whether the handler ran. */
 export class StreamResetError extends EtcdError {}
 

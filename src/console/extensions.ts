@@ -1,14 +1,9 @@
 /** The methods of etclite's own services. The client does not export those that serve only the console. */
-import { ClientError } from "../client/client-error.ts";
 import { clientMethods } from "../client/methods/method.ts";
-import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { Admin, Explore } from "../codec/gen/services.ts";
 
 export const admin = clientMethods(Admin, []);
 export const explore = clientMethods(Explore, []);
-
-export const isUnimplemented = (error: unknown): boolean =>
-  error instanceof ClientError && error.code === GrpcCode.unimplemented;
 
 /** Behind a load balancer, an older member may respond to the page of a newer one. */
 export const unavailableError = (feature: string): Error =>

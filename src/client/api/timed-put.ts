@@ -4,7 +4,7 @@
  * this.
  */
 import { grantTtlHeader } from "../../codec/embedded-headers.ts";
-import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
 import {
   expiryMsOf,
   isInPayloadRange,
@@ -13,7 +13,7 @@ import {
   leaseIdOf,
   timedPayloadOf,
 } from "../../codec/lease-id.ts";
-import { ClientError } from "../client-error.ts";
+import { isUnimplemented } from "../client-error.ts";
 import { CallQueue, type Ticket } from "../concurrency/call-queue.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";
 import { put, txn } from "../methods/kv.ts";
@@ -180,7 +180,7 @@ async function grantAndPut(
     return await space.call(putWithGrant, request, { ...call, header });
   } catch (error) {
     // The holder has version 0.3.0, or cannot rule out that the lease exists.
-    const isUnsupported = error instanceof ClientError && error.code === GrpcCode.unimplemented;
+    const isUnsupported = isUnimplemented(error);
     // A user who may only write cannot request the previous key.
     if (!isUnsupported && !hasReason(error, "permissionDenied")) throw error;
   }

@@ -1,8 +1,7 @@
 /** `--at-time`: resolves a point in time to the revision that was current then. */
 import type { Client } from "../../client/client.ts";
-import { ClientError } from "../../client/client-error.ts";
+import { isUnimplemented } from "../../client/client-error.ts";
 import * as explore from "../../client/methods/explore.ts";
-import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { CtlCall } from "./call.ts";
 
 /**
@@ -13,7 +12,7 @@ export async function revisionAt(call: CtlCall, client: Client, timeMs: number):
   const response = await client
     .unary(explore.revisionAt, { time_ms: BigInt(timeMs) }, call.timeout)
     .catch((error: unknown) => {
-      if (!(error instanceof ClientError) || error.code !== GrpcCode.unimplemented) throw error;
+      if (!isUnimplemented(error)) throw error;
       throw new Error(
         "--at-time: the server does not record revision timestamps; this flag requires etclite",
         {

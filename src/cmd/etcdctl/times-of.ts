@@ -1,8 +1,7 @@
 /** Fetches revision timestamps from the connected member. */
 import type { Client } from "../../client/client.ts";
-import { ClientError } from "../../client/client-error.ts";
+import { isUnimplemented } from "../../client/client-error.ts";
 import * as explore from "../../client/methods/explore.ts";
-import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { RevisionTime } from "../../codec/gen/plain.ts";
 import type { CtlCall } from "./call.ts";
 
@@ -25,7 +24,7 @@ export async function timesOf(
       const { times } = await client.unary(explore.timesOf, { revisions: page }, call.timeout);
       for (const time of times) if (time.time_ms !== 0n) found.set(time.revision, time);
     } catch (error) {
-      if (error instanceof ClientError && error.code === GrpcCode.unimplemented) return found;
+      if (isUnimplemented(error)) return found;
       throw error;
     }
   }

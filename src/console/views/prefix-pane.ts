@@ -1,4 +1,5 @@
 /** The detail pane for a prefix: what each of its entries stores, and actions on all of its keys. */
+import { isUnimplemented } from "../../client/client-error.ts";
 import { measureSizes, type SizeTable } from "../../client/level-sizes.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
@@ -7,7 +8,7 @@ import type { Size, SizedEntry } from "../../lib/level-sizes.ts";
 import { displayKey } from "../bytes.ts";
 import { read } from "../cluster.ts";
 import { action, h, replace, tableHead } from "../dom.ts";
-import { explore, isUnimplemented, unavailableError } from "../extensions.ts";
+import { explore, unavailableError } from "../extensions.ts";
 import { countText } from "../key-texts.ts";
 import { keysLink } from "../keys-link.ts";
 import { nameOf } from "../level.ts";

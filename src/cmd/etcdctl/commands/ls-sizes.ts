@@ -1,8 +1,7 @@
 /** `ls --size`: prints what each entry of one level stores, largest first. */
-import { ClientError } from "../../../client/client-error.ts";
+import { isUnimplemented } from "../../../client/client-error.ts";
 import { measureSizes, type SizeTable } from "../../../client/level-sizes.ts";
 import { listSizes } from "../../../client/methods/explore.ts";
-import { GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { displayKey, prefixEnd } from "../../../console/bytes.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
@@ -24,7 +23,7 @@ export async function lsSizes(call: CtlCall, under: Uint8Array, separator: Uint8
 }
 
 function explainUnavailable(error: unknown): never {
-  if (!(error instanceof ClientError) || error.code !== GrpcCode.unimplemented) throw error;
+  if (!isUnimplemented(error)) throw error;
   const problem = "sizes are unavailable on this server, because it is etcd or etclite 0.3 or older";
   throw new Error(`--size: ${problem}; list its keys without this flag`, { cause: error });
 }
