@@ -47,7 +47,7 @@ describe("ctl with the data directory of a shared store", () => {
     const dataDir = newDataDir();
     await using holder = await StoreProcess.start({ dataDir });
     // The failure of its command ends the watch after the first event.
-    const watch = ctlOf(dataDir, "watch", "a", "--", "false");
+    const watch = ctlOf(dataDir, "watch", "--rev=1", "a", "--", "false");
     const isWatched = () =>
       holder.run<boolean>("return /^etcd_debugging_mvcc_watcher_total 1/m.test(etcd.metrics())");
     await eventually("the watch", isWatched);
