@@ -66,10 +66,6 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       const prefetched = writer.prefetch(request.seq, request.content, request.budgetMs);
       return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
-    case "warm": {
-      const warmedBytes = writer.warm(request.position, request.bytes);
-      return { ok: true, status: statusOf(writer), removed, scanned, done, warmedBytes };
-    }
     case "defragment":
       done = writer.defragment(request.budgetMs, request.erases);
       break;

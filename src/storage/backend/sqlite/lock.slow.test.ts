@@ -113,17 +113,21 @@ describe("the lock on the database", options, () => {
   }
 
   it("outlasts the loading of the page cache, which does not block the event loop", async (t) => {
-    // Each read seems to wait 200 ms for the disk.
+    // The values are too small for the value file, and the close moves them out of the -wal file.
+    const history = new HistoryBuilder();
+    for (let at = 0; at < 2_000; at++) history.put(`key ${at}`, "v".repeat(1_000));
+    const dir = newDir();
+    const filled = await openSqliteBackend({ dir });
+    await filled.write(history.memtable());
+    await filled.close();
+
     const clock = new FakeClock();
     let diskReads = 0;
-    clock.monotonicMs = () => 200 * diskReads++;
-    const warmBytesMax = () => 1e9;
-
-    const store = await openSqliteBackend({ dir: newDir(), clock, diskReads: () => diskReads, warmBytesMax });
+    const store = await openSqliteBackend({ dir, clock, diskReads: () => diskReads, warmBytesMax: 1e9 });
     t.after(() => store.close());
-    await store.write(putMany(new HistoryBuilder()).memtable());
-    await store.sync();
 
+    // From now on, each read seems to wait 200 ms for the disk.
+    clock.monotonicMs = () => 200 * diskReads++;
     const { size } = statSync(store.file);
     const bytesOfOtherThreads = () => bytesReadBy("self") - bytesReadBy("thread-self");
     const endBytes = bytesOfOtherThreads() + size / 2;

@@ -40,6 +40,13 @@ export interface CheckRequest {
   readonly memory: SharedArrayBuffer;
 }
 
+/** Loads a part of the open database file into the kernel's page cache. */
+export interface WarmRequest {
+  readonly kind: "warm";
+  readonly position: number;
+  readonly bytes: number;
+}
+
 /** The only message to a worker that opens no store. The reply is a `CheckResult`. */
 export interface ClosedCheckRequest {
   readonly kind: "check closed";
@@ -61,8 +68,6 @@ export type Request =
       readonly content: HistoryContent;
       readonly budgetMs: number;
     }
-  /** Loads a part of the database file into the kernel's page cache. */
-  | { readonly kind: "warm"; readonly position: number; readonly bytes: number }
   | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
   /** Rebuilds the row that a CorruptRowError names, if that is possible. */
   | { readonly kind: "rebuild"; readonly row: RowId }
@@ -118,7 +123,7 @@ export type Reply =
       readonly scanned: number;
       /** The rows prefetched; undefined at the end of `log`. */
       readonly prefetched?: PrefetchResult | undefined;
-      /** In the reply to "warm": the bytes read, which is 0 at the end of the file. */
+      /** In the reply to `WarmRequest`: the bytes read, which is 0 at the end of the file. */
       readonly warmedBytes?: number;
       readonly done: boolean;
       /** In the reply to `WorkerStart` or `CheckRequest`: the result, if the entire store was checked. */

@@ -18,6 +18,7 @@ import type {
   Reply,
   Request,
   SharedWrite,
+  WarmRequest,
   WorkerStart,
   WriterStatus,
 } from "./protocol.ts";
@@ -46,6 +47,8 @@ export interface WriterClient {
   readonly checkAtOpen?: CheckResult | undefined;
   /** Checks the store once, without confirming the result. Rejects if `control` aborts the check. */
   check?(control: CheckControl): Promise<CheckResult>;
+  /** Loads up to `bytes` from an offset of the database into the page cache. Resolves with their number. */
+  warm?(position: number, bytes: number): Promise<number>;
   write(memtable: SealedMemtable): Promise<SuccessReply>;
   request(request: Request): Promise<SuccessReply>;
   releaseMemory?(sizes: WriterSizes): void;
@@ -176,6 +179,10 @@ export class WorkerClient implements WriterClient {
     return (await this.#post({ kind: "check", memory })).check!;
   }
 
+  async warm(position: number, bytes: number): Promise<number> {
+    return (await this.#post({ kind: "warm", position, bytes })).warmedBytes!;
+  }
+
   releaseMemory(sizes: WriterSizes): void {
     if (this.#exitError) return;
     // The worker handles earlier writes first, and each later one brings a new buffer.
@@ -183,7 +190,10 @@ export class WorkerClient implements WriterClient {
     this.#worker.postMessage({ kind: "release memory", sizes } satisfies ReleaseMemory);
   }
 
-  #post(message: Request | SharedWrite | CheckRequest, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {
+  #post(
+    message: Request | SharedWrite | CheckRequest | WarmRequest,
+    transfer: ArrayBuffer[] = [],
+  ): Promise<SuccessReply> {
     if (this.#exitError) return Promise.reject(this.#exitError);
     const { promise, resolve, reject } = Promise.withResolvers<SuccessReply>();
     this.#waiters.push({ resolve, reject });

@@ -1,3 +1,4 @@
+import { readSync } from "node:fs";
 import { dirname } from "node:path";
 import { DiskPacer } from "../../../lib/disk-pacer.ts";
 import { DirClaim } from "../../../lib/runtime/disk/dir-claim.ts";
@@ -25,6 +26,7 @@ import type {
   Reply,
   Request,
   SharedWrite,
+  WarmRequest,
   WorkerStart,
 } from "./protocol.ts";
 import { SqliteWriter } from "./write/writer.ts";
@@ -52,21 +54,22 @@ let writer: SqliteWriter | undefined;
 /** Set together with `writer`. */
 let claim: DirClaim;
 let driver: SqliteDriver;
-/** The files that checks read. Closing them before `writer` would release the process's lock. */
-let checkedFiles: DatabaseFiles | undefined;
+/** The files that checks and `warm` read. Closing them before `writer` would release the process's lock. */
+let readFiles: DatabaseFiles | undefined;
 /** As last sent to the main thread. */
 let isCheckpointBlocked = false;
 let isFailureReported = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
 const send = connectToParent<
-  WorkerStart | Request | SharedWrite | ReleaseMemory | CheckRequest | ClosedCheckRequest,
+  WorkerStart | Request | SharedWrite | ReleaseMemory | CheckRequest | ClosedCheckRequest | WarmRequest,
   Reply | CheckDue | CheckResult | CheckpointNotice | FailureNotice
 >((message) => {
   if (!("kind" in message)) return void open(message);
   if (message.kind === "release memory") return releaseMemory(message);
   if (message.kind === "check") return checkOpen(message);
   if (message.kind === "check closed") return void checkClosed(message);
+  if (message.kind === "warm") return warm(message);
   if (message.kind !== "shared write") return handle(message);
   if (message.buffer) sharedBuffers[message.slot] = message.buffer;
   handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
@@ -115,8 +118,8 @@ function checkReply(open: SqliteWriter, check: CheckResult | undefined): Reply {
 /** Later requests wait, so nothing writes meanwhile. */
 function checkOpen({ memory }: CheckRequest): void {
   try {
-    checkedFiles ??= new DatabaseFiles(start.file);
-    const { result } = checkFiles(driver, checkedFiles, new CheckControl(memory));
+    readFiles ??= new DatabaseFiles(start.file);
+    const { result } = checkFiles(driver, readFiles, new CheckControl(memory));
     send(checkReply(writer!, result));
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
@@ -129,6 +132,16 @@ async function checkClosed({ file, driver, memory }: ClosedCheckRequest): Promis
     send((await checkUnopened(file, driver, new CheckControl(memory))).result);
   } catch (error) {
     send({ kind: "not run", problem: toBackendError(error, file).message });
+  }
+}
+
+function warm({ position, bytes }: WarmRequest): void {
+  try {
+    readFiles ??= new DatabaseFiles(start.file);
+    const warmedBytes = readSync(readFiles.database, Buffer.allocUnsafe(bytes), 0, bytes, position);
+    send({ ok: true, status: statusOf(writer!), removed: 0, scanned: 0, done: true, warmedBytes });
+  } catch (error) {
+    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
   }
 }
 
@@ -167,7 +180,7 @@ function close(open: SqliteWriter): Reply {
   try {
     return handleRequest(open, { kind: "close" });
   } finally {
-    checkedFiles?.close();
+    readFiles?.close();
     claim.release();
   }
 }

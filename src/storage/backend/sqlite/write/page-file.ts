@@ -60,11 +60,6 @@ export class PageFile {
     return fstatSync(this.#descriptor).size;
   }
 
-  /** Loads up to `bytes` from the offset `position` into the kernel's page cache, and returns their number. */
-  warm(position: number, bytes: number): number {
-    return readSync(this.#descriptor, Buffer.allocUnsafe(bytes), 0, bytes, position);
-  }
-
   /** Makes the file durable, after writing `dirty` in paced chunks. */
   sync(dirty: DirtyPages): void {
     this.#writeBack?.write(this.#descriptor, dirty);

@@ -349,11 +349,6 @@ export class SqliteWriter {
     return this.#prefetcher.prefetch(seq, content, budgetMs);
   }
 
-  /** @see PageFile.warm */
-  warm(position: number, bytes: number): number {
-    return this.#pages.warm(position, bytes);
-  }
-
   /**
    * Starts or continues a defragmentation for about `budgetMs`. Returns true when it is complete.
    * @throws BackendIoError if the disk has no space for a step; BackendCorruptError. The completed steps are
