@@ -6,7 +6,7 @@ import { SharedSimulation } from "./shared/shared-simulation.ts";
 import { Simulation, type SimulationOptions, type SimulationReport } from "./simulation.ts";
 import * as states from "./states.ts";
 
-export interface SeedOptions {
+interface SeedOptions {
   readonly seed: number;
   readonly log?: (line: string) => void;
 }

@@ -30,7 +30,7 @@ export const outcomeOf = <T>(call: Promise<T>): Promise<T | GrpcError> =>
 export const connect = ({ url }: ClusterMember): GrpcClient => new GrpcClient(url, { drains: true });
 
 /** A member recognizes clientv3 by this header. */
-export const asClientv3 = { metadata: { "client-api-version": "3.7" } };
+const asClientv3 = { metadata: { "client-api-version": "3.7" } };
 
 /** The status after which clientv3 repeats even a write on another endpoint. */
 export const redirect = { code: unavailable, message: "there is no connection available" };
