@@ -24,6 +24,8 @@ interface Environment {
   readonly config: Config;
   readonly logger: Logger;
   readonly signal: AbortSignal;
+  /** @see MemberOptions.startId */
+  readonly startId?: string | undefined;
 }
 
 /**

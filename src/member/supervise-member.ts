@@ -7,6 +7,7 @@ import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
 import { rm } from "../lib/runtime/disk/claimed-files.ts";
 import { exists } from "../lib/runtime/files/exists.ts";
+import { randomU64 } from "../lib/runtime/random.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
 import { sleep } from "../lib/sleep.ts";
@@ -123,6 +124,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly #backup: BackupRecovery | undefined;
   /** The configuration with the ports that were bound. */
   #boundConfig: Config;
+  /** That of the latest `open`, which a repair after it continues. @see MemberOptions.startId */
+  #startId: string | undefined;
   /** What was last reported for the running member. */
   #staleReason: string | undefined;
   /** Set once this process has given up writes. */
@@ -149,7 +152,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   open({ checksDatabase }: OpenStep) {
-    return openMember({ ...this.#memberOptions, checksDatabase });
+    this.#startId = randomU64().toString(16);
+    return openMember({ ...this.#memberOptions, checksDatabase, startId: this.#startId });
   }
 
   rejoin(request: RejoinRequest) {
@@ -263,7 +267,12 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const { announce, tryRebase } = await loadRebuild();
     const { baseSourcesOf } = await import("./base-sources.ts");
     const rebuilder = await this.#rebuilderOf(surveyWal);
-    const environment = { config: this.#config, logger: this.logger, signal: this.signal };
+    const environment = {
+      config: this.#config,
+      logger: this.logger,
+      signal: this.signal,
+      startId: this.#startId,
+    };
     const sources = baseSourcesOf(environment, !step.isSingle, step.responseMsMax);
     const rebase = () => this.#whileRepairing(() => tryRebase(step, rebuilder, sources));
 

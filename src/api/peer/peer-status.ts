@@ -21,6 +21,8 @@ export class PeerStatus {
   readonly #series: PeerSeries;
   #sinceMs: number | undefined;
   #checkingSeenMs: number | undefined;
+  /** The first start that the peer has announced since it was last active. */
+  #awaitedStartId: string | undefined;
 
   constructor(id: MemberId, clock: Clock, logger: Logger, series: PeerSeries) {
     this.#id = formatId(id);
@@ -43,12 +45,15 @@ export class PeerStatus {
     return this.#checkingSeenMs;
   }
 
-  noteCheck(): void {
-    this.#checkingSeenMs = this.#clock.monotonicMs();
+  /** A peer that fails one start after another makes no progress, so only the first one counts. */
+  noteCheck(startId: string): void {
+    this.#awaitedStartId ??= startId;
+    if (startId === this.#awaitedStartId) this.#checkingSeenMs = this.#clock.monotonicMs();
   }
 
   activate(): void {
     if (this.isActive) return;
+    this.#awaitedStartId = undefined;
     this.#logger.info("peer became active", { "peer-id": this.#id });
     this.#sinceMs = this.#clock.monotonicMs();
     this.#series.active.inc();

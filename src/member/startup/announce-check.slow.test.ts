@@ -70,6 +70,39 @@ describe("a member that checks its database", () => {
     await untilConnected([peer, member]);
   });
 
+  it("holds a peer back for only one start, until it has been active again", slow, async (t) => {
+    const { port, url, config } = await freeAddress();
+    const peer = await TestMember.start({ id: 1 });
+    t.after(() => peer.stop());
+    peer.transport.add({ id, peerUrls: [url] });
+
+    const isNoted = async (startId: string) => {
+      let requests = 0;
+      const announcement = await announceCheck(config, silentLogger, () => requests++, startId);
+      const untilDialed = async () => {
+        const count = requests + 6;
+        await eventually("it is dialed repeatedly", () => requests > count);
+        return peer.transport.checkingSeenMs(id);
+      };
+
+      try {
+        const beforeMs = await untilDialed();
+        return (await untilDialed()) !== beforeMs;
+      } finally {
+        await announcement.close();
+      }
+    };
+    assert.equal(await isNoted("first"), true);
+    assert.equal(await isNoted("second"), false);
+
+    const member = await TestMember.start({ id: 2, port });
+    t.after(() => member.stop());
+    introduce(member, [peer]);
+    await untilConnected([peer, member]);
+    await member.stop();
+    assert.equal(await isNoted("third"), true);
+  });
+
   it("is listed as checking, without the advice to restart it", slow, async (t) => {
     const { url, config } = await freeAddress();
     const announcement = await announceCheck(config, silentLogger, advancing());

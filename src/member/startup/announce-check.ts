@@ -19,17 +19,19 @@ export interface CheckAnnouncement {
  * a counter, which must rise at least once per request timeout (7 s by default).
  *
  * Never rejects: if the port cannot be opened, the check must still run.
+ * @param startId See `respondWhileChecking`.
  */
 export async function announceCheck(
   config: Config,
   logger: Logger,
   progress: () => number,
+  startId?: string,
 ): Promise<CheckAnnouncement> {
   const isAdvancing = watchProgress(progress, systemClock, settingsOf(config));
 
   try {
     const server = await openPeerListener(config, logger, (exchange) =>
-      respondWhileChecking(exchange, isAdvancing()),
+      respondWhileChecking(exchange, isAdvancing(), startId),
     );
     return { close: () => server.close(0) };
   } catch (error) {

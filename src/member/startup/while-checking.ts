@@ -9,6 +9,8 @@ export interface CheckingMember {
   readonly logger: Logger;
   /** @see MemberOptions.peers */
   readonly peers: boolean;
+  /** @see MemberOptions.startId */
+  readonly startId?: string | undefined;
 }
 
 /**
@@ -18,11 +20,11 @@ export interface CheckingMember {
  * @throws the error of the check, or the system's error if a port cannot be bound.
  */
 export async function whileChecking(
-  { config, logger, peers }: CheckingMember,
+  { config, logger, peers, startId }: CheckingMember,
   check: StartingCheck,
 ): Promise<void> {
   const announcer = peers ? await import("./announce-check.ts") : undefined;
-  const announcement = await announcer?.announceCheck(config, logger, check.progress);
+  const announcement = await announcer?.announceCheck(config, logger, check.progress, startId);
 
   try {
     await whileStarting(config, logger, check.run);

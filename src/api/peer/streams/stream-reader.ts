@@ -7,7 +7,7 @@ import { PeerCheckingError } from "../../../replication/raft/peer-check.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { ResponseStream } from "../../../transport/http1/client/response-stream.ts";
 import { IdleTimer } from "../../../transport/timers/idle-timer.ts";
-import { announcesCheck } from "../checking.ts";
+import { announcesCheck, startIdOf } from "../checking.ts";
 import {
   clusterIdMismatch,
   identityHeaders,
@@ -202,7 +202,7 @@ export class StreamReader {
     const { local, peerId, status, onLocalRemoved } = this.#options;
     if (announcesCheck(stream)) {
       stream.destroy();
-      status.noteCheck();
+      status.noteCheck(startIdOf(stream));
       throw new PeerCheckingError();
     }
 
