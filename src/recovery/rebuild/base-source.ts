@@ -40,3 +40,6 @@ export interface BaseSource {
 
 /** The WAL does not continue a base, or anything that its source has. */
 export class UnfitBaseError extends Error {}
+
+/** A peer has read its entire database for a base, and has then failed to send it. */
+export class UnsentBaseError extends Error {}

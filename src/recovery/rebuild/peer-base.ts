@@ -21,7 +21,13 @@ import { compareEntries, decodeDigest, readDigests } from "../../replication/raf
 import type { IncomingSnapshot } from "../../replication/raft/snapshot/receive-snapshot.ts";
 import { importSnapshot } from "../../state/snapshot/next-store.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
+import {
+  type BaseSource,
+  type Staging,
+  UnfitBaseError,
+  UnsentBaseError,
+  type WantedBase,
+} from "./base-source.ts";
 
 const pollIntervalMs = 200;
 /** Also how long a member waits for peers that start together with it, or have yet to notice its stop. */
@@ -114,7 +120,8 @@ async function fetchFrom(
   try {
     while (!isSettled && !isStopped()) {
       const refusal = imported ? undefined : await client.requestBase(urls, request, requestTimeoutMs);
-      if (refusal !== undefined && imported === undefined && isFinal(refusal)) throw errorOf(refusal);
+      if (refusal !== undefined && imported === undefined && isFinal(refusal))
+        throw errorOf(refusal, wasAccepted);
 
       wasAccepted ||= refusal === undefined;
       await sleep(clock, pollIntervalMs);
@@ -137,8 +144,10 @@ function requireDatabase(status: BootstrapStatus): void {
     throw new UnfitBaseError("it has no usable database");
 }
 
-const errorOf = ({ reason, isUnfit }: BaseRefusal): Error =>
-  isUnfit ? new UnfitBaseError(reason) : new Error(reason);
+function errorOf({ reason, isUnfit }: BaseRefusal, wasAccepted: boolean): Error {
+  if (isUnfit) return new UnfitBaseError(reason);
+  return wasAccepted ? new UnsentBaseError(reason) : new Error(reason);
+}
 
 async function importBase(
   { message, open }: IncomingSnapshot,

@@ -41,7 +41,13 @@ import { saveToWal, type WalBatch, WalCorruptError } from "../../storage/wal/wal
 import { lossOf, ownSource } from "../decide-copy.ts";
 import type { RebaseFailure } from "../facts.ts";
 import type { Candidate, OldState, RepairReport } from "../report.ts";
-import { type BaseSource, type Staging, UnfitBaseError, type WantedBase } from "./base-source.ts";
+import {
+  type BaseSource,
+  type Staging,
+  UnfitBaseError,
+  UnsentBaseError,
+  type WantedBase,
+} from "./base-source.ts";
 import {
   authVersionOf,
   noLosses,
@@ -404,7 +410,9 @@ export async function buildFromBase(
     if (!areAllUnfit() && !options.ignoresFailures) break;
   }
 
-  return { kind: areAllUnfit() ? "unfit" : "blocked", hasCopied, ...findingsIn(errors) };
+  const kind = areAllUnfit() ? "unfit" : "blocked";
+  const wasUnsent = [...errors.values()].some((error) => error instanceof UnsentBaseError);
+  return { kind, hasCopied, ...(wasUnsent && { wasUnsent }), ...findingsIn(errors) };
 }
 
 /** @param errors By the name of their source. */
