@@ -336,8 +336,9 @@ export interface Backend {
   /** The path of the database, if it has one. */
   readonly file?: string;
   /**
-   * Checks the entire store, off the event loop. Reads continue meanwhile, and writes wait. Never rejects:
-   * after an error or `close`, the result is "not run". Absent if the backend cannot become corrupt.
+   * Checks the entire store, off the event loop. Reads continue meanwhile, and writes wait. So
+   * `suspendPacing` ends a check that has no result to confirm. Never rejects: after that, an error or
+   * `close`, the result is "not run". Absent if the backend cannot become corrupt.
    */
   check?(): Promise<CheckResult>;
   /**

@@ -206,6 +206,32 @@ describe("the check of an open store", options, () => {
     }
   });
 
+  it("gives way to clients that wait for a write", async (t) => {
+    const store = await serve(newDir());
+    t.after(() => store.close());
+    const history = new HistoryBuilder();
+    for (let key = 0; key < 5_000; key++) history.put(`key ${key}`, "value");
+
+    // The check waits behind the write.
+    const written = store.write(history.memtable());
+    const check = store.check();
+    const resume = store.suspendPacing();
+    const whileWaiting = store.check();
+    resume();
+
+    await written;
+    assert.deepEqual([(await check).kind, (await whileWaiting).kind], ["not run", "not run"]);
+    assert.equal((await store.check()).kind, "intact");
+  });
+
+  it("confirms a finding although clients wait", async (t) => {
+    const store = await serve(await storeWith(lostRows.cur), { boot: earlierBoot });
+    t.after(() => store.close());
+    store.dropCaches = async () => void store.suspendPacing();
+
+    assert.equal((await store.check()).kind, "inconsistent");
+  });
+
   it("finds a lost row, and does not run after a close", async () => {
     const store = await serve(await storeWith(lostRows.cur), { boot: earlierBoot });
     const result = await store.check();

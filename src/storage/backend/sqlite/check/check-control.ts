@@ -44,6 +44,10 @@ export class CheckControl {
     return Atomics.load(this.#slots, Slot.percent);
   }
 
+  get isAborted(): boolean {
+    return Atomics.load(this.#slots, Slot.isAborted) !== 0;
+  }
+
   /** Ends the check at its next read. */
   abort(): void {
     Atomics.store(this.#slots, Slot.isAborted, 1);
@@ -59,7 +63,7 @@ export class CheckControl {
 
   /** @see CheckObserver.onRead */
   readonly onRead = (): void => {
-    if (Atomics.load(this.#slots, Slot.isAborted) !== 0) throw new CheckAborted("the check was aborted");
+    if (this.isAborted) throw new CheckAborted("the check was aborted");
     Atomics.add(this.#slots, Slot.reads, 1);
   };
 
