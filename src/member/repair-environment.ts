@@ -19,9 +19,9 @@ export function repairEnvironmentOf(config: Config, { walDir }: DataDir): Repair
   const { mayRepair, mayLose } = policyOf(config);
   if (!mayRepair || walDir === undefined) return undefined;
 
-  const requireSpace = async (inUseBytes: number) => {
+  const requireSpace = async (bytes: number) => {
     const { requireSpaceForRepair } = await import("../server/datadir/copy-space.ts");
-    return requireSpaceForRepair(dirsOf(config), inUseBytes);
+    return requireSpaceForRepair(dirsOf(config), bytes);
   };
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
 

@@ -59,7 +59,7 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
     const backend = {
       position: { appliedIndex: 110, revision: 50 },
       latestMetadata: () => ({ modRevision: latestRevision }),
-      sizes: () => ({ inUseBytes: 1 }),
+      sizes: () => ({ inUseBytes: 100, deletionBytes: 20 }),
     };
     return obstacleToRepair(environment, backend as unknown as Backend, error);
   }
@@ -101,8 +101,8 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
     assert.equal(await obstacleOf(environmentWith(silentBackup), 41), undefined);
   });
 
-  it("does not stop without disk space for a copy", async () => {
-    const requireSpace = () => Promise.reject(new Error("it lacks disk space"));
-    await assert.rejects(obstacleOf(environmentWith({ requireSpace }), 41), /disk space/);
+  it("does not stop without disk space for a copy, and for the deletion of its keys", async () => {
+    const requireSpace = (bytes: number) => Promise.reject(new Error(`it lacks ${bytes} bytes`));
+    await assert.rejects(obstacleOf(environmentWith({ requireSpace }), 41), /lacks 120 bytes/);
   });
 });

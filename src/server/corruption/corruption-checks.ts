@@ -24,7 +24,7 @@ import { LearnerCheck } from "./learner-check.ts";
 import { decideLeaving, type LeaveDependencies, type Remedies, stepDown, type Verdict } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
-import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
+import { bytesForRepair, hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
 import { SkippedPeers } from "./skipped-peers.ts";
 
 export interface CorruptionSettings {
@@ -335,11 +335,15 @@ export class CorruptionChecks {
     // If reads fail on every member, their storage is more likely to be down than their databases corrupt.
     const hasOwn = async () => !server.corruption.mayBeOutage && hasOwnBase(repair!);
 
+    // A member that must leave accepts no writes now either.
+    const { backend } = machine.storage;
+    const neededBytes = () => (mustLeave ? backend.sizes().inUseBytes : bytesForRepair(backend));
+
     return decideLeaving(deps, {
       base: mayTakeBase ? { hasOwn } : undefined,
       lastResort,
       awaitsVoters: !mustLeave && this.#stayedMs < stayIntervalMaxMs,
-      requireSpace: async () => repair?.requireSpace(machine.storage.backend.sizes().inUseBytes),
+      requireSpace: async () => repair?.requireSpace(neededBytes()),
       announce: () => {
         this.isLeaving = true;
       },

@@ -20,8 +20,8 @@ export interface RepairEnvironment {
   /** Whether a single member may take a recovery point that its WAL does not continue. */
   readonly mayLose: boolean;
   readonly boot: Boot;
-  /** Rejects, with the figures and a remedy, unless a copy of a database of `inUseBytes` fits. */
-  requireSpace(inUseBytes: number): Promise<void>;
+  /** Rejects, with the figures and a remedy, unless `bytes` fit beside the database. */
+  requireSpace(bytes: number): Promise<void>;
   /**
    * Resolves with the last entry in the backup, or with 0 if it is empty. Undefined without a backup.
    * @throws if the target does not respond.
@@ -49,6 +49,15 @@ export async function hasOwnBase(environment: RepairEnvironment): Promise<boolea
   return backupEnd >= afterIndex;
 }
 
+/**
+ * The space for a copy, and for deleting its keys. The old files stay, and without the latter, the member
+ * would accept no more writes after its repair.
+ */
+export function bytesForRepair(backend: Pick<Backend, "sizes">): number {
+  const { inUseBytes, deletionBytes = 0 } = backend.sizes();
+  return inUseBytes + deletionBytes;
+}
+
 /** The error of a read or a check. */
 type Finding = Error & { readonly version?: VersionId | undefined };
 
@@ -58,7 +67,7 @@ export async function obstacleToRepair(
   backend: Pick<Backend, "position" | "latestMetadata" | "sizes">,
   error: Finding,
 ): Promise<string | undefined> {
-  await environment.requireSpace(backend.sizes().inUseBytes);
+  await environment.requireSpace(bytesForRepair(backend));
 
   const extent = await environment.walExtent();
   const outlook = outlookOf(error, backend, extent, environment.mayLose);
