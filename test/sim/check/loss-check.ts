@@ -371,7 +371,10 @@ export class LossCheck {
   }
 
   #isUnproven({ owner, index }: Base, { member, log }: Copy): boolean {
-    const sharesNoEntry = log.has(index + 1) && log.get(index)?.isReadable !== true;
+    let compared = index;
+    while (log.get(compared)?.isReadable && log.get(compared)!.isEmpty) compared--;
+
+    const sharesNoEntry = log.has(index + 1) && log.get(compared)?.isReadable !== true;
     const isAdjacentPoint = owner !== undefined && owner === this.#backup && sharesNoEntry;
     const isUnproven = isAdjacentPoint && (member.backupPosition?.index ?? 0) < index;
     if (isUnproven && member.hasUnusableData) this.used.add("unproven history");
@@ -425,11 +428,13 @@ function hasLostPromotion({ log, databases }: Copy): boolean {
 }
 
 /**
- * Whether the peers may all need a snapshot of a database with a corrupt row, so that its member must stay.
+ * Whether a peer may need a snapshot that only databases with corrupt rows could supply. No member with such
+ * a row can then leave without the quorum.
  */
 function blocksCatchUp(copy: Copy, voters: readonly Copy[]): boolean {
   const lags = ({ endIndex }: Copy) => copy.databases.some(({ index }) => endIndex < index);
-  return hasCorruptRow(copy) && voters.every((other) => other === copy || lags(other));
+  const isUnableToSend = (other: Copy) => lags(other) || hasCorruptRow(other);
+  return hasCorruptRow(copy) && voters.some(lags) && voters.every(isUnableToSend);
 }
 
 /** Without a witness, the peer of a member with a corrupt row has no quorum. */

@@ -42,6 +42,8 @@ interface LogEntry {
   readonly key: string | undefined;
   /** Whether it makes a learner a voter. */
   readonly isPromotion: boolean;
+  /** An empty entry starts a term, and is the same in every history. */
+  readonly isEmpty: boolean;
   readonly isReadable: boolean;
   /**
    * Whether it starts a term right after an unreadable frame. Nothing then shows that this frame has not
@@ -76,7 +78,7 @@ interface Frame {
   readonly bytes: number;
   /** The checksum of its header, which identifies it. */
   readonly checksum: number;
-  readonly entries: readonly Pick<LogEntry, "index" | "term" | "key" | "isPromotion">[];
+  readonly entries: readonly Pick<LogEntry, "index" | "term" | "key" | "isPromotion" | "isEmpty">[];
   /** The index of its snapshot record, or 0. */
   readonly snapshotIndex: number;
   readonly hasMetadata: boolean;
@@ -244,6 +246,7 @@ export class Marks {
           term,
           key: type === EntryType.normal ? keyIn(payload.subarray(from, to)) : undefined,
           isPromotion: type === EntryType.confChange && isPromotion(payload.subarray(from, to)),
+          isEmpty: from === to,
         }),
     });
     const bytes = frameHeaderBytes + read.payload.length;
