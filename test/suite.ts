@@ -5,6 +5,7 @@
 import { basename } from "node:path";
 import { pathToFileURL } from "node:url";
 import { runTestSuite } from "./framework/run-test-suite.ts";
+import { checkStoresAtExit } from "./framework/scratch.ts";
 import { suites } from "./framework/suites.ts";
 
 // Remove the name from argv; the suite parses the remaining options.
@@ -18,6 +19,13 @@ if (script === undefined) {
     "  --help after NAME shows the suite's options; test/README.md describes what each suite verifies and requires",
   );
   process.exit(2);
+}
+
+// Every suite has this option, so none parses it.
+const checkFlagIndex = process.argv.indexOf("--check-stores");
+if (checkFlagIndex >= 0) {
+  process.argv.splice(checkFlagIndex, 1);
+  checkStoresAtExit();
 }
 
 if (basename(script) === "suite.ts") await runTestSuite(name, script);

@@ -46,7 +46,8 @@ async function runVariant(variant: Variant, settings: RunSettings): Promise<Outc
   const binary = variant.subject === "JIT binary" ? settings.jitBinary : settings.binary;
   const server = takesBinary(variant) ? ["--server", binary] : [];
   const priority = variant.schedule === "background" ? ["nice", "-n", "19"] : [];
-  const suite = [process.execPath, "test/suite.ts", ...wordsOf(variant.suite, variant.args), ...server];
+  const words = wordsOf(variant.suite, variant.args, variant.corruptsData ? "" : "--check-stores");
+  const suite = [process.execPath, "test/suite.ts", ...words, ...server];
   const [command = "", ...args] = [...priority, ...suite];
 
   const startedMs = performance.now();

@@ -39,6 +39,8 @@ const variantSchema = z.strictObject({
    * only in that workflow.
    */
   schedule: z.enum(["exclusive", "alone", "background", "long", "nightly"]).optional(),
+  /** Whether the run may leave a corrupt database behind on purpose. The others get `--check-stores`. */
+  corruptsData: z.boolean().optional(),
 });
 
 export interface Variant extends z.infer<typeof variantSchema> {
