@@ -7,7 +7,9 @@ import { join } from "node:path";
 import type { EtcdOptions, User } from "../../../src/embed/index.ts";
 import { type LoadOptions, type Observation, type Revisions, readStored, runLoad } from "./load.ts";
 
-export interface ApplicationOptions extends Pick<LoadOptions, "name" | "watchFrom"> {
+export interface ApplicationOptions extends Pick<LoadOptions, "name"> {
+  /** See `LoadOptions`. Default: the revision after that of the start. */
+  readonly watchFrom?: number;
   /** The directory of a project that has the package installed. */
   readonly project: string;
   readonly settings: EtcdOptions;
@@ -15,9 +17,9 @@ export interface ApplicationOptions extends Pick<LoadOptions, "name" | "watchFro
 }
 
 /** The first report has the keys that the store had at its start. */
-export type Report = { readonly stored: Revisions } | Observation;
+export type Report = { readonly stored: Revisions; readonly watchFrom: number } | Observation;
 
-const { project, settings, user, ...load }: ApplicationOptions = JSON.parse(process.argv[2]!);
+const { project, settings, user, name, ...options }: ApplicationOptions = JSON.parse(process.argv[2]!);
 const { Etcd }: typeof import("../../../src/embed/index.ts") = createRequire(join(project, "app.js"))(
   "etclite",
 );
@@ -28,6 +30,7 @@ process.once("SIGTERM", () => loading.abort());
 
 const etcd = await Etcd.start(settings);
 const client = etcd.clientAs(user);
-report({ stored: await readStored(client) });
-await runLoad(client, { ...load, observe: report, signal: loading.signal });
+const watchFrom = options.watchFrom ?? (await client.kv.page("any")).revision + 1;
+report({ stored: await readStored(client), watchFrom });
+await runLoad(client, { name, watchFrom, observe: report, signal: loading.signal });
 await etcd.close();

@@ -40,7 +40,7 @@ async function configuredByHand(site: Site, count: number, settings: Settings = 
     const peerUrl = `http://127.0.0.1:${host.port + 1}`;
     host.configure({
       name: host.name,
-      "data-dir": join(host.dir, "data"),
+      "data-dir": host.dataDir,
       "listen-client-urls": endpoints[at]!,
       "advertise-client-urls": endpoints[at]!,
       "listen-peer-urls": peerUrl,
@@ -95,9 +95,16 @@ async function sharedLog(site: Site): Promise<Deployment> {
   return configuredByHand(site, 2, { "shared-log": database.url() });
 }
 
-export const deployments: Readonly<Record<string, (site: Site) => Promise<Deployment>>> = {
+export type Deploy = (site: Site) => Promise<Deployment>;
+
+/** The deployments whose members are upgraded with a corrupt database too. */
+export const repairedDeployments: Readonly<Record<string, Deploy>> = {
   "one member": (site) => configuredByHand(site, 1),
   "three members from init": (site) => fromInit(site, 3),
+};
+
+export const deployments: Readonly<Record<string, Deploy>> = {
+  ...repairedDeployments,
   "a witness pair": witnessPair,
   "a shared log": sharedLog,
 };

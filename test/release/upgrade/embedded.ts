@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { databaseOf, replaceWithGarbage } from "../../framework/corrupt-files.ts";
 import { killOnExit, lineSplitter } from "../../framework/exec.ts";
 import { projectOf } from "../../framework/npm-package.ts";
 import { fetchBinary, node } from "../../framework/runtimes.ts";
@@ -11,6 +12,7 @@ import { shareUnderFaults } from "../package/sharing.ts";
 import type { ApplicationOptions, Report } from "./application-child.ts";
 import { assertNothingLost, Ledger } from "./ledger.ts";
 import type { Revisions } from "./load.ts";
+import { assertBumped } from "./repairs.ts";
 import { checkBackup } from "./restores.ts";
 import type { Upgrade } from "./upgrade.ts";
 
@@ -19,20 +21,25 @@ const user = { name: "root", password: "root-password" };
 /** How each run ends. The versions alternate, so each starts after both a `close` and a kill of the other. */
 const endings = ["SIGTERM", "SIGTERM", "SIGKILL", "SIGKILL", "SIGTERM"] as const;
 
-export async function upgradeEmbedded({ released, current, dir, log }: Upgrade): Promise<void> {
-  const builds = [released, current];
-  const projects = await Promise.all(builds.map(({ tarball }) => projectOf(tarball)));
-  const runtime = await fetchBinary(node);
-
-  const [backupTo, rootPasswordFile] = [join(dir, "backup"), join(dir, "password")];
+/** Writes the password file to `dir`, and returns the settings of a store there. */
+function prepareStore(dir: string) {
+  const rootPasswordFile = join(dir, "password");
   writeFileSync(rootPasswordFile, user.password);
-  const settings = {
+  return {
     dataDir: join(dir, "data"),
-    backupTo,
+    backupTo: join(dir, "backup"),
     backupDelayMs: 1_000,
     enableAuthorization: true,
     rootPasswordFile,
   };
+}
+
+export async function upgradeEmbedded({ released, current, dir, log }: Upgrade): Promise<void> {
+  const builds = [released, current];
+  const projects = await Promise.all(builds.map(({ tarball }) => projectOf(tarball)));
+  const runtime = await fetchBinary(node);
+  const settings = prepareStore(dir);
+  const { backupTo } = settings;
 
   const ledger = new Ledger();
   for (const [at, signal] of endings.entries()) {
@@ -48,6 +55,33 @@ export async function upgradeEmbedded({ released, current, dir, log }: Upgrade):
     await application.end(signal);
   }
   console.log(`  ${ledger.acknowledgedCount} acknowledged writes`);
+}
+
+/** The current build repairs what the released version has left at a kill. Then both use the result. */
+export async function repairEmbedded({ released, current, dir, log }: Upgrade): Promise<void> {
+  const [old, upgraded] = await Promise.all([projectOf(released.tarball), projectOf(current.tarball)]);
+  const runtime = await fetchBinary(node);
+  const settings = prepareStore(dir);
+
+  let acknowledged: Revisions = {};
+  const runUntilKilled = async (name: string, project: string): Promise<Revisions> => {
+    log(`the application runs: ${name}`);
+    // No watch continues across a revision bump, so each run has its own ledger.
+    const ledger = new Ledger();
+    await using application = new Application(runtime, { project, settings, user, name }, ledger);
+    await ledger.confirm();
+    assertNothingLost(application.storedAtStart, acknowledged);
+
+    await application.end("SIGKILL");
+    acknowledged = { ...acknowledged, ...ledger.permanent };
+    return ledger.permanent;
+  };
+
+  const before = await runUntilKilled("released", old);
+  replaceWithGarbage(databaseOf(settings.dataDir));
+  assertBumped(before, await runUntilKilled("repaired", upgraded));
+  assertBumped(before, await runUntilKilled("rolled-back", old));
+  await runUntilKilled("upgraded-again", upgraded);
 }
 
 /** Processes of both versions share one store, as during a rolling reload. */
@@ -72,8 +106,10 @@ class Application {
 
     const lines = lineSplitter((line) => {
       const report: Report = JSON.parse(line);
-      if ("stored" in report) this.storedAtStart = report.stored;
-      else ledger.add(report);
+      if ("stored" in report) {
+        this.storedAtStart = report.stored;
+        ledger.watchFrom = report.watchFrom;
+      } else ledger.add(report);
     });
     this.#child.stdout.on("data", lines.push);
     this.#closed = once(this.#child, "close").then(([status]) => {

@@ -10,6 +10,12 @@ import { freePortPair } from "../../framework/ports.ts";
 import type { Build } from "../../framework/released.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
 
+export type Signal = "SIGTERM" | "SIGKILL";
+
+/** On a busy host, a login alone can exceed the clients' defaults. */
+export const connectTimeoutMs = 30_000;
+const timeoutFlags = [`--dial-timeout=${connectTimeoutMs}ms`, "--command-timeout=1m"];
+
 export class Host {
   readonly name: string;
   readonly dir: string;
@@ -20,6 +26,8 @@ export class Host {
   /** For `ctl` on a host without the context that `init` and `join` write. */
   ctlFlags: { endpoints?: string; user?: string } = {};
   #server: ServerProcess | undefined;
+  /** The length of the server log before the last start. */
+  #logOffset = 0;
 
   private constructor(name: string, dir: string, port: number, installed: Build) {
     this.name = name;
@@ -35,6 +43,16 @@ export class Host {
 
   get address(): string {
     return `127.0.0.1:${this.port}`;
+  }
+
+  /** The default of `init` and `join`. */
+  get dataDir(): string {
+    return join(this.dir, `${this.name}.etcd`);
+  }
+
+  /** The server log since the last start. */
+  get log(): string {
+    return this.#server!.log().slice(this.#logOffset);
   }
 
   get #configFile(): string {
@@ -60,7 +78,8 @@ export class Host {
   }
 
   #ctlWith(flags: Host["ctlFlags"], args: readonly string[]): Promise<string> {
-    return this.#run(["ctl", ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`), ...args]);
+    const own = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+    return this.#run(["ctl", ...timeoutFlags, ...own, ...args]);
   }
 
   /** Resolves with the join token. */
@@ -99,6 +118,7 @@ export class Host {
   }
 
   start(): void {
+    this.#logOffset = this.#server?.log().length ?? 0;
     this.#server = new ServerProcess({
       binary: this.installed.binary,
       dir: this.dir,
@@ -116,10 +136,14 @@ export class Host {
     });
   }
 
-  /** Stops the member, and starts it with `build`. Resolves once the cluster is healthy. */
-  async switchTo(build: Build, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+  async stop(signal: Signal): Promise<void> {
     assert.equal(this.#server!.exit, undefined, `${this.name} has exited:\n${this.#server!.logTail()}`);
     await (signal === "SIGTERM" ? this.#server!.stop() : this.#server!.kill());
+  }
+
+  /** Stops the member, and starts it with `build`. Resolves once the cluster is healthy. */
+  async switchTo(build: Build, signal: Signal): Promise<void> {
+    await this.stop(signal);
 
     this.installed = build;
     this.start();

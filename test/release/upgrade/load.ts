@@ -10,6 +10,7 @@ export const prefix = "/app/";
 export const expiringPrefix = `${prefix}expiring/`;
 const leasedKey = `${prefix}leased`;
 
+const batchWrites = 20;
 const writers = 4;
 const writePauseMs = 20;
 const expiringPauseMs = 250;
@@ -67,6 +68,16 @@ export async function runLoad(client: EtcdClient, options: LoadOptions): Promise
       repeat(writePauseMs, (count) => put(`${prefix}${name}/${writer}/${count}`)),
     ),
   ]);
+}
+
+/** Puts a few of the load's values, without its lease and watch, and resolves with their revisions. */
+export async function putBatch(client: EtcdClient, name: string): Promise<Revisions> {
+  const acknowledged: Record<string, number> = {};
+  for (let count = 0; count < batchWrites; count++) {
+    const key = `${prefix}${name}/${count}`;
+    acknowledged[key] = await client.kv.put(key, valueFor(key));
+  }
+  return acknowledged;
 }
 
 function ignoreOutage(error: Error): void {

@@ -6,6 +6,7 @@ import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.t
 import { mustExec } from "../../framework/exec.ts";
 import type { Build } from "../../framework/released.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
+import { connectTimeoutMs } from "./host.ts";
 import { assertNothingLost } from "./ledger.ts";
 import { type Revisions, readStored } from "./load.ts";
 
@@ -40,7 +41,7 @@ async function checkRestore(command: readonly string[], restore: Restore): Promi
 
   const server = await ServerProcess.ready({ binary: reader.binary, dir });
   try {
-    await using client = await connect({ endpoints: server.url, user });
+    await using client = await connect({ endpoints: server.url, user, connectTimeoutMs });
     assertNothingLost(await readStored(client), acknowledged);
   } finally {
     await server.kill();

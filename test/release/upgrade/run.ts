@@ -16,9 +16,10 @@ import { buildGoBinary } from "../../framework/tools.ts";
 import { FaultRun } from "../../robustness/faults/fault-run.ts";
 import type { NemesisContext } from "../../robustness/faults/faults.ts";
 import { printReport } from "../../robustness/faults/print-report.ts";
-import { deployments } from "./deployments.ts";
-import { shareEmbedded, upgradeEmbedded } from "./embedded.ts";
+import { deployments, repairedDeployments } from "./deployments.ts";
+import { repairEmbedded, shareEmbedded, upgradeEmbedded } from "./embedded.ts";
 import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
+import { repairServers } from "./repairs.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 import { upgradeServers } from "./servers.ts";
 import { shareExpiringKeys } from "./shared-expiry.ts";
@@ -102,7 +103,11 @@ for (const version of releasedVersions) {
     `servers: linearizable while members catch up by snapshot, ${roundTrip}`,
     upgradeThroughSnapshots,
   );
+  for (const [name, deploy] of Object.entries(repairedDeployments))
+    await check(`repairs: ${name}, ${roundTrip}`, (upgrade) => repairServers(deploy, upgrade));
+
   await check(`embedded: an application on Node, ${roundTrip}`, withPackage(upgradeEmbedded));
+  await check(`embedded: a repair, ${roundTrip}`, withPackage(repairEmbedded));
 
   const canShare = version !== "0.1.0";
   if (!canShare) continue;

@@ -5,24 +5,25 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect, type EtcdClient } from "../../../src/client/entry/client.ts";
 import type { Build } from "../../framework/released.ts";
-import type { Deployment, Site } from "./deployments.ts";
-import { Host } from "./host.ts";
+import type { Deploy, Deployment } from "./deployments.ts";
+import { connectTimeoutMs, Host } from "./host.ts";
 import { assertNothingLost, Ledger } from "./ledger.ts";
-import { readStored, runLoad } from "./load.ts";
+import { type Revisions, readStored, runLoad } from "./load.ts";
 import { checkBackup, checkSnapshot } from "./restores.ts";
 import type { Upgrade } from "./upgrade.ts";
 
-interface Run extends Deployment, Pick<Upgrade, "dir" | "log"> {
+interface Run extends Deployment, Pick<Upgrade, "current" | "dir" | "log"> {
   readonly backupTo: string;
   readonly client: EtcdClient;
   readonly ledger: Ledger;
 }
 
-export async function upgradeServers(
-  deploy: (site: Site) => Promise<Deployment>,
-  { released, current, dir, log }: Upgrade,
-): Promise<void> {
-  await using stack = new AsyncDisposableStack();
+/** Sets up a deployment with the released version. `stack` ends it. */
+export async function deployReleased(
+  deploy: Deploy,
+  { released, dir }: Upgrade,
+  stack: AsyncDisposableStack,
+) {
   const backupTo = join(dir, "backup");
   const deployment = await deploy({
     addHost: async (name) => stack.use(await Host.create(name, dir, released)),
@@ -31,11 +32,21 @@ export async function upgradeServers(
   });
 
   // One client lasts through all restarts. The outages that it would log are expected.
-  const client = stack.use(await connect({ ...deployment.clientOptions, onRetry: () => {} }));
+  const client = stack.use(
+    await connect({ ...deployment.clientOptions, connectTimeoutMs, onRetry: () => {} }),
+  );
+  return { ...deployment, backupTo, client };
+}
+
+export async function upgradeServers(deploy: Deploy, upgrade: Upgrade): Promise<void> {
+  const { released, current, dir, log } = upgrade;
+  await using stack = new AsyncDisposableStack();
+  const deployment = await deployReleased(deploy, upgrade, stack);
+
   const ledger = new Ledger();
   const loading = new AbortController();
   stack.defer(() => loading.abort());
-  runLoad(client, {
+  runLoad(deployment.client, {
     name: "load",
     watchFrom: ledger.watchFrom,
     observe: (observation) => ledger.add(observation),
@@ -43,7 +54,7 @@ export async function upgradeServers(
   }).catch((error: unknown) => ledger.fail(error));
   await ledger.confirm();
 
-  const run = { ...deployment, dir, log, backupTo, client, ledger };
+  const run = { ...deployment, current, dir, log, ledger };
   await rollOut(run, current);
   // The token is printed again, so that each version joins with one from the other.
   await rollOut({ ...run, ...(run.token && { token: await run.members[0]!.printToken() }) }, released);
@@ -68,6 +79,8 @@ async function rollOut(run: Run, build: Build): Promise<void> {
     // Only a kill leaves writes of the previous version in the WAL that are not in the database.
     const signal = host === last ? "SIGKILL" : "SIGTERM";
     await step(`${host.name} switches to ${build.name} after ${signal}`, host.switchTo(build, signal));
+    // A released version records no boot, so the first start after it checks the database.
+    if (build === run.current) assert.match(host.log, /checked the database; it is intact/);
     if (host !== last && host === first) await step(`${host.name} leads`, makeLeader(host));
   }
 
@@ -105,8 +118,13 @@ async function checkData({ members, client, ledger }: Run): Promise<void> {
   const acknowledged = ledger.permanent;
   assertNothingLost(await readStored(client), acknowledged);
 
+  await members[0]!.waitUntilHealthy();
+  await assertSameHistory(members, acknowledged);
+}
+
+/** Compares the members' hashes at the revision of the last acknowledged write. */
+export async function assertSameHistory(members: readonly Host[], acknowledged: Revisions): Promise<void> {
   const host = members[0]!;
-  await host.waitUntilHealthy();
   const revision = Math.max(...Object.values(acknowledged));
   const output = await host.ctl("endpoint", "hashkv", "--cluster", `--rev=${revision}`, "--write-out=json");
   const hashes = (JSON.parse(output) as { HashKV: { hash: number } }[]).map(({ HashKV }) => HashKV.hash);
