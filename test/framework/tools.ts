@@ -33,6 +33,9 @@ const goPackages = {
   "kubeadm-etcd-member": ["kubernetes", "./etcd-member"],
 } as const;
 
+/** Kubernetes requires the latest Go release, which an older `go` downloads as a module. */
+const goEnvironment = { ...process.env, GOTOOLCHAIN: "auto" };
+
 export type ToolName = keyof typeof goPackages;
 
 /** Returns the path of a tool, building it if necessary. Tools from the same Go module share a directory. */
@@ -44,7 +47,7 @@ export async function tool(name: ToolName): Promise<string> {
   return join(dir, name);
 }
 
-/** Returns the version of a k8s.io module that the go.mod in `test/tools/SET` pins, such as `v1.37.3`. */
+/** Returns the version of a k8s.io module that the go.mod in `test/tools/SET` pins, such as `v0.38.0`. */
 export function kubernetesVersion(set = "kubernetes", module = "kubernetes"): string {
   const text = readFileSync(join(repository, "test", "tools", set, "go.mod"), "utf8");
   const match = new RegExp(`^(?:require |\t)k8s\\.io/${module} (v\\S+)`, "m").exec(text);
@@ -75,8 +78,7 @@ export async function kubernetesStorageTests(
 ): Promise<{ binary: string; dir: string }> {
   const source = join(repository, "test", "tools", "kubernetes-storage");
   const binary = join(toolsDir, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
-  // Kubernetes requires the latest Go release, which an older `go` downloads as a module.
-  const options = { cwd: source, env: { ...process.env, GOTOOLCHAIN: "auto" }, timeoutMs: 3_600_000 };
+  const options = { cwd: source, env: goEnvironment, timeoutMs: 3_600_000 };
   if (!existsSync(binary)) {
     mkdirSync(join(binary, ".."), { recursive: true });
     console.error(`building the tests of k8s.io/apiserver/${pkg}`);
@@ -230,7 +232,7 @@ async function runBuild(source: string, pkg: string, target: string, more: reado
   console.error(`building ${pkg === "." ? source : pkg}`);
   const part = `${target}.${process.pid}`;
   const args = ["build", "-trimpath", ...more, "-o", part, pkg];
-  await mustExec("go", args, { cwd: source, timeoutMs: 3_600_000 });
+  await mustExec("go", args, { cwd: source, env: goEnvironment, timeoutMs: 3_600_000 });
   renameSync(part, target); // atomic, so other processes never see a partial file
 }
 

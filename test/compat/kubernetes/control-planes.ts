@@ -172,7 +172,7 @@ export class ControlPlanes {
     await serving(member);
   }
 
-  /** Starts a member with the flags of the static pod that kubeadm 1.37 generates. */
+  /** Starts a member with the flags of the static pod that kubeadm 1.38 generates. */
   #launch(
     spec: Omit<Member, "server">,
     initialCluster: string,

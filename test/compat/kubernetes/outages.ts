@@ -1,6 +1,6 @@
 /**
- * Checks a store restart under a running API server, leader failure in a three-member cluster, and a second
- * API server.
+ * Checks a store restart under a running API server, leader failure in a three-member cluster, and further
+ * API servers.
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -9,6 +9,7 @@ import { type Report, withTimeout } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import { type ControlPlanes, type Member, stopStore } from "./control-planes.ts";
 import type { KubeClient, KubeList, Watch } from "./kube-client.ts";
+import { metric } from "./metrics.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 
 export async function restartChecks(context: Context): Promise<void> {
@@ -104,6 +105,11 @@ export async function clusterChecks(world: ControlPlanes, report: Report): Promi
   if (world.hasSharedLog)
     await report.check("one of three members serves alone", () => lastMember(context), 240_000);
   else await quorumChecks(context);
+  await report.check(
+    "a GET from the cache returns the latest write, also through a follower",
+    () => cachedGets(context),
+    240_000,
+  );
   await report.check("a second API server sees what the first one wrote", () => secondApi(context), 240_000);
   await api.stop();
   await stopStore(members);
@@ -350,6 +356,45 @@ async function leaderOf(world: ControlPlanes, members: readonly Member[]): Promi
   };
   await eventually("a leader is elected", hasLeader, { timeoutMs: 30_000, intervalMs: 200 });
   return leader as Member;
+}
+
+/**
+ * A GET without a resource version reads the store's revision, and waits until the cache has reached it. If
+ * the last write was to another resource, only the response to a progress request takes the cache there.
+ */
+async function cachedGets(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const inNamespace = await namespace(context, "cached");
+  const [configMaps, secrets] = [inNamespace("configmaps"), inNamespace("secrets")];
+  await api.client.create(configMaps, configMap("read"));
+
+  const leader = await leaderOf(world, members);
+  const onFollower = await world.startApi([members.find((member) => member !== leader)!]);
+  const rounds = 50;
+  try {
+    for (const { client } of [api, onFollower]) {
+      await listOnceCached(client, configMaps);
+      const before = await cachedReadCount(client);
+
+      for (let round = 0; round < rounds; round++) {
+        const written = await api.client.patch(`${configMaps}/read`, { data: { round: `${round}` } });
+        await api.client.create(secrets, { metadata: { generateName: "other-" } });
+        assert.deepEqual(await client.get(`${configMaps}/read`), written);
+      }
+
+      // The count includes the read that precedes a patch.
+      const count = (await cachedReadCount(client)) - before;
+      assert.ok(count >= rounds, `the cache has served only ${count} of ${rounds} GETs`);
+    }
+  } finally {
+    await onFollower.stop();
+  }
+}
+
+/** The number of consistent reads of ConfigMaps that the API server's cache has served. */
+async function cachedReadCount(client: KubeClient): Promise<number> {
+  const labels = { resource: "configmaps", success: "true", fallback: "false" };
+  return metric(await client.text("/metrics"), "apiserver_watch_cache_consistent_read_total", labels);
 }
 
 async function secondApi(context: Context): Promise<void> {
