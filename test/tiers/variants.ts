@@ -39,7 +39,7 @@ const variantSchema = z.strictObject({
    * only in that workflow.
    */
   schedule: z.enum(["exclusive", "alone", "background", "long", "nightly"]).optional(),
-  /** Whether the run may leave a corrupt database behind on purpose. The others get `--check-stores`. */
+  /** Whether the run may leave a corrupt database behind on purpose. If not, it gets `--check-stores`. */
   corruptsData: z.boolean().optional(),
 });
 

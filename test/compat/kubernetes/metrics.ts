@@ -6,7 +6,12 @@ export function metric(text: string, name: string, labels: Record<string, string
   for (const line of text.split("\n")) {
     if (!line.startsWith(name) || !/[{ ]/.test(line[name.length] ?? "")) continue;
     const wanted = Object.entries(labels).every(([label, value]) => line.includes(`${label}="${value}"`));
-    if (wanted) sum += Number(line.slice(line.lastIndexOf(" ") + 1));
+    if (!wanted) continue;
+
+    // A timestamp can follow the value.
+    const seriesEnd = Math.max(line.lastIndexOf("}") + 1, name.length);
+    const [value] = line.slice(seriesEnd).trim().split(" ");
+    sum += Number(value);
   }
   return sum;
 }

@@ -232,5 +232,7 @@ async function noErrors(context: Context): Promise<void> {
   const others = lines.filter(
     (line) => !/operation="(list|listStream|get|listWithCount|getList)"/.test(line),
   );
-  assert.deepEqual(others, []);
+  // A conflict is a successful transaction whose comparison is false. The checks provoke those too.
+  const failures = others.filter((line) => !line.includes('reason="Conflict"'));
+  assert.deepEqual(failures, []);
 }
