@@ -1,6 +1,6 @@
 /**
- * `bun check-stores-child.ts DIR` runs the check that follows a reboot on the database of each data directory below
- * DIR. It exits with status 1 if one is unreadable or inconsistent.
+ * `bun check-stores-child.ts DIR` runs the check that follows a reboot on the database of each data directory
+ * below DIR. It exits with status 1 if one is unreadable or inconsistent.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
