@@ -6,7 +6,7 @@ import { PostgresServer } from "../../framework/postgres.ts";
 import type { Host } from "./host.ts";
 import { prefix } from "./load.ts";
 
-export interface Site {
+interface Site {
   /** Creates a host with the released version. Its member is killed when the test ends. */
   addHost(name: string): Promise<Host>;
   /** Registers something to do when the test ends. */
