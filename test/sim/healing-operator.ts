@@ -176,8 +176,10 @@ export class HealingOperator {
   async #chooseHistory(member: SimMember): Promise<void> {
     const { cluster, check, backup, random } = this.#options;
     const point = basesOf(backup).at(-1);
-    const hasOwnWrites =
-      member.history.since!.index > (point?.index ?? 0) || member.staleReason!.endsWith(ownWrites);
+
+    // What a member of a cluster has gained since its comparison may have come from a base.
+    const hasWritten = cluster.members.length === 1 && member.staleReason!.endsWith(ownWrites);
+    const hasOwnWrites = hasWritten || member.history.since!.index > (point?.index ?? 0);
     const keepsData = this.hasSeenRollback ? random.chance(0.5) : hasOwnWrites;
 
     if (this.hasSeenRollback) check.used.add("stale data");
