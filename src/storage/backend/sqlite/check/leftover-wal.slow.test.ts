@@ -7,6 +7,7 @@ import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openReader } from "../format/connection.ts";
 import { openSqliteBackend } from "../sqlite-backend.ts";
+import { checkOnce } from "./check.ts";
 import { hasLeftoverWal } from "./leftover-wal.ts";
 
 // The name has characters that are special in a URI.
@@ -53,6 +54,17 @@ describe("a -wal file", { skip: driver.name === "better-sqlite3" && "cannot igno
 
     writeFileSync(file, (await closedStore("second", "x".repeat(1000))).closedFile);
     assert.equal(await hasLeftoverWal(file), true);
+  });
+
+  it("survives a check beside an empty database file", async () => {
+    const { dir, history } = await closedStore("emptied");
+    const crashed = await crashAfterWrite(dir, history);
+    const walFile = `${fileIn(crashed)}-wal`;
+    const frames = readFileSync(walFile);
+    writeFileSync(fileIn(crashed), "");
+
+    assert.match((await checkOnce(crashed)).problems.join(), /the file is empty/);
+    assert.ok(readFileSync(walFile).equals(frames));
   });
 
   it("belongs to a closed database file whose checkpoints a reader has blocked", async () => {

@@ -41,9 +41,12 @@ export interface ConnectionOptions {
   readonly busyTimeoutMs?: number | undefined;
 }
 
+/** Returns undefined if the file is missing. */
+const lengthOf = (file: string): number | undefined => statSync(file, { throwIfNoEntry: false })?.size;
+
 /** Creates or opens the database for writing, checkpoints its WAL and validates it. */
 export function openWriter(driver: SqliteDriver, file: string, options: ConnectionOptions): SqliteDatabase {
-  const length = statSync(file, { throwIfNoEntry: false })?.size;
+  const length = lengthOf(file);
   const isNew = length === undefined;
   // SQLite would treat a file shorter than its header as empty and reinitialize it.
   if (length !== undefined && length > 0 && length < 512) {
@@ -104,7 +107,7 @@ const sharedBytesMin = 128 * 1024;
 export function requireDiskSpace(driver: SqliteDriver, file: string): void {
   if (driver.canBeExclusive) return;
 
-  const shmExists = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  const shmExists = (lengthOf(`${file}-shm`) ?? 0) > 0;
   const freeBytes = shmExists ? undefined : availableBytes(file);
   if (freeBytes !== undefined && freeBytes < sharedBytesMin) {
     throw new BackendIoError(
@@ -197,8 +200,14 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
  * Opens a read-only connection, which shares the lock and the WAL's index with the process's other
  * connections. It never applies or deletes the -wal file, and no connection that closes before it does.
  * @throws SQLite's error, such as SQLITE_BUSY if another process has kept the database for 10 s.
+ * @throws BackendCorruptError if only the -wal file has contents.
  */
 export function openReader(driver: SqliteDriver, file: string, cacheBytes: number): SqliteDatabase {
+  // Even a read-only connection would delete that -wal file.
+  if (lengthOf(file) === 0 && lengthOf(`${file}-wal`)) {
+    throw new BackendCorruptError(file, "offset 0", "the file is empty, but its -wal file is not");
+  }
+
   try {
     return setUpReader(driver.open(file, { readOnly: true }), cacheBytes, (db) => {
       if (driver.canBeExclusive) lockFor(db, driver.open(file, { readOnly: false, vfs: "unix-excl" }));
