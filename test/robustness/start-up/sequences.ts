@@ -150,6 +150,8 @@ const steps = {
     if (context.site.peers.length > 0) return;
     await context.site.stop();
     remove(context.site.first.path("wal"));
+    // A setting that an earlier step has forgotten would be ignored, with the advice to remove it.
+    context.site.first.settings = {};
     context.site.first.start();
     if (typeof (await context.site.first.outcome()) === "string") {
       await context.site.kill();
