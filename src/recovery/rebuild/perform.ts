@@ -288,7 +288,8 @@ export function announce<Failure extends RepairFailure | RebaseFailure>(
   const reach = hasPeers
     ? { "wal-kept-up-to-entry": result.recoveredIndex }
     : { revision, "recovered-revision": recoveredRevision };
-  logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, "wal-loss": walLoss });
+  const losses = { "wal-loss": walLoss, "lost-history-before": result.historyBefore };
+  logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, ...losses });
 
   // A member of a cluster may still get the entries from its peers.
   if (lossOf(result) !== "nothing" && !hasPeers)

@@ -179,14 +179,14 @@ async function runOnCopy(
 ): Promise<Outcome> {
   const server = await ServerProcess.start({ binary: options.binary, dir: copy, flags: options.flags });
   try {
-    let outcome = await outcomeOf(server, prepared.model);
+    let outcome = await outcomeOf(server, prepared.model, mustRepair);
 
     // A read that fails has met the corruption, or the stop for its repair.
     const hasFailed = outcome.kind === "rejected" || outcome.kind === "failed";
     const mayRepair = mustRepair || server.log().includes(attemptMessage);
     if (hasFailed && mayRepair && server.exit === undefined) {
       await server.logged(attemptEnd, 60_000).catch(() => {});
-      outcome = await outcomeOf(server, prepared.model);
+      outcome = await outcomeOf(server, prepared.model, mustRepair);
     }
 
     if (outcome.kind === "failed") return { kind: "wrong", why: outcome.why };
@@ -204,6 +204,7 @@ const attemptEnd = /repaired the database|the repair has failed|member halted by
 async function outcomeOf(
   server: ServerProcess,
   model: Model,
+  mustRepair: boolean,
 ): Promise<Outcome | { kind: "failed"; why: string }> {
   const halted = server
     .logged(/member halted by corruption/, 20_000)
@@ -224,7 +225,14 @@ async function outcomeOf(
     // The server has bumped its revision, and must have reported where its history ends.
     const warning = /(?:any writes after revision |"recovered-revision":)(\d+)/;
     await server.logged(warning);
-    return await compare(api, model, Number(warning.exec(server.log())![1]));
+    const lastRevision = Number(warning.exec(server.log())![1]);
+
+    const compacted = /"lost-history-before":(\d+)/.exec(server.log());
+    if (compacted === null) return await compare(api, model, lastRevision);
+
+    if (mustRepair) return { kind: "wrong", why: "the history is lost, although the WAL has every entry" };
+    checkRows("the repaired state", await api.all(Number(compacted[1])), model.rowsAt(lastRevision));
+    return lastRevision < model.revision ? { kind: "older", revision: lastRevision } : { kind: "right" };
   } catch (error) {
     if (error instanceof WrongDataError) return { kind: "wrong", why: error.message };
     // A read has detected the corruption. The server must stay up and report it, and its log must name the
