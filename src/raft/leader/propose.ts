@@ -102,11 +102,13 @@ export function checkConfChange(raft: Raft, entry: Entry): string | undefined {
   if (pendingConfIndex > log.applied) {
     return `possible unapplied conf change at index ${pendingConfIndex} (applied to ${log.applied})`;
   }
-  // Its peer is not eligible, and may be down.
-  const isNeeded = (id: MemberId) =>
-    id === raft.id || (id === tracker.witness && tracker.voterIds().length > 1);
+  // Its peer is not eligible, and may be down. A leader without a peer commits nothing until it is solo,
+  // which its own removal would prevent.
+  const hasPeer = tracker.voterIds().length > 1;
+  const reliesOnWitness = tracker.isSolo || (tracker.witness !== undefined && !hasPeer);
+  const isNeeded = (id: MemberId) => id === raft.id || (id === tracker.witness && hasPeer);
   if (
-    tracker.isSolo &&
+    reliesOnWitness &&
     change.changes.some(({ type, nodeId }) => type === ConfChangeType.removeNode && isNeeded(nodeId))
   )
     return "a solo leader needs itself and the witness";

@@ -1,6 +1,8 @@
 /** Two members and a witness that is 50 ms away, with default timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ConfChangeType } from "../../../src/codec/conf-change.ts";
+import { noBytes } from "../../../src/lib/bytes.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { type SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -516,6 +518,26 @@ describe("a pair with a witness", () => {
     leader.start();
     await cluster.run(10_000);
     assert.ok((await pair.pauseMs(leader)) < 3_000);
+  });
+
+  it("keeps one member if both are removed at once", async () => {
+    const { pair, cluster, witness, leader, follower } = await started();
+    await cluster.run(5_000);
+    const node = leader.node!;
+    const { lastIndex } = node;
+    logOf(leader)
+      .reconfiguration.remove(follower.id!)
+      .catch(() => {});
+    while (node.lastIndex === lastIndex) await cluster.run(0.1);
+
+    // The second removal has passed its checks, and is due before the witness has made the leader solo.
+    witness.cutOff.add(leader);
+    while (node.confState.voters.includes(follower.id!)) await cluster.run(0.1);
+    node.proposeConfChange({ id: 0n, type: ConfChangeType.removeNode, nodeId: leader.id!, context: noBytes });
+    await cluster.run(5_000);
+
+    witness.cutOff.clear();
+    assert.ok((await pair.pauseMs(leader)) < 10_000);
   });
 
   it("does not elect a solo leader that has lost its WAL's tail, and keeps what its store has", async () => {
