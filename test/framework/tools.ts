@@ -22,7 +22,7 @@ const goPackages = {
   "etcd-benchmark": ["etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark"],
   h2spec: ["h2spec", "github.com/summerwind/h2spec/cmd/h2spec"],
   helm: ["helm", "helm.sh/helm/v4/cmd/helm"],
-  /** kine 0.17.8 with SQLite, which requires a C compiler. */
+  /** kine 0.17.10 with SQLite, which requires a C compiler. */
   kine: ["kine", "github.com/k3s-io/kine"],
   "kube-apiserver": ["kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver"],
   "kube-controller-manager": ["kubernetes", "k8s.io/kubernetes/cmd/kube-controller-manager"],

@@ -141,7 +141,8 @@ async function fillKine(world: ControlPlanes, database: Database): Promise<Befor
   const { path } = world.files;
   const address = `127.0.0.1:${await freePort()}`;
   const flags = [
-    `--endpoint=${database.endpoint}`,
+    // kine decodes the URL once before it parses it.
+    `--endpoint=${database.endpoint.replaceAll("%", "%25")}`,
     `--listen-address=${address}`,
     "--metrics-bind-address=0",
     `--server-cert-file=${path("etcd-server.crt")}`,
