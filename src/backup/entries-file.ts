@@ -113,8 +113,9 @@ export class EntriesWriter {
         `recovery point at index ${recoveryPoint.index} does not match the last entry, ${this.#lastIndex}`,
       );
     }
-    this.#recoveryPoint = recoveryPoint;
+    // The point may be that of a snapshot, whose other fields would rename this file.
     const { atMs, index, revision } = recoveryPoint;
+    this.#recoveryPoint = { atMs, index, revision };
     const record = new Uint8Array(recoveryPointBytesMax);
     record[0] = recoveryPointKind;
     let at = writeVarint(record, 1, varintSize(atMs) + varintSize(index) + varintSize(revision));
