@@ -215,7 +215,7 @@ export class Simulation {
     // A joining member may start too early or too late, and is retried. A member that cannot write must exit.
     const mayEnd =
       error instanceof WalIoError ||
-      (member.isStopping && isStoreFull(error)) ||
+      ((member.isStopping || member.isLeaving) && isStoreFull(error)) ||
       (member.server === undefined && "code" in error) ||
       (this.#options.isAuto && isLostData(error)) ||
       (error instanceof BootstrapError && member.id === undefined);
