@@ -172,6 +172,8 @@ const rows: Readonly<Record<string, (site: EncryptedBackupCluster) => Promise<vo
   },
 
   async "Encryption is enabled on an existing backup"(site) {
+    // Later rows restore every write, so the first snapshot must precede them.
+    await site.backedUp("");
     await site.lead(1);
     await site.backedUp("");
     await site.restart(0, "a");
