@@ -61,10 +61,12 @@ describe("a -wal file", { skip: driver.name === "better-sqlite3" && "cannot igno
     const crashed = await crashAfterWrite(dir, history);
     const walFile = `${fileIn(crashed)}-wal`;
     const frames = readFileSync(walFile);
-    writeFileSync(fileIn(crashed), "");
 
-    assert.match((await checkOnce(crashed)).problems.join(), /the file is empty/);
-    assert.ok(readFileSync(walFile).equals(frames));
+    for (const contents of ["", "S"]) {
+      writeFileSync(fileIn(crashed), contents);
+      assert.match((await checkOnce(crashed)).problems.join(), /the file is empty/);
+      assert.ok(readFileSync(walFile).equals(frames));
+    }
   });
 
   it("belongs to a closed database file whose checkpoints a reader has blocked", async () => {

@@ -203,8 +203,9 @@ export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void
  * @throws BackendCorruptError if only the -wal file has contents.
  */
 export function openReader(driver: SqliteDriver, file: string, cacheBytes: number): SqliteDatabase {
-  // Even a read-only connection would delete that -wal file.
-  if (lengthOf(file) === 0 && lengthOf(`${file}-wal`)) {
+  // Even a read-only connection would delete that -wal file. SQLite also takes a file of one byte for empty.
+  const length = lengthOf(file);
+  if ((length === 0 || length === 1) && lengthOf(`${file}-wal`)) {
     throw new BackendCorruptError(file, "offset 0", "the file is empty, but its -wal file is not");
   }
 
