@@ -113,7 +113,7 @@ export class EntriesWriter {
         `recovery point at index ${recoveryPoint.index} does not match the last entry, ${this.#lastIndex}`,
       );
     }
-    // The point may be that of a snapshot, whose other fields would rename this file.
+    // The point may be that of an earlier file, whose kind and timeline would rename this one.
     const { atMs, index, revision } = recoveryPoint;
     this.#recoveryPoint = { atMs, index, revision };
     const record = new Uint8Array(recoveryPointBytesMax);
