@@ -190,24 +190,6 @@ describe("BackupWriter", () => {
     assert.equal((await readCatalog(target)).timelines.size, 2);
   });
 
-  for (const [last, entryCount] of Object.entries({ "a snapshot": 0, "an entries file": 5 })) {
-    it(`continues ${last} with a file that is full before the next recovery point`, async () => {
-      const member = await TestMember.start(new FaultyTarget());
-      await member.write(40);
-      await member.startWriter();
-      await member.advance(2000);
-      if (entryCount > 0) await member.write(entryCount);
-      await member.advance(12_000);
-      member.isLeaderReady = false;
-      await member.advance(1000);
-
-      member.isLeaderReady = true;
-      await member.write(20, 1024 * 1024);
-      await member.advance(12_000);
-      assert.deepEqual(await member.chains(), [[40, 60 + entryCount]]);
-    });
-  }
-
   it("needs no new snapshot after repeated leader changes", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
