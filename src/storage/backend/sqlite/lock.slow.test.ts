@@ -139,7 +139,14 @@ describe("the lock on the database", options, () => {
   for (const isEmpty of [false, true]) {
     it(`is held after the recovery of ${isEmpty ? "an empty database" : "a copy"}`, async (t) => {
       const { dir, file } = await crashedStore();
-      if (isEmpty) writeFileSync(file, "");
+      if (isEmpty) {
+        // A start moves such a -wal file aside first. No other caller may destroy it.
+        writeFileSync(file, "");
+        const before = contentsOf(dir);
+        await assert.rejects(openSqliteBackend({ dir }), /the file is empty/);
+        assert.deepEqual(contentsOf(dir), before);
+        rmSync(`${file}-wal`);
+      }
       const store = await openSqliteBackend({ dir });
       t.after(() => store.close());
       assert.equal(lockOn(file), "WRITE");
