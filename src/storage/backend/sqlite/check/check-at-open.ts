@@ -2,7 +2,7 @@
  * Decides whether a store must be checked before it opens, and checks it. Both precede the writer's
  * connection, which would checkpoint the -wal file into the database.
  */
-import { rmSync, statSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { isSameBoot } from "../../../../lib/runtime/boot.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
@@ -12,6 +12,7 @@ import type { CheckResult } from "../../backend.ts";
 import { BackendCopyError, BackendCorruptError, inconsistencyError } from "../../errors.ts";
 import { openReader, pragmaValue, requireDiskSpace } from "../format/connection.ts";
 import { isCorrupt, throwIfLocked } from "../format/failures.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { isCopy, sealedBoot, sealedOrigin } from "../format/seal.ts";
 import type { WorkerStart } from "../protocol.ts";
 import { checkStore, type StoreReport } from "./check.ts";
@@ -90,7 +91,7 @@ async function withoutTraces<T>(
   file: string,
   read: (walBytes: number | undefined) => Promise<T>,
 ): Promise<T> {
-  const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size;
+  const walBytes = lengthOf(`${file}-wal`);
   try {
     return await read(walBytes);
   } finally {

@@ -1,9 +1,9 @@
 /** The part of `checkStore` that checks the value file against the references and the free list. */
-import { statSync } from "node:fs";
 import { Arena } from "../../../../lib/arena.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { unlessCorrupt } from "../../errors.ts";
 import { unlessUnreadable } from "../format/failures.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { readBlockTotals, readFreeExtents } from "../format/free-blocks.ts";
 import { LogTable } from "../format/log-table.ts";
 import type { Row } from "../format/record.ts";
@@ -96,7 +96,7 @@ export class ValueFileCheck {
     const shared = this.#lastBlock >= totals.end ? this.#lastBlock : this.#sharedBlock;
     if (shared !== undefined) contradict(`block ${shared} is allocated twice, or is also free`);
 
-    const fileBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+    const fileBytes = lengthOf(path) ?? 0;
     const expectedBytes = totals.end * blockBytes;
     if (fileBytes < expectedBytes)
       this.#findings.report(`${path}: the file has ${fileBytes} bytes, ${expectedBytes} expected`);

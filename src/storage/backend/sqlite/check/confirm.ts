@@ -1,6 +1,5 @@
 /** Confirms the errors and findings of a store that is not in use. */
 
-import { statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
@@ -8,6 +7,7 @@ import { dropCachedPages } from "../../../../lib/runtime/disk/page-cache.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { openReader, pragmaValue } from "../format/connection.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { readState } from "../format/state.ts";
 import { valueFileOf } from "../format/value-file.ts";
 import { CheckAborted } from "./check-control.ts";
@@ -52,7 +52,7 @@ export function confirmStoreRead<T>(
  * its result.
  */
 export async function recoverWal(driver: SqliteDriver, file: string): Promise<SqliteDatabase | undefined> {
-  if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return undefined;
+  if (!lengthOf(`${file}-wal`)) return undefined;
   let db: SqliteDatabase | undefined;
   const recover = async () => {
     db?.close();

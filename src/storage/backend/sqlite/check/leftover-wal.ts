@@ -2,12 +2,12 @@
  * Recognizes a -wal file that has outlived its database file. A closed database has no -wal file, so a copy
  * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
  */
-import { statSync } from "node:fs";
 import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
 import { isCorrupt, throwIfLocked } from "../format/failures.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "../format/seal.ts";
 
 /**
@@ -16,7 +16,7 @@ import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } fro
  * @throws BackendIoError if another process has the database open.
  */
 export async function hasLeftoverWal(file: string): Promise<boolean> {
-  if (!statSync(`${file}-wal`, { throwIfNoEntry: false })?.size) return false;
+  if (!lengthOf(`${file}-wal`)) return false;
 
   const driver = await sqliteDriver();
   const readClosedState = async () =>

@@ -22,6 +22,7 @@ import {
 import { BackendCorruptError, BackendFormatError, BackendIoError, isStoreFull } from "../../errors.ts";
 import { suspendAccessTime } from "../page-cache/access-time.ts";
 import { noSharedMemory, toBackendError } from "./failures.ts";
+import { lengthOf } from "./file-length.ts";
 import { insertBlockTotals } from "./free-blocks.ts";
 import { applicationId, schema, schemaVersion } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
@@ -40,9 +41,6 @@ export interface ConnectionOptions {
   /** How long a checkpoint waits for readers. Default: 10 s. */
   readonly busyTimeoutMs?: number | undefined;
 }
-
-/** Returns undefined if the file is missing. */
-const lengthOf = (file: string): number | undefined => statSync(file, { throwIfNoEntry: false })?.size;
 
 /** Creates or opens the database for writing, checkpoints its WAL and validates it. */
 export function openWriter(driver: SqliteDriver, file: string, options: ConnectionOptions): SqliteDatabase {

@@ -3,7 +3,8 @@
  * would otherwise go unreported.
  * @see https://sqlite.org/fileformat2.html
  */
-import { readSync, statSync } from "node:fs";
+import { readSync } from "node:fs";
+import { lengthOf } from "./file-length.ts";
 
 const headerBytes = 100;
 
@@ -30,7 +31,7 @@ const schemaCookieAt = 40;
  * empty, since it may hold a newer header.
  */
 export function headerProblems(file: string, descriptor: number): string[] {
-  const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0;
+  const walBytes = lengthOf(`${file}-wal`) ?? 0;
   if (walBytes > 0) return [];
 
   const bytes = Buffer.alloc(headerBytes);

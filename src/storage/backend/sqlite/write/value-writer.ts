@@ -7,7 +7,7 @@
  *    read predates it (`beforeReuse`).
  */
 
-import { closeSync, constants, ftruncateSync, statSync, writeSync } from "node:fs";
+import { closeSync, constants, ftruncateSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { crc32c } from "../../../../lib/crc32c.ts";
 import { isNoSpaceError } from "../../../../lib/disk.ts";
@@ -18,6 +18,7 @@ import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
 import { DirtyPages, type WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { FreeBlocks } from "../format/free-blocks.ts";
 import type { MetaWriter } from "../format/meta-writer.ts";
 import { encodeRecord, type Row } from "../format/record.ts";
@@ -88,7 +89,7 @@ export class ValueWriter {
     this.#reader = new ValueReader(file);
     this.#scan = db.prepare("SELECT * FROM log WHERE seq > +? ORDER BY seq LIMIT +?");
     this.#update = db.prepare("UPDATE log SET record = ? WHERE seq = +?");
-    this.#fileBytes = statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0;
+    this.#fileBytes = lengthOf(this.#path) ?? 0;
     if (this.#fileBytes < this.#endBytes) {
       const what = `the file is missing or truncated: expected ${this.#endBytes} bytes`;
       throw new BackendCorruptError(this.#path, `offset ${this.#fileBytes}`, what);

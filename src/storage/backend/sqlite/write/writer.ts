@@ -1,6 +1,5 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
-import { statSync } from "node:fs";
 import type { Priority } from "../../../../lib/runtime/disk/write-back.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
@@ -19,6 +18,7 @@ import {
   syncWal,
 } from "../format/connection.ts";
 import { isCorrupt, toBackendError, WriteErrors } from "../format/failures.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { KeyCollector } from "../format/known-keys.ts";
 import { MemtableReader } from "../format/memtable-buffer.ts";
 import { MetaWriter } from "../format/meta-writer.ts";
@@ -712,7 +712,7 @@ export class SqliteWriter {
   }
 
   #walBytes(): number {
-    return statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0;
+    return lengthOf(`${this.file}-wal`) ?? 0;
   }
 
   /** Runs `change`, and commits with the state that it returns. Rolls back if it returns undefined. */
