@@ -36,6 +36,7 @@ const figures: readonly Figure[] = [
 const scanTitles = [
   "Operations on much data: one member, snapshot, server CPU",
   "Operations on much data: one member, hashkv, server CPU",
+  "Operations on much data: one member, hashkv-5kB, server CPU",
 ];
 
 const jitTitle = "JIT build under Kubernetes: three members with TLS, geometric mean, server CPU";
