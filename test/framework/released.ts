@@ -10,6 +10,7 @@ const commits = {
   "0.1.0": "9b6a1828ad6aad615668fe2678d6de671fb8d3e8",
   "0.2.0": "4e67dd750b2de1a689b0a19579f220446e64f427",
   "0.3.0": "190a4c1a1263d57773769628897e1113dbb553ee",
+  "0.4.0": "15e4a32815581ad029efa53f48abd3673dfb0bb2",
 } as const;
 
 export type Released = keyof typeof commits;
