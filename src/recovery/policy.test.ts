@@ -41,6 +41,8 @@ describe("policyOf", () => {
       [{ ...single, ...automatic, ...auto }, "repair lose rejoin"],
       [{ ...single, recovery: "manual" }, ""],
       [{ ...single, storageBackend: "memory" }, ""],
+      [{ ...single, ...automatic, storageBackend: "memory" }, ""],
+      [{ ...single, ...automatic, ...auto, storageBackend: "memory" }, "rejoin"],
       [{ ...single, ...automatic, initialClusterState: "existing" }, "repair"],
       [{ ...single, ...auto }, "repair rejoin"],
       [{ ...several, ...auto, recovery: "manual" }, ""],

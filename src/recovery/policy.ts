@@ -8,7 +8,7 @@ export function policyOf(config: Config): Policy {
     onEmpty: onEmptyOf(config),
     onStale: config.recovery === "off" ? "keep" : "wait",
     mayRepair: mayRepair(config),
-    mayLose: config.recovery === "automatic" && bootstrapsForCluster(config),
+    mayLose: mayLose(config),
     mayRejoin: config.sharedLog !== "" || (config.initialClusterState === "auto" && mayFetchData(config)),
     isListedAlone: listsOneMember(config),
     asksPeers: config.initialClusterState === "auto" && config.sharedLog === "",
@@ -32,4 +32,9 @@ function onEmptyOf(config: Config): Policy["onEmpty"] {
 function mayRepair({ recovery, sharedLog, storageBackend }: Config): boolean {
   const hasWal = sharedLog === "" && storageBackend !== "memory";
   return hasWal && (recovery === "default" || recovery === "automatic");
+}
+
+/** Every step that loses writes follows a repair that has failed, so a member without a WAL has none. */
+function mayLose(config: Config): boolean {
+  return config.recovery === "automatic" && mayRepair(config) && bootstrapsForCluster(config);
 }
