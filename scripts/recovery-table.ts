@@ -7,8 +7,9 @@ import { fileURLToPath } from "node:url";
 import { listsOneMember } from "../src/config/bootstrap.ts";
 import type { Config } from "../src/config/config.ts";
 import { configFromObject } from "../src/config/from-object.ts";
-import type { Facts, MemberState, PendingUpload, RepairFailure } from "../src/recovery/facts.ts";
+import type { Facts, Failed, MemberState, PendingUpload } from "../src/recovery/facts.ts";
 import { hasPeers } from "../src/recovery/failure.ts";
+import { initialFacts } from "../src/recovery/loop.ts";
 import { policyOf } from "../src/recovery/policy.ts";
 import { preview } from "../src/recovery/preview.ts";
 import type { RebaseStep } from "../src/recovery/steps.ts";
@@ -20,12 +21,19 @@ import {
   factsOf,
   failed,
   loaded,
-  ownResult,
   serving,
   silent,
   starting,
   uncompared,
 } from "../src/recovery/testing/examples.ts";
+import {
+  type Decision,
+  describePath,
+  failures,
+  isCopyStep,
+  type Path,
+  pathsFrom,
+} from "../src/recovery/testing/paths.ts";
 
 export const pagePath = fileURLToPath(new URL("../docs/reference/recovery.md", import.meta.url));
 
@@ -33,9 +41,7 @@ type Situation = readonly [description: string, facts: Facts];
 type Column = readonly [heading: string, settings: Partial<Config>];
 
 const empty = factsOf({ state: "empty" });
-const unrepaired = (kind: RepairFailure["kind"]) => ({ kind, reason: "", result: ownResult });
-const noBase = (kind: "unfit" | "blocked") => ({ kind, reason: "", hasCopied: false });
-const rebase = noBase("blocked");
+const noBase = { kind: "unfit", reason: "", hasCopied: false } as const;
 
 function comparedLate(revision: number): Facts {
   const upload: PendingUpload = {
@@ -65,28 +71,42 @@ const single: readonly Situation[] = [
   ["A row is corrupt, and a repair can succeed", factsOf(failed({ wasServing: true, servedRevision: 100 }))],
 ];
 
-const healing: readonly Situation[] = [
+/** A row of a table that summarizes paths. A decision belongs to the first row that it matches. */
+type Case = readonly [description: string, matches: (member: Failed, failure: Failed) => boolean];
+
+const afterRepair: readonly Case[] = [
   [
-    "A repair would lose a key or the last writes, in two attempts",
-    factsOf(failed({ repair: unrepaired("loses keys") })),
+    "A disk is missing, full or locked, or a call fails on data that may be intact",
+    ({ repair }) => repair?.kind === "blocked",
+  ],
+  [
+    "A repair has no result, or would lose a key or the last writes, in two attempts",
+    ({ rebase }) => rebase === undefined,
   ],
   [
     "The repair has no result at all, and the WAL continues no recovery point",
-    factsOf(failed({ repair: unrepaired("no result"), rebase: noBase("unfit") })),
+    ({ repair, rebase, restore }) =>
+      repair?.kind === "no result" && rebase?.kind === "unfit" && restore === undefined,
   ],
   [
     "The backup is no better or is unreachable, and a repair keeps every key",
-    factsOf(failed({ repair: unrepaired("loses last writes"), rebase })),
+    ({ repair }) => repair?.kind === "loses last writes",
+  ],
+  ["None of these works", () => true],
+];
+
+const withoutCopy: readonly Case[] = [
+  ["A row is corrupt, but the member can serve", (_, failure) => failure === failures.corruptRow],
+  ["The database cannot be opened", (_, failure) => failure === failures.corruptDatabase],
+  [
+    "A frame of the WAL is corrupt, or the WAL does not continue the database",
+    ({ rebase }, failure) => failure === failures.corruptWal && !rebase?.hasCopied,
   ],
   [
-    "Neither works, but the member could serve",
-    factsOf(failed({ repair: unrepaired("loses keys"), rebase, servedRevision: 100 })),
+    "The same, and the attempt has copied data, such as a recovery point",
+    (_, failure) => failure === failures.corruptWal,
   ],
-  ["Neither works, and it could not", factsOf(failed({ repair: unrepaired("loses keys"), rebase }))],
-  [
-    "A disk is missing, full or locked, or a call fails on data that may be intact",
-    factsOf(failed({ repair: unrepaired("blocked") })),
-  ],
+  ["The WAL's directory is missing or empty", (_, failure) => failure === failures.lostData],
 ];
 
 const cluster: readonly Situation[] = [
@@ -108,7 +128,7 @@ const cluster: readonly Situation[] = [
     factsOf(
       failed({
         repair: hasPeers,
-        rebase: { ...noBase("unfit"), peers: { hasLeader: true, hasSilentVoter: false } },
+        rebase: { ...noBase, peers: { hasLeader: true, hasSilentVoter: false } },
       }),
     ),
   ],
@@ -128,13 +148,22 @@ function memberUnder(facts: Facts): MemberState {
   return step.action === "serve" ? { ...member, requiredIndex: step.requiredIndex } : member;
 }
 
-function describeBase({ takesBack, isSingle }: RebaseStep): string {
+function describeBase({ takesBack, isSingle, mustBeLossless }: RebaseStep): string {
   if (takesBack) return "Takes them back";
-  return isSingle ? "Takes a recovery point, and the WAL after it" : "Keeps its ID and WAL, and gets a base";
+  if (!isSingle) return "Keeps its ID and WAL, and gets a base";
+
+  const condition = mustBeLossless ? ", if that loses nothing" : "";
+  return `Takes a recovery point and the WAL after it${condition}`;
 }
 
+const configWith = (settings: Partial<Config>): Config => ({
+  ...configFromObject({}),
+  backupTo: "backups",
+  ...settings,
+});
+
 function outcomeOf(situation: Facts, settings: Partial<Config>): string {
-  const config = { ...configFromObject({}), backupTo: "backups", ...settings };
+  const config = configWith(settings);
   const policy = policyOf(config);
   if (situation.member.state === "empty" && policy.onEmpty === "ignore") return "Starts empty";
 
@@ -175,14 +204,83 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
   }
 }
 
-function tableOf(situations: readonly Situation[], columns: readonly Column[]): string {
+function markdownOf(columns: readonly Column[], rows: readonly string[][]): string {
   const rowOf = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   const headings = ["Situation", ...columns.map(([heading]) => heading)];
+  return [headings, headings.map(() => "---"), ...rows].map(rowOf).join("\n");
+}
+
+function tableOf(situations: readonly Situation[], columns: readonly Column[]): string {
   const rows = situations.map(([description, facts]) => [
     description,
     ...columns.map(([, settings]) => outcomeOf(facts, settings)),
   ]);
-  return [headings, headings.map(() => "---"), ...rows].map(rowOf).join("\n");
+  return markdownOf(columns, rows);
+}
+
+/** Returns every path on which a single member finds no copy, with `initial-cluster-state` new and auto. */
+function pathsOfSingle(settings: Partial<Config>): Path[] {
+  const { corruptRow, corruptDatabase, corruptWal, lostData } = failures;
+
+  const paths = (["new", "auto"] as const).flatMap((initialClusterState) => {
+    const policy = policyOf(configWith({ ...settings, initialClusterState }));
+    return [corruptRow, corruptDatabase, corruptWal, lostData].flatMap((member) =>
+      pathsFrom({ ...initialFacts(policy), member }),
+    );
+  });
+  return paths.filter((path) => path.every(({ facts }) => facts.member.repair?.kind !== "has peers"));
+}
+
+/** The part of the paths that one table shows. */
+interface Summary {
+  readonly cases: readonly Case[];
+  readonly decisionsOf: (path: Path) => readonly Decision[];
+  readonly describe: (decision: Decision, settings: Partial<Config>) => string;
+}
+
+const nextCopies: Summary = {
+  cases: afterRepair,
+  decisionsOf: (path) => path.slice(1),
+  describe: ({ facts, step }, settings) =>
+    isCopyStep(step) ? outcomeOf(facts, settings) : "No copy is left",
+};
+
+const ends: Summary = {
+  cases: withoutCopy,
+  decisionsOf: (path) => path.slice(-1),
+  describe: ({ facts }, settings) => outcomeOf(facts, settings),
+};
+
+/** Returns a cell for each case. @throws Error unless all decisions of a case have the same outcome. */
+function cellsOf({ cases, decisionsOf, describe }: Summary, settings: Partial<Config>): string[] {
+  const outcomes = cases.map(() => new Set<string>());
+
+  for (const path of pathsOfSingle(settings)) {
+    const failure = path[0]!.facts.member;
+    for (const decision of decisionsOf(path)) {
+      const row = cases.findIndex(([, matches]) => matches(decision.facts.member, failure));
+      if (row < 0) throw new Error(`no row describes this path: ${describePath(path)}`);
+      outcomes[row]!.add(describe(decision, settings));
+    }
+  }
+
+  return outcomes.map(([outcome, ...others], row) => {
+    if (outcome !== undefined && others.length === 0) return outcome;
+
+    const found = [outcome ?? "none", ...others].join("; ");
+    throw new Error(
+      `"${cases[row]![0]}" needs one outcome with ${JSON.stringify(settings)}, and has: ${found}`,
+    );
+  });
+}
+
+function tableOfPaths(summary: Summary, columns: readonly Column[]): string {
+  const cells = columns.map(([, settings]) => cellsOf(summary, settings));
+  const rows = summary.cases.map(([description], row) => [
+    description,
+    ...cells.map((column) => column[row]!),
+  ]);
+  return markdownOf(columns, rows);
 }
 
 export function recoveryPage(): string {
@@ -214,9 +312,13 @@ ${tableOf(single, [
   ["`off`", { ...one, recovery: "off" }],
 ])}
 
-If a repair fails:
+If a repair fails, the first row that applies decides:
 
-${tableOf(healing, [["Default", one], heals])}
+${tableOfPaths(nextCopies, [["Default", one], heals])}
+
+If no copy is left, the outcome depends on what the member had found:
+
+${tableOfPaths(ends, [["Default", one], heals])}
 
 ## A member of a cluster
 
