@@ -47,6 +47,10 @@ export interface ConfigSources {
   /** Reads a file as text. Throws the same errors as `fs.readFileSync`. */
   readonly readFile: (path: string) => string;
   readonly defaultHost?: () => string | undefined;
+  /** By default, as in etcd, it is an error to set both a flag and its variable. */
+  readonly flagsOverrideVariables?: boolean;
+  /** If set, the flags and variables of all other settings are parsed, and then ignored. */
+  readonly only?: readonly FieldName[] | undefined;
 }
 
 export type Loaded =
@@ -130,7 +134,8 @@ async function fromSources(
     }
   }
 
-  const fromEnv = readEnvironment(env, line.given);
+  const variables = sources.flagsOverrideVariables ? withoutVariablesOf(line, env) : env;
+  const fromEnv = readEnvironment(variables, line.given);
   notices.push(...fromEnv.notices);
   const old = new Map([...fromEnv.old, ...line.old]);
   for (const [name, setting] of old) {
@@ -141,7 +146,17 @@ async function fromSources(
 
   const values = await finishAll(withLegacy(old.values(), [...fromEnv.values, ...line.values]));
   const explicit = new Set([...line.given, ...fromEnv.given].map(currentFlagName));
+  for (const [field, { flag }] of entries) {
+    if (sources.only === undefined || sources.only.includes(field)) continue;
+    values.delete(field);
+    explicit.delete(flag);
+  }
   return assembleLeniently({ ...shared, values, explicit }, variablesByField(fromEnv, line));
+}
+
+function withoutVariablesOf({ given }: CommandLine, env: Environment): Environment {
+  const overridden = new Set([...given].map(variableOf));
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !overridden.has(name)));
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { Config } from "../config/config.ts";
 import { followMemoryBudget, type MemoryBudget } from "../config/memory-budget.ts";
 import { systemMemory } from "../lib/runtime/memory/system-memory.ts";
+import { repairCommand } from "../recovery/commands.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 
@@ -17,6 +18,7 @@ export function settingsOf(config: Config): RaftServerSettings {
   const memory = memoryBudgetOf(config);
   return {
     name: config.name,
+    repairCommand: repairCommand(config),
     advertiseClientUrls: config.advertiseClientUrls.map((url) => url.href),
     tickMs: config.heartbeatIntervalMs,
     electionTicks: config.electionTicks,

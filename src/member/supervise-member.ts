@@ -12,6 +12,7 @@ import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
 import { sleep } from "../lib/sleep.ts";
 import { withFsckRemedy } from "../lib/system-error.ts";
+import { withRepairCommand } from "../recovery/commands.ts";
 import { forcedAgainWaitMs } from "../recovery/decide-force.ts";
 import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
@@ -67,7 +68,9 @@ export interface SuperviseOptions
  * @throws ConfigError, a system error, or the error that has stopped the member.
  */
 export function superviseMember(options: SuperviseOptions): Promise<void> {
-  return supervise(options).catch((error: unknown) => Promise.reject(withFsckRemedy(error)));
+  return supervise(options).catch((error: unknown) => {
+    throw withRepairCommand(withFsckRemedy(error), options.config);
+  });
 }
 
 async function supervise(options: SuperviseOptions): Promise<void> {

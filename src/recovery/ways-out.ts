@@ -1,8 +1,8 @@
-/** The commands with which an operator ends a wait. */
-import { resolve } from "node:path";
+/** The ways in which an operator ends a wait. */
 import { listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Member } from "../state/membership/member.ts";
+import { keepCommand, restoreCommand } from "./commands.ts";
 
 /** Log fields, each of which describes one way out. */
 export type WaysOut = Readonly<Record<string, string>>;
@@ -61,45 +61,6 @@ export const describeWaysOut = (ways: WaysOut): string =>
     .map(([name, text]) => (name === "action" ? text : `${name.replaceAll("-", " ")}, ${text}`))
     .join("; ");
 
-const peerUrlsOf = (config: Config): string[] =>
-  config.initialAdvertisePeerUrls.map(({ href }) => href).sort();
-
 /** A single member, as the automatic restore creates it, so that the peers can join. */
-const ownCluster = (config: Config): string =>
-  peerUrlsOf(config)
-    .map((url) => `${config.name}=${url}`)
-    .join();
-
-/** Only a configuration file gives the repair the backup and the peers. */
-export function repairCommand(config: Config): string {
-  const { configFile, dataDir, walDir } = config;
-  if (configFile) return commandLine("repair", { "config-file": resolve(configFile) });
-
-  const hasOtherCopies = config.backupTo !== "" || !listsOneMember(config);
-  if (hasOtherCopies) return commandLine("repair", { "config-file": "FILE" });
-  return commandLine("repair", { "data-dir": resolve(dataDir), "wal-dir": walDir && resolve(walDir) });
-}
-
-const keepCommand = ({ dataDir }: Config): string =>
-  commandLine("keep-data", { "data-dir": resolve(dataDir) });
-
-function restoreCommand(config: Config, initialCluster: string): string {
-  const { backupTo, backupKeyFile, walDir } = config;
-  return commandLine("restore", {
-    from: backupTo.includes("://") ? backupTo : resolve(backupTo),
-    "key-file": backupKeyFile && resolve(backupKeyFile),
-    "data-dir": resolve(config.dataDir),
-    "wal-dir": walDir && resolve(walDir),
-    name: config.name,
-    "initial-cluster": initialCluster,
-    "initial-cluster-token": config.initialClusterToken,
-    "initial-advertise-peer-urls": peerUrlsOf(config).join(),
-  });
-}
-
-/** Omits the flags whose value is empty, and quotes the others for a POSIX shell. */
-function commandLine(command: string, flags: Readonly<Record<string, string>>): string {
-  const quote = (value: string) => `'${value.replaceAll("'", "'\\''")}'`;
-  const args = Object.entries(flags).flatMap(([flag, value]) => (value ? `--${flag} ${quote(value)}` : []));
-  return `etclite utl ${command} ${args.join(" ")}`;
-}
+const ownCluster = ({ name, initialAdvertisePeerUrls }: Config): string =>
+  initialAdvertisePeerUrls.map(({ href }) => `${name}=${href}`).join();

@@ -147,6 +147,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       clock,
       logger: logger.at("corruption"),
       isCache: settings.isStoreCache,
+      repairCommand: settings.repairCommand,
       replayedIndex: options.replayIndex,
       boot: options.repair?.boot,
       // Deferred, because corruption may be detected inside a constructor or during apply.

@@ -50,6 +50,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
   readonly mayHaveGuests?: boolean | undefined;
   /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
   readonly isStoreCache?: boolean | undefined;
+  /** The command line that repairs this member's data. Only for the server log. */
+  readonly repairCommand?: string | undefined;
   /** Set with `--initial-cluster-state auto`. */
   readonly auto?: { readonly replacesCorruptData: boolean } | undefined;
 }

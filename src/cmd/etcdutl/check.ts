@@ -11,15 +11,15 @@ import { lockStopped, takeInventoryOfStopped } from "../../server/datadir/offlin
 import type { CommandCall } from "../flags/command.ts";
 import { describeStart, type StartDescription } from "./describe-start.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { readSettings } from "./restore-member.ts";
+import { readSettings } from "./member-settings.ts";
 
-export async function check({ flags, output }: CommandCall): Promise<number> {
+export async function check({ flags, args, output }: CommandCall): Promise<number> {
   const format = flags.string("write-out");
   if (format !== "simple" && format !== "json") {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const { config } = await readSettings("check", flags);
+    const { config } = await readSettings("check", { flags, args });
     const dirs = { dataDir: config.dataDir, walDir: config.walDir || undefined };
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, flags.durationMs("timeout")).catch(
       async (error) => {

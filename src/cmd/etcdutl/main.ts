@@ -31,6 +31,14 @@ const globalFlags: readonly Flag[] = [
 const noArgs = (args: readonly string[]) =>
   args.length === 0 ? undefined : `accepts 0 arg(s), received ${args.length}`;
 
+/** The help of the commands that take a member's settings. @see readSettings */
+const settingsExample = (
+  command: string,
+): string => `  etcdutl ${command} --config-file /etc/etclite/etclite.yml
+  etcdutl ${command} --name a --data-dir /data --backup-to /backup  # the server's flags and ETCD_* variables
+  etcdutl ${command}                                                # only the variables
+  etcdutl ${command} --data-dir /data                               # no variables, no backup and no peers`;
+
 const snapshot: Command = {
   use: "snapshot <subcommand>",
   short: "Manages etcd node snapshots",
@@ -71,8 +79,10 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./backup/backups.ts")).backups(call),
     },
     {
-      use: "check --data-dir {data dir}",
+      use: "check --config-file {file} | --data-dir {data dir} [server flags]",
       short: "Checks an etclite data directory for corruption, and prints what a start would do",
+      example: settingsExample("check"),
+      keepsUnknownFlags: true,
       flags: [
         text(
           "config-file",
@@ -208,8 +218,10 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./utility.ts")).migrate(call),
     },
     {
-      use: "repair --config-file {file} | --data-dir {data dir}",
+      use: "repair --config-file {file} | --data-dir {data dir} [server flags]",
       short: "Rebuilds the corrupt database or WAL of a member, and reports what was lost",
+      example: settingsExample("repair"),
+      keepsUnknownFlags: true,
       flags: [
         text(
           "config-file",

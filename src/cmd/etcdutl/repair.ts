@@ -9,54 +9,66 @@ import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuil
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
 import type { RepairReport } from "../../recovery/report.ts";
-import { lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
+import { type LockedDataDir, lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { readSettings } from "./restore-member.ts";
+import { type MemberSettings, readSettings } from "./member-settings.ts";
 
-export async function repair({ flags, output }: CommandCall): Promise<number> {
+export async function repair(call: CommandCall): Promise<number> {
+  const { flags, output } = call;
   const format = flags.string("write-out");
   if (format !== "simple" && format !== "json") {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const { config, isFromFile } = await readSettings("repair", flags);
-    const walDir = config.walDir || undefined;
-    const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
-      mayLackDatabase: true,
-    });
-    const run = async () => {
-      rejectCache(locked.found);
-      requireOwnWal(locked);
-      return repairForOperator({
-        sourcesOf: isFromFile ? (hasPeers) => sourcesOf(config, hasPeers) : withoutSettings,
-        hasBackup: isFromFile && config.backupTo !== "",
-        withSite: (work) => withRepairSite(locked, work),
-        surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
-        clock: systemClock,
-        maxLearners: config.maxLearners,
-        isDryRun: flags.bool("dry-run"),
-        onWarning: (text) => output.err(`${text}\n`),
-      });
-    };
-
-    const report = await run().finally(locked.release);
+    const report = await repairMember(await readSettings("repair", call), call);
     output.out(format === "json" ? jsonOf(report) : textOf(report));
     return ExitCode.success;
   } catch (error) {
-    if (!(error instanceof BackendCorruptError)) return failWith(output, ExitCode.error, error);
-
-    const remedy = flags.isGiven("config-file")
-      ? "Restore a snapshot or a backup"
-      : "Pass --config-file to continue the backup or a peer's database with the WAL. Otherwise restore a snapshot";
-    return failWith(output, ExitCode.error, `cannot repair: ${error.message}. ${remedy}`);
+    return failWith(output, ExitCode.error, error);
   }
 }
 
-/** Without a configuration file, neither the backup nor the peers are known. */
+/** @throws Error with a remedy if nothing has changed. */
+async function repairMember(
+  { config, hasOnlyDirs }: MemberSettings,
+  { flags, output }: CommandCall,
+): Promise<RepairReport> {
+  const walDir = config.walDir || undefined;
+  const run = async (locked: LockedDataDir) => {
+    rejectCache(locked.found);
+    requireOwnWal(locked);
+    return repairForOperator({
+      sourcesOf: hasOnlyDirs ? withoutSettings : (hasPeers) => sourcesOf(config, hasPeers),
+      hasBackup: config.backupTo !== "",
+      withSite: (work) => withRepairSite(locked, work),
+      surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
+      clock: systemClock,
+      maxLearners: config.maxLearners,
+      isDryRun: flags.bool("dry-run"),
+      onWarning: (text) => output.err(`${text}\n`),
+    });
+  };
+
+  try {
+    const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
+      mayLackDatabase: true,
+    });
+    return await run(locked).finally(locked.release);
+  } catch (error) {
+    if (!(error instanceof BackendCorruptError)) throw error;
+
+    const remedy = hasOnlyDirs
+      ? "Pass the member's flags or --config-file to continue the backup or a peer's database with the WAL. Otherwise restore a snapshot"
+      : "Restore a snapshot or a backup";
+    throw new Error(`cannot repair: ${error.message}. ${remedy}`);
+  }
+}
+
+/** Without the member's settings, neither the backup nor the peers are known. */
 async function withoutSettings(hasPeers: boolean): Promise<WithSources> {
   if (hasPeers) throw new ClusterMemberError();
   return (_wal, use) => use(singleSources([]));
@@ -64,7 +76,10 @@ async function withoutSettings(hasPeers: boolean): Promise<WithSources> {
 
 async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {
   const { baseSourcesOf } = await import("../../member/base-sources.ts");
-  const environment = { config, logger: silentLogger, signal: new AbortController().signal };
+
+  // A halted member may still be serving its metrics ports.
+  const withoutMetrics = { ...config, listenMetricsUrls: [] };
+  const environment = { config: withoutMetrics, logger: silentLogger, signal: new AbortController().signal };
   const withSources = baseSourcesOf(environment, hasPeers);
 
   return (wal, use) => {

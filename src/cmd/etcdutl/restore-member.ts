@@ -2,21 +2,17 @@
  * Determines which member or shared log a restore creates, from the flags and the member's configuration
  * file.
  */
-import { readFileSync } from "node:fs";
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../../config/bootstrap.ts";
-import type { Config } from "../../config/config.ts";
-import { configFromObject } from "../../config/from-object.ts";
 import { parseSharedLogUrl } from "../../config/shared-log-url.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { HostNames } from "../../lib/host-names.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
-import { defaultHost } from "../../lib/runtime/net/default-host.ts";
 import type { NewMemberOptions } from "../../server/datadir/new-member.ts";
-import { initialClusterWith, readMembersRecord, recordsMembers } from "../../server/known-members.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { loggerTo } from "./log-lines.ts";
+import { readConfigFlag } from "./member-settings.ts";
 import type { NewSharedLog } from "./restore-shared-log.ts";
 import { newMemberFlags } from "./snapshot-restore-flags.ts";
 
@@ -110,27 +106,6 @@ function checkSharedLog(url: string, flags: CommandCall["flags"]): void {
   }
 }
 
-/**
- * Loads `--config-file` as the server does, so that both derive the same defaults. Resolves with undefined
- * without that flag.
- */
-export async function readConfigFlag(flags: CommandCall["flags"]): Promise<Config | undefined> {
-  const path = flags.string("config-file");
-  if (path === "") return undefined;
-
-  const { loadConfig } = await import("../../config/load.ts");
-  const readFile = (file: string) => readFileSync(file, "utf8");
-  const loaded = await loadConfig({ args: [`--config-file=${path}`], env: {}, readFile, defaultHost });
-  if (loaded.kind !== "config") {
-    const reason = loaded.kind === "invalid" && loaded.notices.at(-1)?.fields?.["error"];
-    throw new Error(String(reason || `${path} is not a valid configuration file`));
-  }
-
-  const { config } = loaded;
-  if (!recordsMembers(config)) return config;
-  return { ...config, initialCluster: initialClusterWith(await readMembersRecord(config), config) };
-}
-
 async function peerUrlsByName(settings: ClusterSettings, logger: Logger): Promise<Map<string, string[]>> {
   try {
     const cluster = await checkNewCluster(settings, new HostNames({ lookup: lookupHost, logger }));
@@ -139,19 +114,4 @@ async function peerUrlsByName(settings: ClusterSettings, logger: Logger): Promis
     // etcdutl reports these errors without the server's prefix.
     throw new Error((error as Error).message.replace(/^error setting up initial cluster: /, ""));
   }
-}
-
-/** A member's settings: those of `--config-file`, or else the defaults. A flag overrides them. */
-export async function readSettings(
-  command: string,
-  flags: CommandCall["flags"],
-): Promise<{ readonly config: Config; readonly isFromFile: boolean }> {
-  const fromFile = await readConfigFlag(flags);
-  if (fromFile === undefined && !flags.isGiven("data-dir"))
-    throw new Error(`${command} requires --data-dir or --config-file`);
-
-  const config = fromFile ?? configFromObject({});
-  const dataDir = flags.string("data-dir") || config.dataDir;
-  const walDir = flags.string("wal-dir") || config.walDir;
-  return { config: { ...config, dataDir, walDir }, isFromFile: fromFile !== undefined };
 }

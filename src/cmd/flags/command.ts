@@ -27,6 +27,8 @@ export interface Command {
   /** Returns an error message if the arguments are invalid. It is printed with the usage. */
   readonly checkArgs?: (args: readonly string[], name: string) => string | undefined;
   readonly flags?: readonly Flag[];
+  /** Passes the flags that the command does not define to `run`, among its arguments. */
+  readonly keepsUnknownFlags?: boolean;
   /** Flags that all subcommands inherit. */
   readonly persistentFlags?: readonly Flag[];
   readonly commands?: readonly Command[];
@@ -80,7 +82,7 @@ export async function runCommand(
   const isHelpCommand = path.length === 2 && nameOf(command) === "help";
   if (isHelpCommand && !hasHelpFlag) return showHelp(root, positional(rest, known), output, style);
 
-  const parsed = tryParse(rest, known);
+  const parsed = tryParse(rest, known, command);
   const unknown = unknownCommandOf(path, positional(rest, known), parsed);
   if (unknown !== undefined) return rejectUnknown(path, unknown, output, style);
 
@@ -100,9 +102,9 @@ export async function runCommand(
 
 type Parsed = ReturnType<typeof parseArgv> | FlagError;
 
-function tryParse(argv: readonly string[], flags: readonly Flag[]): Parsed {
+function tryParse(argv: readonly string[], flags: readonly Flag[], { keepsUnknownFlags }: Command): Parsed {
   try {
-    return parseArgv(argv, flags);
+    return parseArgv(argv, flags, keepsUnknownFlags);
   } catch (error) {
     if (error instanceof FlagError) return error;
     throw error;

@@ -116,8 +116,11 @@ export interface ParsedArgs {
   readonly args: readonly string[];
 }
 
-/** @throws FlagError if a flag is unknown, lacks a value or has an invalid value. */
-export function parseArgv(argv: readonly string[], flags: readonly Flag[]): ParsedArgs {
+/**
+ * @param keepsUnknown Returns an unknown flag among the arguments, for another parser.
+ * @throws FlagError if a flag is unknown, lacks a value or has an invalid value.
+ */
+export function parseArgv(argv: readonly string[], flags: readonly Flag[], keepsUnknown = false): ParsedArgs {
   const values = new FlagValues(flags);
   const args: string[] = [];
   const rest = [...argv];
@@ -126,11 +129,18 @@ export function parseArgv(argv: readonly string[], flags: readonly Flag[]): Pars
       args.push(...rest);
       break;
     }
-    if (arg.startsWith("--")) parseLong(arg, rest, flags, values);
+    if (keepsUnknown && !namesFlag(arg, flags)) args.push(arg);
+    else if (arg.startsWith("--")) parseLong(arg, rest, flags, values);
     else if (arg.startsWith("-") && arg.length > 1) parseShort(arg, rest, flags, values);
     else args.push(arg);
   }
   return { values, args };
+}
+
+function namesFlag(arg: string, flags: readonly Flag[]): boolean {
+  const [spelling] = arg.split("=", 1);
+  const isShorthand = (short: string | undefined) => short !== undefined && arg.startsWith(`-${short}`);
+  return flags.some(({ name, short }) => spelling === `--${name}` || isShorthand(short));
 }
 
 function parseLong(arg: string, rest: string[], flags: readonly Flag[], values: FlagValues): void {

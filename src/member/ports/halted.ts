@@ -14,8 +14,8 @@ import { noMember } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { problemOf } from "../../lib/problems.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { repairCommand } from "../../recovery/commands.ts";
 import type { HaltStep } from "../../recovery/steps.ts";
-import { repairCommand } from "../../recovery/ways-out.ts";
 import type { KnownMember } from "../../server/known-members.ts";
 import { type AbsenceReason, ServingPeers } from "../../server/members/absence.ts";
 import { registerMissingLeader } from "../../state/metrics/server-metrics.ts";
@@ -68,8 +68,11 @@ export function announceHalt(
     return `etclite: member halted by a lack of disk space (see its log); ${remedy}`;
   }
 
-  const remedy = "run `etclite utl repair`, or replace this member if it has peers with a quorum";
   const command = repairCommand(config);
+  const remedy =
+    command === undefined
+      ? "check the disk, and restart this member with an empty data directory"
+      : "run `etclite utl repair` as its log shows, or replace this member if it has peers with a quorum";
   logger.at("corruption").error("member halted by corruption", { error: error.message, remedy, command });
   logger.status?.halted(`halted by corruption: ${remedy}`);
   return `etclite: member halted by corruption (see its log); ${remedy}`;

@@ -63,7 +63,7 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
 
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked") {
-    const withoutBackup = "pass --data-dir, and any --wal-dir, instead of --config-file";
+    const withoutBackup = "pass only --data-dir and any --wal-dir";
     throw new Error(`${problem}. Try again, or repair without the backup: ${withoutBackup}`);
   }
 

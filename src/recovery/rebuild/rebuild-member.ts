@@ -91,7 +91,7 @@ export interface Rebuilt extends Candidate {
 export class ClusterMemberError extends Error {
   constructor() {
     super(
-      "this member belongs to a cluster, and a repair from its own rows could make it diverge: pass --config-file, so that it " +
+      "this member belongs to a cluster, and a repair from its own rows could make it diverge: pass its flags or --config-file, so that it " +
         "gets a database from a peer or the backup. If no member has better data, start this one with --force-new-cluster first",
     );
   }

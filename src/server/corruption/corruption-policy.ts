@@ -44,6 +44,8 @@ export interface CorruptionPolicyOptions {
   readonly logger: Logger;
   /** Whether the log can rebuild the store. It is then always replaced, as if the member had peers. */
   readonly isCache?: boolean | undefined;
+  /** Is logged with the remedy. Clients do not get it, because it has the host's paths. */
+  readonly repairCommand?: string | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
   readonly replayedIndex: RaftIndex;
   /** Undefined if the settings permit no repair. */
@@ -179,6 +181,7 @@ export class CorruptionPolicy implements EntryRejections {
     this.#record({ event: "attempt" });
     this.#options.logger.warn("the repair has failed, so this member serves its old data", {
       remedy: `${this.#remedy}. After \`etclite ctl alarm disarm\`, it tries once more`,
+      command: this.#command,
     });
   }
 
@@ -334,9 +337,12 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   get #remedy(): string {
-    if (this.isSingleMember)
-      return "stop the member and run `etclite utl repair` (with --config-file if it has a backup)";
+    if (this.isSingleMember) return "stop the member and run `etclite utl repair` as its log shows";
     return this.#options.isCache ? "none: the member rebuilds its data from the log" : "replace the member";
+  }
+
+  get #command(): string | undefined {
+    return this.isSingleMember ? this.#options.repairCommand : undefined;
   }
 
   #log(event: "failed" | "recovered" | "corrupt", cause: CorruptionError): void {
@@ -351,7 +357,7 @@ export class CorruptionPolicy implements EntryRejections {
     const remedy = mayRepair ? `unless the member repairs itself, ${this.#remedy}` : this.#remedy;
     if (event === "failed") logger.warn("a read of the backend failed; retrying", fields);
     else if (event === "recovered") logger.warn("the error in the backend no longer occurs", fields);
-    else logger.error("detected corruption in the backend", { ...fields, remedy });
+    else logger.error("detected corruption in the backend", { ...fields, remedy, command: this.#command });
   }
 
   #record(record: CorruptionRecord): void {

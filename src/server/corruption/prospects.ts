@@ -83,7 +83,7 @@ export async function obstacleToRepair(
   if (hasBase || outlook === "unknown") return undefined;
   return (
     "neither its WAL nor a backup has the corrupt value: write that key again unless it has a later version, " +
-    "and compact; or run `etclite utl repair`"
+    "and compact; or run `etclite utl repair` with its settings"
   );
 }
 

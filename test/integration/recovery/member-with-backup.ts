@@ -146,7 +146,7 @@ export async function utl(...args: string[]): Promise<string> {
 
 /** Runs the first `etclite utl` command in `text` that starts with `name`. */
 export function runPrinted(text: string, name: string): Promise<string> {
-  const command = new RegExp(`\`etclite utl (${name} --[^\`]*)\``).exec(text)?.[1];
+  const command = new RegExp(`\`(?:npx )?etclite utl (${name} --[^\`]*)\``).exec(text)?.[1];
   assert.ok(command !== undefined, `no command ${name} in: ${text}`);
   return utl(...command.replaceAll("'", "").split(" "));
 }

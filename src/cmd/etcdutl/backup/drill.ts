@@ -39,7 +39,7 @@ import { headroomBytesMax } from "../../../storage/backend/sqlite/write/headroom
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
-import { readConfigFlag } from "../restore-member.ts";
+import { readConfigFlag } from "../member-settings.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
 

@@ -6,7 +6,13 @@ import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { initialMembers } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
 import { memoryRecord } from "./bootstrap-record.ts";
-import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
+import {
+  type AutoFlags,
+  AutoUnsupportedError,
+  type Joined,
+  statusHeader,
+  type Unjoined,
+} from "./protocol.ts";
 import { type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
 
 class QuickClock extends FakeClock {
@@ -81,7 +87,7 @@ it("a member that has lost its data does not reuse its ID among members without 
   assert.equal(identity?.localId, 11n);
   assert.match(
     String(logger.lines[0]?.fields.why),
-    /^member a has lost its data.* etclite ctl member remove a, then/,
+    /^member a has lost its data.* etclite ctl member remove a, then .* add b --peer-urls=http:\/\/b:2380$/,
   );
 });
 
@@ -215,6 +221,23 @@ it("a member without a database does not join a cluster that was forced without 
 
   assert.ok(await joinWith(5));
   assert.equal(await joinWith(6), undefined);
+});
+
+it("each wait that advises a repair of this member logs the command", async () => {
+  const flags = { ...flagsOf("a", "b"), repairCommand: "the command" };
+  const commandBeside = async (peer: Joined | Unjoined) => {
+    const logger = recordingLogger();
+    await resolve(flags, async () => peer, { logger, hasData: true, ownLog: ownLogTo(9) });
+    return logger.lines[0]?.fields.command;
+  };
+
+  const lastBump = { index: 5, revision: 5 } as Joined["lastBump"];
+  const header = statusHeader({ ...flags, name: "a" });
+  const corrupt = { ...header, nonce: "", hasData: true, decision: undefined, claim: undefined };
+
+  assert.equal(await commandBeside(leader(flags, { hasLeader: false })), "the command");
+  assert.equal(await commandBeside(leader(flags, { lastBump })), "the command");
+  assert.equal(await commandBeside({ kind: "unjoined", ...corrupt }), "the command");
 });
 
 it("a member without a database misses a listed peer only if that is a voter", async () => {

@@ -367,7 +367,7 @@ async function tryJoinExisting(
   const id = formatId(identity.localId);
   const why =
     `member ${id} has lost its data, and the cluster has members that run without --initial-cluster-state auto: ` +
-    `replace it by hand: etclite ctl member remove ${id}, then etclite ctl member add ${options.flags.name} --peer-urls=...`;
+    `replace it by hand: etclite ctl member remove ${id}, then ${addCommand(options.flags)}`;
   return { wait: { why } };
 }
 
@@ -404,7 +404,7 @@ async function tryJoin(
 
   const led = ledPeers(expected, flags.name);
   if (led.length === 0) {
-    const own = { name: flags.name, log: await ownLog?.() };
+    const own = { ...flags, log: await ownLog?.() };
     return { wait: checkWaitFields(peers) ?? withoutLeader(expected, peers, own) };
   }
 
@@ -416,7 +416,7 @@ async function tryJoin(
   }
 
   const laterWrites = status.lastBump && describeLaterWrites(led[0]!, await ownLog?.());
-  if (laterWrites) return { wait: { why: laterWrites } };
+  if (laterWrites) return { wait: { why: laterWrites, command: flags.repairCommand } };
 
   const peerUrls = flags.urlsByName.get(flags.name)!;
   const request = { name: flags.name, peerUrls, clusterId, tokenDigest: tokenDigest("join", flags.token) };
@@ -444,6 +444,9 @@ function hasExpectedMembers(flags: AutoFlags, { status }: JoinedPeer): boolean {
   return listed.length > names.length / 2;
 }
 
+const addCommand = ({ name, peerUrls }: AutoFlags): string =>
+  `etclite ctl member add ${name} --peer-urls=${peerUrls.join()}`;
+
 /** Rule 12, for a member whose WAL is all that it has left. */
 function describeLaterWrites({ name, status }: JoinedPeer, log: OwnLog | undefined): string | undefined {
   const forced = status.lastBump!;
@@ -456,7 +459,7 @@ function describeLaterWrites({ name, status }: JoinedPeer, log: OwnLog | undefin
   return (
     `${name} continues a cluster that was forced at revision ${forced.revision}, and this member's WAL has later writes. To join ` +
     "that cluster without them, move this member's data directory aside. To keep them, stop all members, run " +
-    "`etclite utl repair --config-file FILE` here, move the other data directories aside, and start this member once with --force-new-cluster"
+    "`etclite utl repair` here as `command` shows, move the other data directories aside, and start this member once with --force-new-cluster"
   );
 }
 
@@ -464,7 +467,7 @@ function describeLaterWrites({ name, status }: JoinedPeer, log: OwnLog | undefin
 function withoutLeader(
   running: readonly JoinedPeer[],
   peers: readonly PolledPeer[],
-  own: { readonly name: string; readonly log: RemainingLog | undefined },
+  own: Pick<AutoFlags, "name" | "repairCommand"> & { readonly log: RemainingLog | undefined },
 ): LogFields {
   const latest = running.reduce((a, b) => (isNewer(b.status.last, a.status.last) ? b : a));
   const { clusterId, last } = latest.status;
@@ -487,9 +490,9 @@ function withoutLeader(
 
   const why =
     `${problem} The WAL of ${longest.name} reaches entry ${longest.end.index}, further than the running members, but it needs a database ` +
-    `that this WAL continues. It requests one from its peers and the backup by itself. If it gets none, stop it and run \`etclite utl repair --config-file FILE\` there. ` +
+    `that this WAL continues. It requests one from its peers and the backup by itself. If it gets none, stop it and run \`etclite utl repair\` as its log shows. ` +
     `Only if that fails too, keep it stopped and force ${latest.name} with --force-new-cluster, which gives up the entries after ${last.index}`;
-  return { why, ...fields };
+  return { why, ...fields, ...(longest.name === own.name && { command: own.repairCommand }) };
 }
 
 function bootstrapWaitFields(
@@ -515,7 +518,7 @@ function bootstrapWaitFields(
     const why =
       "a server in --initial-cluster runs without --initial-cluster-state auto. If its cluster is the right one, " +
       "check that the member names and --initial-cluster-token match, or add this member " +
-      `by hand: etclite ctl member add ${flags.name} --peer-urls=...`;
+      `by hand: ${addCommand(flags)}`;
     return { why, ...missingFields(peers) };
   }
   if (peers.some(({ status }) => status === undefined)) {
@@ -545,9 +548,9 @@ function bootstrapWaitFields(
   if (hasData) corrupt.push(flags.name);
   if (corrupt.length === 0) return { why: "the members are agreeing on a new cluster" };
   const why =
-    "no member has usable data, and some have corrupt data: stop those, and run `etclite utl repair --config-file FILE` on each. " +
+    "no member has usable data, and some have corrupt data: stop those, and run `etclite utl repair` on each, as its log shows. " +
     "If that fails, follow the advice in its error, or restore a backup. " +
     "A member that logs that the cluster has removed it has older data, which it serves after one start with --force-new-cluster. " +
     "To bootstrap an empty cluster instead, remove these members' data directories";
-  return { why, corrupt };
+  return { why, corrupt, ...(hasData && { command: flags.repairCommand }) };
 }

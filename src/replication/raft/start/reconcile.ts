@@ -50,7 +50,7 @@ export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
 }
 
 const otherWaysOut =
-  "run `etclite utl repair --config-file FILE`, which continues the backup or a peer's database with this WAL. If that fails, " +
+  "run `etclite utl repair` with this member's settings, which continues the backup or a peer's database with this WAL. If that fails, " +
   "move the data directory aside, and then restore a backup, or replace this member if its cluster has a quorum";
 const afterCopy =
   "If a copy was unpacked over later data, empty member/snap and the WAL's directory, and unpack it again";
@@ -171,7 +171,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   const lacksKnownWrites = log.endIndex > appliedIndex || isCorruptAtEnd;
   if (isSoleVoter && lacksKnownWrites && !isForced)
     throw reject(
-      `Run \`etclite utl repair\` to continue without the lost writes; with --config-file, it takes them from the backup if that has them. ${afterCopy}. ${lastResort}`,
+      `Run \`etclite utl repair\` with this member's settings to continue without the lost writes, or to take them from the backup if that has them. ${afterCopy}. ${lastResort}`,
     );
 
   const lacksSnapshot = log.snapshotIndex > log.last.index;
@@ -228,7 +228,7 @@ async function requireIntact({ stores, logger }: ReconcileOptions, revision: num
   const isIntact = await whileWorking(logger, "checking the database", () => stores.checkCurrent());
   if (isIntact) return;
 
-  const problem = `${stores.displayName} is corrupt, and so is the WAL or its end; \`etclite utl check\` has the details`;
+  const problem = `${stores.displayName} is corrupt, and so is the WAL or its end; \`etclite utl check\` on its data directory has the details`;
   throw new RepairWantedError(problem, revision);
 }
 
