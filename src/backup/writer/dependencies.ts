@@ -84,6 +84,8 @@ export interface BackupDependencies {
     clear(): Promise<void>;
   };
   readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host" | "tokenDigest">;
+  /** Returns the line that runs an `etclite utl` command on this backup. Only for messages. */
+  readonly commandLineOf?: (command: "backups" | "drill") => string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: BackupMetrics;

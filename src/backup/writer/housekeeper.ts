@@ -75,7 +75,8 @@ export class Housekeeper {
         kind: "backup",
         subject: "restore",
         text: problem && `an automatic restore would fail: ${problem.error}`,
-        remedy: problem?.action ?? "run `etclite utl drill --all`; see docs/operations/backup.md",
+        remedy:
+          problem?.action ?? `run \`${this.#commandLineOf("drill")} --all\`; see docs/operations/backup.md`,
       },
       {
         kind: "backup",
@@ -262,8 +263,12 @@ export class Housekeeper {
     logger.warn("replaced histories take space in the backup target until you remove them", {
       target: target.location,
       timelines,
-      action: "`etclite utl backups` shows their size, and deletes them with --remove-replaced",
+      action: `\`${this.#commandLineOf("backups")}\` shows their size, and deletes them with --remove-replaced`,
     });
+  }
+
+  #commandLineOf(command: "backups" | "drill"): string {
+    return this.#deps.commandLineOf?.(command) ?? `etclite utl ${command}`;
   }
 
   #logOtherHistories({ histories }: Catalog, own: History | undefined): void {

@@ -50,6 +50,7 @@ function contentOf({ target, chains, problems }: ListRecoveryPointsResponse): HT
     ),
     h("p", {}, "To restore the latest one into a new data directory:"),
     commandBlock(command.join(" \\\n  ")),
+    h("p", {}, "If the backup is encrypted, add --key-file with the member's --backup-key-file."),
   ];
 }
 

@@ -22,6 +22,7 @@ import type { Metrics } from "../../lib/metrics.ts";
 import { randomU32 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { backupHistoryOf } from "../../recovery/backup-history.ts";
+import { backupCommand } from "../../recovery/commands.ts";
 import type { MemberHooks } from "../../recovery/host.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
 import { names, storesDirOf } from "../../server/datadir/layout.ts";
@@ -71,7 +72,7 @@ export async function openBackups(config: Config): Promise<Backups> {
     progress: () => writer?.progress,
     trustRecords: trustRecordsOf(config, target.inner, () => writer),
     listRecoveryPoints() {
-      listing ??= listRecoveryPoints(target).finally(() => {
+      listing ??= listRecoveryPoints(config, target).finally(() => {
         listing = undefined;
       });
       return listing;
@@ -103,7 +104,7 @@ function trustRecordsOf(
   };
 }
 
-async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointList> {
+async function listRecoveryPoints({ backupTo }: Config, target: BackupTarget): Promise<RecoveryPointList> {
   const { histories, timelines } = await readCatalog(target);
   const chains = histories.flatMap(({ tip, chains }) =>
     chains.map((chain) => ({
@@ -117,7 +118,10 @@ async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointLi
     })),
   );
   const corrupt = [...timelines.values()].flatMap(({ infoError }) => infoError ?? []);
-  return { target: target.location, chains, problems: [...listErrorsOf(timelines.values()), ...corrupt] };
+
+  // The console puts it into a command, which the operator runs in another directory.
+  const location = directoryOf(backupTo) || target.location;
+  return { target: location, chains, problems: [...listErrorsOf(timelines.values()), ...corrupt] };
 }
 
 /** Returns true if the backup target is inside the data directory, and would therefore be lost with it. */
@@ -169,6 +173,7 @@ async function startWriter(
     target,
     directory: directoryOf(config.backupTo),
     keyIds: target.keyIds,
+    commandLineOf: (command) => backupCommand(config, command),
     // The key file may be on a network file system, too.
     local: { readKeyIds: () => enqueue(readKeyIds), requireWritable },
     server: {

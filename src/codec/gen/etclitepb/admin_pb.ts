@@ -378,7 +378,7 @@ export const ListRecoveryPointsRequestSchema: GenMessage<ListRecoveryPointsReque
  */
 export type ListRecoveryPointsResponse = Message<"etclitepb.ListRecoveryPointsResponse"> & {
   /**
-   * The member's --backup-to; empty if it has none.
+   * The member's --backup-to, as a URL or an absolute path; empty if it has none.
    *
    * @generated from field: string target = 1;
    */
