@@ -185,7 +185,7 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
       return facts.history.kind === "forked" ? "Keeps both histories" : "Serves its old data";
     case "restore":
       return "Restores";
-    case "replace":
+    case "restore over":
       return "Restores its own history";
     case "rebase":
       return describeBase(step);

@@ -305,10 +305,10 @@ class MemberHost implements RecoveryHost<RunningMember> {
     return this.#backup!.restore(this.policy.mayWait);
   }
 
-  async replace(revisionMin: number) {
+  async restoreOver(revisionMin: number) {
     const backup = this.#backup!;
     const before = backup.restored;
-    const result = await backup.replace(revisionMin);
+    const result = await backup.restoreOver(revisionMin);
     if (backup.restored !== before)
       this.#loss =
         "may have lost acknowledged writes: it has restored a backup that its WAL did not continue";

@@ -42,7 +42,7 @@ describe("attemptsAfter", () => {
     const steps: Step[] = [
       { action: "repair", lossMax: "nothing", isListedAlone: true },
       baseInCluster(),
-      { action: "replace", revisionMin: 0 },
+      { action: "restore over", revisionMin: 0 },
       { action: "open" },
     ];
     const paths = steps.map((step) => after(step, failed(), {}, 0, member).shortage?.path);
@@ -113,7 +113,7 @@ describe("attemptsAfter", () => {
 
     const unrepaired = failed({ repair: { kind: "no result", reason: "" } });
     assert.deepEqual(
-      timesOf(after({ action: "replace", revisionMin: 0 }, unrepaired, earlier, 50_000)),
+      timesOf(after({ action: "restore over", revisionMin: 0 }, unrepaired, earlier, 50_000)),
       [1, 56_000],
     );
   });

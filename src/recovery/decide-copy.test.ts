@@ -94,7 +94,7 @@ describe("nextCopy", () => {
 
   it("restores no backup if there is none", () => {
     const tried = { repair: hasNoResult, rebase: unfit };
-    assert.equal(nextCopy(tried, inLoop)?.action, "replace");
+    assert.equal(nextCopy(tried, inLoop)?.action, "restore over");
     assert.equal(nextCopy(tried, { ...inLoop, hasBackup: false }), undefined);
   });
 });

@@ -10,9 +10,9 @@ import { recoveryOfflineAfterMs } from "./decide-history.ts";
 import type { Failed, Loss, RebaseFailure, RepairFailure } from "./facts.ts";
 import { hasPeers } from "./failure.ts";
 import type { Candidate, LostWrites, OldState, RepairReport } from "./report.ts";
-import type { RebaseStep, RepairStep, ReplaceStep } from "./steps.ts";
+import type { RebaseStep, RepairStep, RestoreOverStep } from "./steps.ts";
 
-export type CopyStep = RepairStep | RebaseStep | ReplaceStep;
+export type CopyStep = RepairStep | RebaseStep | RestoreOverStep;
 
 /** The results of the steps so far, and what the member could serve without any of them. */
 export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevision">;
@@ -65,7 +65,7 @@ function lastResortAfter(
   // 4. A restore. That sets the WAL aside, so it must be certain that the WAL continues no base.
   const mayRestore = hasBackup && rebase.kind === "unfit" && restore === undefined;
   const revisionMin = Math.max(servedRevision, rebase.loadableRevision ?? 0);
-  return mayRestore ? { action: "replace", revisionMin } : undefined;
+  return mayRestore ? { action: "restore over", revisionMin } : undefined;
 }
 
 function baseInsteadOf(repair: RepairFailure, servedRevision: number | undefined): RebaseStep {

@@ -52,7 +52,7 @@ describe("the paths of decide after a failure", () => {
     const { ends, actions } = checkEveryPath(decide);
 
     assert.deepEqual(ends, ["exit", "halt", "open", "rejoin"]);
-    assert.deepEqual(actions, ["exit", "halt", "open", "rebase", "rejoin", "repair", "replace"]);
+    assert.deepEqual(actions, ["exit", "halt", "open", "rebase", "rejoin", "repair", "restore over"]);
   });
 
   it("reveal a decision that repeats a failed restore", () => {

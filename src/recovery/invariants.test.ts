@@ -26,7 +26,7 @@ const unfit = { kind: "unfit", reason: "", hasCopied: false } as const;
 
 const rejoin: Step = { action: "rejoin", cause: error, hasUnusableFiles: true };
 const rebase = baseInCluster();
-const replace: Step = { action: "replace", revisionMin: 5 };
+const restoreOver: Step = { action: "restore over", revisionMin: 5 };
 const lossyRepair: Step = { action: "repair", lossMax: "last writes", isListedAlone: true };
 const keep: Step = { action: "keep", backupRevision: 0, warning: { kind: "kept", reason: "" } };
 const serve: Step = {
@@ -69,7 +69,7 @@ const cases: readonly { step: Step; allowed: Facts; forbidden: Readonly<Record<s
     },
   },
   {
-    step: replace,
+    step: restoreOver,
     allowed: factsOf(failed({ repair, rebase: unfit, servedRevision: 5 }), heals),
     forbidden: {
       "before a base was tried": factsOf(failed({ repair }), heals),

@@ -40,7 +40,7 @@ export function assertMayPerform(step: Step, facts: Facts): void {
       assert(isLossless || mayLose, "recovery: the settings forbid the member to give up writes");
       return;
     }
-    case "replace": {
+    case "restore over": {
       const { repair, rebase, servedRevision = 0 } = unusableData(facts, policy.mayLose, "restore");
       assert(rebase?.kind === "unfit", "recovery: the backup replaces only a WAL that does not continue it");
       assert(repair?.kind === "no result", "recovery: only a base replaces rows that a repair can use");

@@ -40,7 +40,7 @@ export type Step =
   | RebaseStep
   /** Restores the latest recovery point into an empty data directory. */
   | { readonly action: "restore" }
-  | ReplaceStep
+  | RestoreOverStep
   /** Finds out whether the backup target is empty after all. */
   | { readonly action: "check target" }
   | WaitStep
@@ -96,8 +96,8 @@ export interface RebaseStep {
 }
 
 /** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
-export interface ReplaceStep {
-  readonly action: "replace";
+export interface RestoreOverStep {
+  readonly action: "restore over";
   readonly revisionMin: number;
 }
 

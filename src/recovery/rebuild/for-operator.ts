@@ -31,7 +31,7 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
       : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
 
     // A restore is a command of its own, which the error of a repair without a result advises.
-    if (step === undefined || step.action === "replace") throw (repair as { error?: Error }).error;
+    if (step === undefined || step.action === "restore over") throw (repair as { error?: Error }).error;
 
     const outcome = await perform(step, options);
     if ("report" in outcome) return outcome.report;

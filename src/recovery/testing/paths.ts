@@ -118,7 +118,7 @@ function failuresOf(step: CopyStep): Tried[] {
       return repairFailures(step).map((repair) => ({ repair }));
     case "rebase":
       return rebaseFailures(step).map(afterBase);
-    case "replace":
+    case "restore over":
       return [{ restore: { reason, bytes: 0 } }];
   }
 }
@@ -134,7 +134,7 @@ export interface Decision {
 export type Path = readonly Decision[];
 
 export const isCopyStep = (step: Step): step is CopyStep =>
-  step.action === "repair" || step.action === "rebase" || step.action === "replace";
+  step.action === "repair" || step.action === "rebase" || step.action === "restore over";
 
 /** Far more than the number of copies, so a longer path repeats itself. */
 const stepsMax = 12;
