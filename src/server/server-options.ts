@@ -53,7 +53,7 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
   /** The command line that repairs this member's data. Only for the server log. */
   readonly repairCommand?: string | undefined;
   /** Set with `--initial-cluster-state auto`. */
-  readonly auto?: { readonly replacesCorruptData: boolean } | undefined;
+  readonly auto?: { readonly mayRejoin: boolean } | undefined;
 }
 
 export interface EtcdServerOptions extends StateMachineOptions {

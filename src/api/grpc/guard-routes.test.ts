@@ -36,7 +36,7 @@ it("rejects gRPC health checks on a learner", () => {
 });
 
 it("serves a watch on a learner only if it promotes itself", () => {
-  const outcomeWith = (auto: { readonly replacesCorruptData: boolean } | undefined) => {
+  const outcomeWith = (auto: { readonly mayRejoin: boolean } | undefined) => {
     const learner = new FakeMember();
     learner.isLearner = true;
     Object.assign(learner, { settings: { ...learner.settings, auto } });
@@ -64,5 +64,5 @@ it("serves a watch on a learner only if it promotes itself", () => {
   };
 
   assert.equal(outcomeWith(undefined), "etcdserver: rpc not supported for learner");
-  assert.equal(outcomeWith({ replacesCorruptData: false }), "served");
+  assert.equal(outcomeWith({ mayRejoin: false }), "served");
 });

@@ -58,7 +58,7 @@ export interface CorruptionChecksOptions {
   readonly replayIndex: RaftIndex;
   readonly settings: Timing & {
     readonly corruption?: CorruptionSettings | undefined;
-    readonly auto?: Pick<AutoSettings, "replacesCorruptData"> | undefined;
+    readonly auto?: Pick<AutoSettings, "mayRejoin"> | undefined;
     readonly isStoreCache?: boolean | undefined;
   };
   readonly machine: StateMachine;
@@ -137,15 +137,15 @@ export class CorruptionChecks {
     try {
       await initialCheck(this.#check);
     } catch (error) {
-      if (!this.#replacesData) throw error;
+      if (!this.#mayRejoin) throw error;
 
       const comparison = await compareWithPeers(this.#check, "quick");
       throw outvotedError(this.#check.localId, comparison) ?? error;
     }
   }
 
-  get #replacesData(): boolean {
-    return this.#options.settings.auto?.replacesCorruptData === true;
+  get #mayRejoin(): boolean {
+    return this.#options.settings.auto?.mayRejoin === true;
   }
 
   /**
@@ -213,7 +213,7 @@ export class CorruptionChecks {
    */
   #scheduleLearnerCheck(): void {
     const { machine, replayIndex } = this.#options;
-    if (!this.#replacesData || replayIndex === 0) return;
+    if (!this.#mayRejoin || replayIndex === 0) return;
 
     const { cluster } = machine;
     const run = async () => {
@@ -237,12 +237,12 @@ export class CorruptionChecks {
   get #finalCause(): Error | undefined {
     const { blocking } = this.#options.server.corruption;
     if (blocking?.state === "lasting") return blocking.error;
-    return this.#replacesData ? this.#divergence : undefined;
+    return this.#mayRejoin ? this.#divergence : undefined;
   }
 
   /** Whether a replicated alarm is active that this member may resolve by comparing hashes. */
   get #handlesAlarm(): boolean {
-    return this.#replacesData && this.#options.machine.alarms.has(AlarmType.CORRUPT);
+    return this.#mayRejoin && this.#options.machine.alarms.has(AlarmType.CORRUPT);
   }
 
   #isHealingDue(): boolean {
@@ -356,7 +356,7 @@ export class CorruptionChecks {
   }
 
   #lastResortOf(mustLeave: boolean): Remedies["lastResort"] {
-    if (!this.#replacesData) return mustLeave ? "halt" : undefined;
+    if (!this.#mayRejoin) return mustLeave ? "halt" : undefined;
     return mustLeave || this.#repairCause !== undefined ? "rejoin" : undefined;
   }
 

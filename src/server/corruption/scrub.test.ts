@@ -7,7 +7,7 @@ describe("members with --initial-cluster-state auto", () => {
     const auto = {
       peerUrls: [],
       urlsByName: new Map(),
-      replacesCorruptData: true,
+      mayRejoin: true,
       decision: undefined,
       name: "",
       token: "",

@@ -125,7 +125,7 @@ export class ShutdownRequestedError extends Error {
   }
 }
 
-type Verdict = { readonly kind: "start" } | Wait | Replace;
+type Verdict = { readonly kind: "start" } | Wait | Reject;
 
 interface Wait {
   readonly kind: "wait";
@@ -137,8 +137,8 @@ interface Wait {
   readonly outrankedBy?: string;
 }
 
-interface Replace {
-  readonly kind: "replace";
+interface Reject {
+  readonly kind: "reject";
   readonly reason: string;
   /** Set if the verdict must be persisted, because the evidence may be gone at the next start. */
   readonly isPermanent?: boolean;
@@ -191,7 +191,7 @@ class Validation {
     while (!isStopped()) {
       const verdict = await this.#poll();
       if (verdict.kind === "start") return this.#accept();
-      if (verdict.kind === "replace") return this.#reject(verdict);
+      if (verdict.kind === "reject") return this.#reject(verdict);
       await this.#wait(verdict);
     }
     throw new ShutdownRequestedError();
@@ -238,7 +238,7 @@ class Validation {
     if (mayHaveStoredVerdict) await record.update({ rejection: undefined, hasYielded: undefined });
   }
 
-  async #reject({ reason, isPermanent }: Replace): Promise<never> {
+  async #reject({ reason, isPermanent }: Reject): Promise<never> {
     if (isPermanent) await this.#options.record.update({ rejection: reason });
     throw new LostDataError(reason);
   }
@@ -280,13 +280,13 @@ function decide(
   candidacy: Candidacy,
 ): Verdict {
   const stale = detectStaleIdentity(local, flags, peers);
-  if (stale !== undefined) return { kind: "replace", reason: stale };
+  if (stale !== undefined) return { kind: "reject", reason: stale };
 
   const copy = checkCopy(local, flags, peers);
-  if (copy?.kind === "replace") return copy;
+  if (copy?.kind === "reject") return copy;
 
   const history = checkHistory(local, peers);
-  if (history.kind === "replace") return history;
+  if (history.kind === "reject") return history;
 
   // The first check with an objection decides.
   return copy ?? checkExclusive(local, flags, peers, candidacy) ?? checkOutgrown(local, peers) ?? history;
@@ -322,7 +322,7 @@ function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPe
     const hasSameRestore = local.isUnusedRestore && status.memberId === local.localId;
     if (name === origin || hasSameRestore) {
       return {
-        kind: "replace",
+        kind: "reject",
         reason: `the data directory is a copy from member ${name}, which is running`,
       };
     }
@@ -358,13 +358,13 @@ function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict 
   const remover = members.find(({ status }) => status.caller.isRemoved);
   if (remover !== undefined) {
     const reason = `the cluster has removed member ${formatId(localId)}`;
-    return checkLaterWrites(local, remover) ?? { kind: "replace", reason, isPermanent: true };
+    return checkLaterWrites(local, remover) ?? { kind: "reject", reason, isPermanent: true };
   }
 
   const match = acknowledgedIndex(local, peers);
   if (local.isSingleMember && match > last.index) {
     const reason = `the log ends at entry ${last.index}, but this member has acknowledged entries up to ${match}: its disk was rolled back`;
-    return { kind: "replace", reason, isPermanent: true };
+    return { kind: "reject", reason, isPermanent: true };
   }
 
   const isIdInUse = members.some(({ status }) => status.caller.isConnected);
@@ -440,7 +440,7 @@ function checkOutgrown(local: LocalState, peers: readonly PolledPeer[]): Verdict
   const [peer] = sameCluster(local.clusterId, peers);
   if (peer === undefined || !local.isSingleMember || local.hasRemovedMembers) return undefined;
   const reason = `the data directory dates from before ${peer.name} joined the cluster: its disk was rolled back`;
-  return { kind: "replace", reason, isPermanent: true };
+  return { kind: "reject", reason, isPermanent: true };
 }
 
 /** Whether the member that made the claim would serve a history separate from this member's. */
