@@ -17,9 +17,9 @@ import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import { ProposalQueue } from "../proposal-queue.ts";
 import { windowBytesMax } from "../proposal-window.ts";
+import { healthyLagMsMax, LagProbe } from "./lag-probe.ts";
 import { LogReads } from "./log-reads.ts";
 import { Outbox } from "./outbox.ts";
-import { Staleness, staleMs } from "./staleness.ts";
 import { Ticker } from "./ticker.ts";
 
 export interface RaftLoopOptions {
@@ -69,7 +69,7 @@ const soleIntervalMsMax = 5_000;
 const bytesOf = ({ entries }: Message): number => entries.reduce((bytes, { data }) => bytes + data.length, 0);
 
 export class RaftLoop {
-  readonly staleness: Staleness;
+  readonly lagProbe: LagProbe;
   readonly #options: RaftLoopOptions;
   readonly #logReads: LogReads;
   readonly #outbox: Outbox;
@@ -108,12 +108,12 @@ export class RaftLoop {
 
   constructor(options: RaftLoopOptions) {
     this.#options = options;
-    this.staleness = new Staleness(options);
+    this.lagProbe = new LagProbe(options);
     this.#ticker = new Ticker(options.clock, options.tickMs, () => this.#iterate(this.#ticker.lateMs));
     this.#queue = new ProposalQueue({
       ...options,
       submit: (batch) => this.#submit(batch),
-      wasPaused: () => this.staleness.hasFallenBehind,
+      wasPaused: () => this.lagProbe.hasFallenBehind,
       onPace: () => this.flush(),
     });
     this.#logReads = new LogReads(
@@ -333,7 +333,7 @@ export class RaftLoop {
       void this.#logReads.read(read).then((result) => this.withNode(() => node.logRead(read, result)));
     }
     for (const { index, context } of ready.readStates) {
-      if (!this.staleness.handleReadState(index, context)) onReadState(index, context);
+      if (!this.lagProbe.handleReadState(index, context)) onReadState(index, context);
     }
   }
 
@@ -423,7 +423,7 @@ export class RaftLoop {
       hasTicked = this.#hasTicked;
       this.#hasTicked = false;
       if (hasTicked) {
-        this.staleness.tick();
+        this.lagProbe.tick();
         this.#options.onTick(lateMs);
       }
     } catch (error) {
@@ -453,7 +453,7 @@ export class RaftLoop {
   #plan(ticks: number): void {
     this.#intervalTicks = ticks;
     this.#ticker.plan(ticks);
-    this.staleness.assumeCurrent(this.#isSole ? (ticks - 1) * this.#options.tickMs : 0);
+    this.lagProbe.assumeCurrent(this.#isSole ? (ticks - 1) * this.#options.tickMs : 0);
   }
 
   /**
@@ -468,8 +468,8 @@ export class RaftLoop {
 
     if (this.#isSole) return Math.ceil(soleIntervalMsMax / tickMs);
 
-    // `Staleness` needs two ticks within its limit.
-    if (followerTicksMax * tickMs > staleMs / 2) return 1;
+    // `LagProbe` needs two ticks within its limit.
+    if (followerTicksMax * tickMs > healthyLagMsMax / 2) return 1;
     if (node.role === "leader") return this.#outbox.skipsNextTick ? 2 : 1;
 
     // After a pause, these ticks run at once. They must leave time for the leader's messages to arrive.

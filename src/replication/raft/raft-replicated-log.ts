@@ -31,6 +31,7 @@ import { PeerSet } from "../peer-set.ts";
 import { LearnerAdmission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
 import { BaseSender } from "./base/send-base.ts";
+import { healthyLagMsMax } from "./lag-probe.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { RaftLeadership } from "./leadership.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
@@ -45,7 +46,6 @@ import { BumpRequiredError } from "./revision-bump.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./snapshot/receive-snapshot.ts";
 import { SnapshotSender } from "./snapshot/send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot/snapshot-space.ts";
-import { staleMs } from "./staleness.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 import { Witness } from "./witness/witness.ts";
 
@@ -233,7 +233,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   get lagMs(): number {
-    return this.#loop.staleness.lagMs;
+    return this.#loop.lagProbe.lagMs;
   }
 
   get stalledMs(): number {
@@ -278,7 +278,9 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     const { diskSpace, settings } = this.#options;
     const timeoutMs = electionTimeoutMs(settings);
     const isFull =
-      diskSpace.isFull && !this.isLeader && Math.max(this.stalledMs, this.lagMs - staleMs) > timeoutMs;
+      diskSpace.isFull &&
+      !this.isLeader &&
+      Math.max(this.stalledMs, this.lagMs - healthyLagMsMax) > timeoutMs;
     return (
       isFull ||
       this.witness.claims.hasYielded ||
@@ -507,7 +509,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   }
 
   isBehind(): boolean {
-    return this.#loop.staleness.isBehind();
+    return this.#loop.lagProbe.isBehind();
   }
 
   reclaimDiskSpace(): Promise<boolean> {

@@ -11,7 +11,7 @@ import {
   pollPeers,
   type UrlsByName,
 } from "./protocol.ts";
-import { describeRival, detectStaleIdentity, isSeparate, type LocalCluster } from "./validate-local-state.ts";
+import { describeRival, detectRestoredPeers, isSeparate, type LocalCluster } from "./validate-local-state.ts";
 
 const monitorIntervalMs = 2_000;
 /**
@@ -93,8 +93,8 @@ export class SplitBrainMonitor {
   #evaluate(local: LocalCluster, peers: readonly PolledPeer[]): void {
     const { server, flags } = this.#options;
 
-    const stale = server.hasLeader ? undefined : detectStaleIdentity(local, flags, peers);
-    if (stale !== undefined) throw new LostDataError(stale);
+    const reason = server.hasLeader ? undefined : detectRestoredPeers(local, flags, peers);
+    if (reason !== undefined) throw new LostDataError(reason);
 
     const rival = joinedPeers(peers).find(
       ({ status }) => status.hasLeader && isSeparate(local, flags, status),

@@ -279,8 +279,8 @@ function decide(
   peers: readonly PolledPeer[],
   candidacy: Candidacy,
 ): Verdict {
-  const stale = detectStaleIdentity(local, flags, peers);
-  if (stale !== undefined) return { kind: "reject", reason: stale };
+  const reason = detectRestoredPeers(local, flags, peers);
+  if (reason !== undefined) return { kind: "reject", reason };
 
   const copy = checkCopy(local, flags, peers);
   if (copy?.kind === "reject") return copy;
@@ -479,7 +479,7 @@ const sameCluster = (clusterId: ClusterId, peers: readonly PolledPeer[]): Joined
  * Detects that the peers were restored from a backup into a new cluster, in which this member has not started
  * yet.
  */
-export function detectStaleIdentity(
+export function detectRestoredPeers(
   local: LocalCluster,
   flags: AutoFlags,
   peers: readonly PolledPeer[],

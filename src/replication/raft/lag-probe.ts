@@ -11,19 +11,19 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 
 /** The `lagMs` of a healthy member stays below this. */
-export const staleMs = 1000;
-const probeIntervalMs = staleMs / 2;
+export const healthyLagMsMax = 1000;
+const probeIntervalMs = healthyLagMsMax / 2;
 const probeBytes = 16;
 
-export interface StalenessOptions {
+export interface LagProbeOptions {
   readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hasLeaderContact" | "readIndex">;
   readonly machine: Pick<StateMachine, "whenApplied"> & { readonly proposals: { readonly count: number } };
   /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
   readonly clock: Pick<Clock, "wallMs">;
 }
 
-export class Staleness {
-  readonly #options: StalenessOptions;
+export class LagProbe {
+  readonly #options: LagProbeOptions;
   #lastProbeMs = Number.NEGATIVE_INFINITY;
   /** All entries that were committed at this time have been applied. */
   #caughtUpMs = Number.NEGATIVE_INFINITY;
@@ -32,7 +32,7 @@ export class Staleness {
   #caughtUpIndex = -1;
   #caughtUpTerm = 0 as Term;
 
-  constructor(options: StalenessOptions) {
+  constructor(options: LagProbeOptions) {
     this.#options = options;
   }
 
@@ -44,12 +44,12 @@ export class Staleness {
 
   /** Whether this member has been current since its start, but not within the last second. */
   get hasFallenBehind(): boolean {
-    return this.#caughtUpIndex >= 0 && this.lagMs >= staleMs;
+    return this.#caughtUpIndex >= 0 && this.lagMs >= healthyLagMsMax;
   }
 
   /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
-    return this.#options.node.term !== this.#caughtUpTerm || this.lagMs >= staleMs;
+    return this.#options.node.term !== this.#caughtUpTerm || this.lagMs >= healthyLagMsMax;
   }
 
   /**

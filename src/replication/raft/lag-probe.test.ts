@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { startTestServer } from "../../../test/framework/test-server.ts";
 import type { MemberId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
-import { Staleness } from "./staleness.ts";
+import { LagProbe } from "./lag-probe.ts";
 
 const tickMs = 100;
 
@@ -30,11 +30,11 @@ function setUp() {
       else waiting.push({ index, run });
     },
   };
-  const staleness = new Staleness({ node, machine, clock: { wallMs: () => nowMs } });
+  const lagProbe = new LagProbe({ node, machine, clock: { wallMs: () => nowMs } });
   return {
     node,
     machine,
-    staleness,
+    lagProbe,
     probes,
     /** Advances time without ticks, as if the process were suspended. */
     suspend: (ms: number) => {
@@ -43,10 +43,10 @@ function setUp() {
     pass: (ms: number) => {
       for (const endMs = nowMs + ms; nowMs < endMs; ) {
         nowMs += tickMs;
-        staleness.tick();
+        lagProbe.tick();
       }
     },
-    respond: (index: number) => staleness.handleReadState(index as RaftIndex, probes.at(-1)!),
+    respond: (index: number) => lagProbe.handleReadState(index as RaftIndex, probes.at(-1)!),
     apply: (index: number) => {
       applied = index;
       node.commitIndex = index as RaftIndex;
@@ -61,45 +61,45 @@ function caughtUp() {
   const fixture = setUp();
   fixture.pass(tickMs);
   fixture.respond(10);
-  assert.equal(fixture.staleness.isBehind(), false);
+  assert.equal(fixture.lagProbe.isBehind(), false);
   return fixture;
 }
 
-describe("staleness", () => {
+describe("LagProbe", () => {
   it("considers a newly started member behind until it has caught up", () => {
-    const { staleness, pass, respond, apply } = setUp();
-    assert.equal(staleness.isBehind(), true);
+    const { lagProbe, pass, respond, apply } = setUp();
+    assert.equal(lagProbe.isBehind(), true);
     pass(tickMs);
     respond(12);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
     apply(11);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
     apply(12);
-    assert.equal(staleness.isBehind(), false);
+    assert.equal(lagProbe.isBehind(), false);
   });
 
   it("falls behind if the leader sends heartbeats but does not receive its proposals", () => {
-    const { staleness, machine, pass } = caughtUp();
+    const { lagProbe, machine, pass } = caughtUp();
     machine.proposals.count = 1;
     pass(8_000);
-    assert.equal(staleness.lagMs, 8_000);
+    assert.equal(lagProbe.lagMs, 8_000);
   });
 
   it("sends no probes while there are no writes and the leader is in contact", () => {
-    const { staleness, probes, pass } = caughtUp();
+    const { lagProbe, probes, pass } = caughtUp();
     pass(60_000);
     assert.equal(probes.length, 1);
-    assert.equal(staleness.isBehind(), false);
+    assert.equal(lagProbe.isBehind(), false);
   });
 
   it("detects that the process was suspended", () => {
-    const { staleness, pass, respond, suspend } = caughtUp();
+    const { lagProbe, pass, respond, suspend } = caughtUp();
     suspend(3_000);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
     pass(tickMs);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
     respond(10);
-    assert.equal(staleness.isBehind(), false);
+    assert.equal(lagProbe.isBehind(), false);
   });
 
   it("detects lost contact with the leader and a change of term", () => {
@@ -108,29 +108,29 @@ describe("staleness", () => {
     partitioned.pass(1_500);
     partitioned.node.hasLeaderContact = true;
     partitioned.pass(tickMs);
-    assert.equal(partitioned.staleness.isBehind(), true);
+    assert.equal(partitioned.lagProbe.isBehind(), true);
 
     const elected = caughtUp();
     elected.node.term = 4 as Term;
-    assert.equal(elected.staleness.isBehind(), true);
+    assert.equal(elected.lagProbe.isBehind(), true);
   });
 
   it("detects that committed entries are applied late", () => {
-    const { staleness, pass, respond, apply } = caughtUp();
+    const { lagProbe, pass, respond, apply } = caughtUp();
     apply(11);
     pass(600);
     respond(500);
-    assert.equal(staleness.isBehind(), false);
+    assert.equal(lagProbe.isBehind(), false);
     pass(1_500);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
     apply(500);
-    assert.equal(staleness.isBehind(), true);
+    assert.equal(lagProbe.isBehind(), true);
   });
 
   it("ignores ReadIndex responses that are not for its probes", () => {
-    const { staleness } = setUp();
-    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
-    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
+    const { lagProbe } = setUp();
+    assert.equal(lagProbe.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
+    assert.equal(lagProbe.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
   });
 
   it("flags revision times as uncertain", async () => {
