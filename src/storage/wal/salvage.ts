@@ -365,7 +365,7 @@ class Salvager implements SalvageSink {
   /**
    * Whether the WAL has a different entry at `#after`, so that the following ones are from another leader.
    */
-  #isStale = false;
+  #hasConflict = false;
   /** Whether data was unreadable since the last record that shows where the log ends. */
   #followsUnreadable = false;
   /** Unreadable data that no later record has made irrelevant, for the entries and for the hard state. */
@@ -433,10 +433,10 @@ class Salvager implements SalvageSink {
   }
 
   /**
-   * If the term has changed within unreadable data, its leader may have overwritten the stale entry there.
+   * If the term has changed within unreadable data, its leader may have overwritten the conflicting entry.
    */
   #continueIn(term: Term): void {
-    if (this.#followsUnreadable && term !== this.#end.term) this.#isStale = false;
+    if (this.#followsUnreadable && term !== this.#end.term) this.#hasConflict = false;
     this.#followsUnreadable = false;
   }
 
@@ -445,7 +445,7 @@ class Salvager implements SalvageSink {
     if (index > this.#after.index) return;
 
     this.#entries.length = 0;
-    this.#isStale = index === this.#after.index && term !== this.#after.term;
+    this.#hasConflict = index === this.#after.index && term !== this.#after.term;
   }
 
   snapshot({ index, term }: SnapshotMetadata): void {
@@ -453,7 +453,7 @@ class Salvager implements SalvageSink {
     const at = index - this.#after.index;
     const entry = this.#entries[at - 1];
     const hasOtherTerm = entry !== undefined && entry.term !== term;
-    const conflicts = at === 0 ? this.#isStale : hasOtherTerm;
+    const conflicts = at === 0 ? this.#hasConflict : hasOtherTerm;
 
     if (conflicts) this.#entries.length = 0;
     if (!conflicts && index <= this.#end.index) return;
@@ -471,7 +471,7 @@ class Salvager implements SalvageSink {
 
     // Neighbors of one term come from one leader, whatever was written between them.
     const isCertain = at === 0 || !this.#hidesEntries || term === previous?.term;
-    const continuesLog = previous !== undefined && previous.term <= term && !this.#isStale;
+    const continuesLog = previous !== undefined && previous.term <= term && !this.#hasConflict;
     if (continuesLog && isCertain) {
       this.#entries.length = at;
       this.#entries.push({ type, term, index, data: payload.slice(from, to) });
