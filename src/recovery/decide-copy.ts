@@ -1,6 +1,6 @@
 /**
- * Chooses the copy that replaces a corrupt database, for the recovery loop and for `utl repair`. They differ
- * only in `Terms.lossMax`. No other file compares two copies. Pure. DESIGN.md has the order as a table.
+ * Chooses the copy that replaces a corrupt database, for the recovery loop and for `utl repair`. Pure.
+ * DESIGN.md has the order as a table, the rules in which the two differ, and the other comparisons of copies.
  */
 
 import type { LogPosition } from "../codec/raftpb/entry.ts";
