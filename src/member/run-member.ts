@@ -26,7 +26,7 @@ export interface RunOptions {
   readonly signal: AbortSignal;
   /** Called with the bound client ports whenever the member becomes ready. */
   readonly onReady: (clientPorts: readonly number[]) => void;
-  /** Called on an error that neither halts the member nor replaces its data. The member then stops. */
+  /** Called on an error after which the member neither halts nor recovers. The member then stops. */
   readonly onFatal: (error: Error) => void;
 }
 

@@ -95,7 +95,7 @@ export interface RebaseStep {
   readonly responseMsMax?: number;
 }
 
-/** Replaces unusable data with the end of its own history, if that reaches `revisionMin`. */
+/** Sets unusable data aside, and restores the end of its own history, if that reaches `revisionMin`. */
 export interface RestoreOverStep {
   readonly action: "restore over";
   readonly revisionMin: number;

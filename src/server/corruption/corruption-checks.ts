@@ -68,7 +68,7 @@ export interface CorruptionChecksOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<ServerMetrics, "skippedComparisons">;
-  /** Stops the server, so that it halts or its data can be replaced. */
+  /** Stops the server, so that the recovery can repair it, rejoin or halt. */
   readonly onFatal: (error: Error) => void;
   readonly server: {
     readonly tickTimers: Pick<Clock, "after">;
@@ -209,7 +209,7 @@ export class CorruptionChecks {
   }
 
   /**
-   * Only data from before this start is replaced. If a fresh copy differs too, another one would not help.
+   * Only data from before this start causes a rejoin. If a fresh copy differs too, another one would not help.
    */
   #scheduleLearnerCheck(): void {
     const { machine, replayIndex } = this.#options;

@@ -42,7 +42,7 @@ export interface CorruptionPolicyOptions {
   readonly cluster: Pick<Cluster, "localId" | "members">;
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly logger: Logger;
-  /** Whether the log can rebuild the store. It is then always replaced, as if the member had peers. */
+  /** Whether the log can rebuild the store. The member then always rejoins, as if it had peers. */
   readonly isCache?: boolean | undefined;
   /** Is logged with the remedy. Clients do not get it, because it has the host's paths. */
   readonly repairCommand?: string | undefined;
@@ -50,7 +50,7 @@ export interface CorruptionPolicyOptions {
   readonly replayedIndex: RaftIndex;
   /** Undefined if the settings permit no repair. */
   readonly boot?: Boot | undefined;
-  /** Stops the server. The process then replaces its data, or stays up only to report the error. */
+  /** Stops the server. The process then recovers, or stays up only to report the error. */
   readonly halt: (error: Error) => void;
 }
 

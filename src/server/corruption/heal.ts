@@ -1,6 +1,6 @@
 /**
  * Self-healing when members' data differs (see `--recovery`). A member that disagrees with the
- * majority replaces its data with a copy of theirs. Once all members agree, the leader disarms the CORRUPT
+ * majority rejoins, and so gets a copy of their data. Once all members agree, the leader disarms the CORRUPT
  * alarm, which blocks all writes.
  */
 import type { MemberId } from "../../lib/ids.ts";

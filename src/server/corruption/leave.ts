@@ -155,7 +155,7 @@ function reasonAgainstLastResort(
   if (!hasIntactLeader) return "no intact member is the leader";
   if (!rejoins || cluster.isLearner) return undefined;
 
-  // One member is replaced at a time, and a learner is a replacement in progress. An earlier version does
+  // Members rejoin one at a time, and a learner's rejoin is still in progress. An earlier version does
   // not announce that it leaves, and lets the lower ID go first.
   const first = peers.find(
     ({ id, isLearner, isCorrupt, repairsInTurn }) =>

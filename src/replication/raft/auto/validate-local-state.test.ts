@@ -175,7 +175,7 @@ const elsewhere = joined({
   members: [member(9n, "a")],
 });
 
-it("a member whose peers were restored without it replaces its data, unless they are foreign", async () => {
+it("a member whose peers were restored without it rejects its data, unless they are foreign", async () => {
   const restored = { ...elsewhere, members: [member(9n, "a"), { ...member(8n, "b"), clientUrls: [] }] };
   assert.equal(await outcome(own, restored), "the peers are now in cluster 7, which expects this member");
   assert.equal(await outcome(own, { ...restored, tokenDigest: tokenDigest("status", "other") }), "starts");

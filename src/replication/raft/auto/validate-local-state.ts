@@ -146,7 +146,7 @@ interface Reject {
 
 /**
  * Resolves when the member may start Raft with its data.
- * @throws LostDataError if the data must be replaced by a copy of the cluster's.
+ * @throws LostDataError if the data is unusable, so that the member must rejoin.
  * @throws BootstrapError if `--force-new-cluster` would discard a running cluster or later entries.
  * @throws ShutdownRequestedError if the member is stopped first. Even a short run would vote and accept
  * entries.
@@ -495,7 +495,7 @@ export function detectRestoredPeers(
   return undefined;
 }
 
-/** A forced start removes all peers, which then replace their data with this member's. */
+/** A forced start removes all peers, which then rejoin, and get this member's data. */
 function checkForcedStart(local: LocalState, flags: AutoFlags, peers: readonly PolledPeer[]): void {
   const { clusterId, last } = local;
   const members = sameCluster(clusterId, peers);
