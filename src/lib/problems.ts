@@ -20,7 +20,7 @@ export const problemKinds = {
   "split-brain": critical(
     "choose the data to keep, stop the members of the other cluster, and move their data directories aside",
   ),
-  corruption: critical("repair or replace the member; see docs/operations/disaster-recovery.md"),
+  corruption: critical("repair or replace the member; see docs/operations/corruption.md"),
   "stale-data": critical(
     "start any member that is down; otherwise run one of the commands in this member's log",
   ),

@@ -209,7 +209,7 @@ export class CorruptionChecks {
   }
 
   /**
-   * Only data from before this start causes a rejoin. If a fresh copy differs too, another one would not help.
+   * Only data from before this start causes a rejoin. If a fresh copy differs too, another would not help.
    */
   #scheduleLearnerCheck(): void {
     const { machine, replayIndex } = this.#options;

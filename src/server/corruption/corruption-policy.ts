@@ -1,5 +1,5 @@
 /**
- * Decides what a member does about corruption in its own backend. docs/operations/disaster-recovery.md states
+ * Decides what a member does about corruption in its own backend. docs/reference/data-loss.md states
  * the policy for operators.
  *
  * An error is a finding that lasts only while the failed operation keeps failing, so that operation is

@@ -23,8 +23,7 @@ const absenceReasons = {
   },
   halted: {
     text: "it is halted by corruption",
-    remedy:
-      "repair the member, or replace it if its peers have a quorum; see docs/operations/disaster-recovery.md",
+    remedy: "repair the member, or replace it if its peers have a quorum; see docs/operations/corruption.md",
   },
 } as const;
 

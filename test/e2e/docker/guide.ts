@@ -7,14 +7,22 @@ import { CodeBlocks } from "../../framework/document-session.ts";
 import { mustExec } from "../../framework/exec.ts";
 import type { Scenario, ScenarioContainers } from "./scenario.ts";
 
-function blockOf(site: ScenarioContainers, excerpt: string): string {
-  const block = new CodeBlocks("docs/operations/docker.md").take(excerpt);
+const guide = "docs/operations/docker.md";
+
+function blockOf(site: ScenarioContainers, excerpt: string, page: string): string {
+  const block = new CodeBlocks(page).take(excerpt);
   return block.replaceAll(site.setup.images.etclite.name, site.image.name);
 }
 
-async function runBlock(site: ScenarioContainers, excerpt: string): Promise<string> {
+export function writeComposeFile(site: ScenarioContainers): void {
+  writeFileSync(join(site.dir, "compose.yaml"), blockOf(site, "services:", guide));
+}
+
+/** Runs the block of `page` that contains `excerpt`, and returns its standard output. */
+export async function runBlock(site: ScenarioContainers, excerpt: string, page = guide): Promise<string> {
   // Debian 12 has Compose only as a separate command.
-  const script = blockOf(site, excerpt).replaceAll("docker compose", "docker-compose --project-name store");
+  const block = blockOf(site, excerpt, page);
+  const script = block.replaceAll("docker compose", "docker-compose --project-name store");
   return (await mustExec("sh", ["-ec", script], { cwd: site.dir, timeoutMs: 120_000 })).stdout;
 }
 
@@ -39,7 +47,7 @@ export const guideScenarios: readonly Scenario[] = [
     name: "the guide's Compose cluster becomes healthy, and keeps its data when its containers are recreated",
     async run(site) {
       const { engine } = site;
-      writeFileSync(join(site.dir, "compose.yaml"), blockOf(site, "services:"));
+      writeComposeFile(site);
       const up = async (): Promise<string[]> => {
         await runBlock(site, "docker compose up");
         const containers = await engine.containers();

@@ -8,6 +8,7 @@ import { Engine } from "./engine.ts";
 import { guideScenarios } from "./guide.ts";
 import { launcherScenarios } from "./launchers.ts";
 import { limitScenarios } from "./limits.ts";
+import { repairScenarios } from "./repair.ts";
 import { type Scenario, ScenarioContainers, type Setup } from "./scenario.ts";
 import { signalScenarios } from "./signals.ts";
 import { storageScenarios } from "./storage.ts";
@@ -19,6 +20,7 @@ const report = new Report({ filter: new RegExp(setup.filter) });
 
 const scenarios = [
   ...guideScenarios,
+  ...repairScenarios,
   ...storageScenarios,
   ...signalScenarios,
   ...limitScenarios,

@@ -87,6 +87,12 @@ write() {
 }
 `;
 
+const withLocalPaths = (script: string): string =>
+  script
+    .replace(/\/etc\/etclite\b/g, "etc")
+    .replaceAll("/var/lib/etclite", "lib")
+    .replaceAll("/var/backups/etclite", "backups");
+
 function disasterRecovery(page: CodeBlocks): string {
   /** Starts the member on an image of its disk from before the last write. */
   const rollBack = `write 1
@@ -109,12 +115,24 @@ ${page.take("force-new-cluster")}show forced
 ${rollBack}
 ${page.take("--replace")}ready; show replaced
 ${rollBack}
-${page.take("keep-data")}ready; show kept
-${page.take("alarm disarm", "--dry-run", "repair --config-file")}show repaired`;
-  return script
-    .replace(/\/etc\/etclite\b/g, "etc")
-    .replaceAll("/var/lib/etclite", "lib")
-    .replaceAll("/var/backups/etclite", "backups");
+${page.take("keep-data")}ready; show kept`;
+  return withLocalPaths(script);
+}
+
+/** The member has no backup, and halts because its database and a late frame of its WAL are corrupt. */
+function corruption(page: CodeBlocks): string {
+  const script = `${debianHost}sed -i '/^backup-/d' etc/etclite.yml
+echo 'recovery: manual' >> etc/etclite.yml
+systemctl start
+for value in kept corrupt-frame after-the-gap; do etclite ctl put a $value; done
+systemctl stop
+dd if=/dev/zero of=lib/data/member/snap/etclite/store/store.db bs=4096 count=1 conv=notrunc
+LC_ALL=C sed -i s/corrupt-frame/CORRUPT-FRAME/ lib/data/member/wal/*.wal
+launch
+until grep -q 'member halted by corruption' server.log; do kill -0 $server; sleep 0.2; done
+${page.take("systemctl stop", "ctl status")}show repaired
+${page.take("alarm disarm")}`;
+  return withLocalPaths(script);
 }
 
 /** The real etcd serves what `age` and `etcdutl` have recovered. */
@@ -338,8 +356,18 @@ export const guides: readonly Document[] = [
       "a forced member serves": /^\w+, started, default, .*\nforced: 1$/m,
       "a stale member takes the backup": /^replaced: later$/m,
       "a stale member keeps its data": /^kept: 1$/m,
+    },
+  },
+  {
+    path: "docs/operations/corruption.md",
+    workDir: "empty",
+    script: corruption,
+    notRun: { "docker compose stop": "the docker suite runs it", "docker stop": "the docker suite runs it" },
+    expected: {
+      "the repair reports its loss":
+        /^rebuilt the database from the WAL; .*\nlost writes, if any, after revision 2: /m,
+      "the member serves the earlier writes": /^No problems\. .*\nrepaired: kept$/m,
       "the old version of a key is compacted": /^compacted revision \d+$/m,
-      "the database is rebuilt": /^no data was lost$[\s\S]*^no data was lost$[\s\S]*^repaired: 1$/m,
     },
   },
   {
