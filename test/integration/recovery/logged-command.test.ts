@@ -181,6 +181,19 @@ describe("the logged repair command", () => {
       assert.match(await runInShell("etclite utl repair --dry-run", variablesOf(member)), fromPeer);
       assert.match(await runInShell(`${command} --dry-run`, variablesOf(member)), fromPeer);
 
+      const file = join(dir, "etclite.yml");
+      const settings = {
+        name: member.name,
+        "data-dir": member.dataDir,
+        "listen-peer-urls": member.peerUrl,
+        "initial-advertise-peer-urls": member.peerUrl,
+        "initial-cluster": cluster.initialCluster,
+        "listen-metrics-urls": `http://127.0.0.1:${metricsPort}`,
+        "peer-transport-security": { "cert-file": certFile, "key-file": keyFile, "trusted-ca-file": caFile },
+      };
+      writeFileSync(file, JSON.stringify(settings));
+      assert.match(await runInShell(`etclite utl repair --dry-run --config-file '${file}'`), fromPeer);
+
       await member.stop();
       assert.match(await runInShell(command!), fromPeer);
       start(member);
