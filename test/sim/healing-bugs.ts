@@ -3,10 +3,15 @@
  * the effect of a wrong rule in `decide`, and gets past the loop's own assertions.
  */
 
+import { noMember } from "../../src/lib/ids.ts";
+import type { Staging } from "../../src/recovery/rebuild/base-source.ts";
 import type { RepairSite } from "../../src/recovery/rebuild/rebuild-member.ts";
 import type { BackupCheck } from "../../src/replication/raft/start/bootstrap.ts";
+import { authBuckets } from "../../src/state/auth/auth-state.ts";
+import type { Version } from "../../src/storage/backend/backend.ts";
 import type { WalFiles } from "../../src/storage/wal/salvage.ts";
 import type { HealingOptions } from "./healing.ts";
+import type { StoreImage } from "./world/durable-store.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
 
 export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "size" | "patchHost">> {
@@ -29,7 +34,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 4,
+    firstSeed: 12,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -39,7 +44,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 3,
     found: /liveness/,
-    firstSeed: 6,
+    firstSeed: 2,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -49,7 +54,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 2,
     found: /unique revisions/,
-    firstSeed: 36,
+    firstSeed: 73,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -57,7 +62,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 104,
+    firstSeed: 16,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step, surveyWal) => repair({ ...step, lossMax: "last writes" }, surveyWal);
@@ -68,7 +73,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 203,
+    firstSeed: 60,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const oldRevision = () => host.withSite(async (site) => (await site.openOld()).position.revision);
@@ -80,10 +85,11 @@ export const healingBugs: readonly HealingBug[] = [
   },
   {
     name: "a WAL counts as missing after one failed read",
+    faults: ["unreadable files"],
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 272,
+    firstSeed: 53,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const isReadable = () => host.withSite(({ files }) => canReadFirstSegment(files)).catch(() => false);
@@ -95,7 +101,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "off",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 34,
+    firstSeed: 3,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -104,7 +110,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 30,
+    firstSeed: 35,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {
@@ -117,7 +123,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /durable: the cluster serves/,
-    firstSeed: 11,
+    firstSeed: 24,
     patchHost(host, member) {
       const { open } = host;
       host.open = (step) => {
@@ -132,7 +138,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 3,
     found: /log safety/,
-    firstSeed: 12,
+    firstSeed: 4,
     patchHost: trustAnyDatabase,
   },
   {
@@ -140,7 +146,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /stale data: /,
-    firstSeed: 15,
+    firstSeed: 20,
     patchHost(host) {
       const askBackup = host.askBackup.bind(host);
       host.askBackup = async (...args) => ({ ...(await askBackup(...args)), isOwnUpload: true });
@@ -148,10 +154,11 @@ export const healingBugs: readonly HealingBug[] = [
   },
   {
     name: "a member stops again and again for one finding",
+    faults: ["corrupt row", "power loss"],
     recovery: "default",
     size: 1,
     found: /one attempt: /,
-    firstSeed: 43,
+    firstSeed: 5,
     patchHost(host, member) {
       const { open } = host;
       host.open = (step) => {
@@ -166,22 +173,139 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /lossless: /,
-    firstSeed: 44,
+    firstSeed: 5,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       host.rebase = ({ mustBeLossless: _, ...step }, surveyWal) => rebase(step, surveyWal);
     },
   },
+  {
+    name: "a repair drops its last write",
+    recovery: "default",
+    size: 1,
+    found: /durable: |state: /,
+    firstSeed: 2,
+    patchHost: (host, member) =>
+      patchSite(host, (site) => ({
+        async install(change) {
+          const quarantine = await site.install(change);
+          dropLastWrite(member.images.stores[0]!);
+          return quarantine;
+        },
+      })),
+  },
+  {
+    name: "a repair changes a byte of each value",
+    recovery: "default",
+    size: 1,
+    found: /state: .* never written/,
+    firstSeed: 1,
+    patchHost: (host) => patchVersions(host, (version) => [withOtherByte(version)]),
+  },
+  {
+    name: "a replay skips deletions",
+    recovery: "default",
+    size: 1,
+    found: /state: .* but beside these markers it is absent/,
+    firstSeed: 2,
+    patchHost: (host) => patchVersions(host, (version) => (isDeletion(version) ? [] : [version])),
+  },
+  {
+    name: "a base need not reach the member's own files",
+    recovery: "automatic",
+    size: 1,
+    found: lostWrite,
+    firstSeed: 158,
+    patchHost(host) {
+      const rebase = host.rebase.bind(host);
+      host.rebase = ({ own: _, ...step }, surveyWal) =>
+        rebase({ ...step, indexMin: 0, revisionMin: 0 }, surveyWal);
+    },
+  },
+  {
+    name: "an unconfirmed end of the WAL needs no bump",
+    recovery: "default",
+    size: 1,
+    found: /unique revisions/,
+    firstSeed: 19,
+    patchHost: trustAnyDatabase,
+  },
+  {
+    name: "a member forgets its vote when it takes a base",
+    recovery: "default",
+    size: 3,
+    found: /log safety: .* has lost its vote/,
+    firstSeed: 6,
+    patchHost: (host) =>
+      patchSite(host, (site) => ({
+        async openWal(from) {
+          const opened = await site.openWal(from);
+          const save = opened.wal.save.bind(opened.wal);
+          opened.wal.save = ({ hardState, ...batch }, done) =>
+            save({ ...batch, hardState: hardState && { ...hardState, vote: noMember } }, done);
+          return opened;
+        },
+      })),
+  },
+  {
+    name: "a base turns authentication off",
+    recovery: "automatic",
+    size: 1,
+    found: /authentication: /,
+    firstSeed: 28,
+    patchHost: (host) =>
+      patchSite(host, (site) => ({
+        async openOld() {
+          const old = await site.openOld();
+          const withoutAuth = (buckets: readonly string[]) =>
+            buckets.filter((name) => name !== authBuckets.auth);
+          return { ...old, readMeta: (buckets) => old.readMeta(withoutAuth(buckets)) };
+        },
+      })),
+  },
 ];
 
 /** Makes a member take its old database for one that was closed. */
 export function trustAnyDatabase(host: SimRecoveryHost): void {
+  patchSite(host, (site) => ({ openOld: async () => ({ ...(await site.openOld()), wasClosed: true }) }));
+}
+
+function patchSite(host: SimRecoveryHost, patch: (site: RepairSite) => Partial<RepairSite>): void {
   const withSite = host.withSite.bind(host);
-  const trusting = (site: RepairSite): RepairSite => ({
-    ...site,
-    openOld: async () => ({ ...(await site.openOld()), wasClosed: true }),
+  host.withSite = (work) => withSite((site) => work({ ...site, ...patch(site) }));
+}
+
+/** Changes the versions that are written to a new database. */
+function patchVersions(host: SimRecoveryHost, patch: (version: Version) => Version[]): void {
+  const patched = (staging: Staging): Staging => ({
+    ...staging,
+    async createBackend() {
+      const backend = await staging.createBackend();
+      const write = backend.write.bind(backend);
+      backend.write = (memtable) => write({ ...memtable, versions: memtable.versions.flatMap(patch) });
+      return backend;
+    },
   });
-  host.withSite = (work) => withSite((site) => work(trusting(site)));
+  patchSite(host, (site) => ({ stage: (build) => site.stage((staging) => build(patched(staging))) }));
+}
+
+/** The version with the empty key marks a revision bump. */
+const isWrite = ({ key }: Version): boolean => key !== "";
+const isDeletion = (version: Version): boolean => isWrite(version) && version.version === 0;
+
+const withOtherByte = (version: Version): Version => ({
+  ...version,
+  value: version.value?.map((byte, at) => (at === 0 ? byte ^ 1 : byte)),
+});
+
+function dropLastWrite({ written }: StoreImage): void {
+  const at = written.findLastIndex((step) => "memtable" in step && step.memtable.versions.some(isWrite));
+  const step = written[at];
+  if (step === undefined || !("memtable" in step)) return;
+
+  const { memtable } = step;
+  const last = memtable.versions.findLast(isWrite);
+  written[at] = { memtable: { ...memtable, versions: memtable.versions.filter((row) => row !== last) } };
 }
 
 function patchCheck(host: SimRecoveryHost, patch: BackupCheck): void {

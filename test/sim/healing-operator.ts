@@ -182,7 +182,7 @@ export class HealingOperator {
     const hasOwnWrites = hasWritten || member.history.since!.index > (point?.index ?? 0);
     const keepsData = this.hasSeenRollback ? random.chance(0.5) : hasOwnWrites;
 
-    if (this.hasSeenRollback) check.used.add("stale data");
+    if (this.hasSeenRollback) check.exceptions.use("stale data");
     if (this.hasSeenRollback && !keepsData) check.keepOnly(point?.keys ?? new Set());
     if (!keepsData) return this.#restore();
     if (this.hasSeenRollback) await check.excuseCopies(new Set([backup]), "stale data");

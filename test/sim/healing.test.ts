@@ -6,20 +6,7 @@ import { healingBugs } from "./healing-bugs.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limitMs = 300_000;
-const seedsMax = 100;
-
-/** These reproduce their bugs only while the order of random draws is unchanged. */
-const seedsWithBugs = {
-  "a read fails while a repair replays the entries before a bump": 1124097,
-  "only a base shows an operator's repair that its member has peers": 1124695,
-  "a corrupt frame without an entry follows the backup's last one": 1135054,
-  "only a base shows a member with a cut WAL that it has peers": 1150011,
-};
-
-describe("the simulation of healing loses nothing if", () => {
-  for (const [name, seed] of Object.entries(seedsWithBugs))
-    it(`${name} (seed ${seed})`, { timeout: limitMs }, () => new HealingSimulation({ seed }).run());
-});
+const seedsMax = 300;
 
 describe("the simulation of healing detects that", () => {
   for (const { name, recovery, size, faults, patchHost, found, firstSeed } of healingBugs) {

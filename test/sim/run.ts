@@ -23,6 +23,7 @@ const { values } = parseArgs({
     auto: { type: "boolean", default: false },
     healing: { type: "boolean", default: false },
     "lost-tails": { type: "boolean", default: false },
+    "one-fault": { type: "boolean", default: false },
     operator: { type: "boolean", default: false },
     "shared-log": { type: "boolean", default: false },
     witness: { type: "boolean", default: false },
@@ -40,6 +41,7 @@ if (values.help) {
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
   --healing       one to three members and a backup, whose databases, rows, WAL frames and files become unreadable
+  --one-fault     with --healing: each fault damages one disk after the site has healed, and a cluster may lose nothing
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed
@@ -63,7 +65,15 @@ if (![firstSeed, minutes].every(Number.isFinite) || Number.isNaN(seedsMax)) {
   process.exit(2);
 }
 
-const variantFlags = ["auto", "healing", "lost-tails", "operator", "shared-log", "witness"] as const;
+const variantFlags = [
+  "auto",
+  "healing",
+  "lost-tails",
+  "one-fault",
+  "operator",
+  "shared-log",
+  "witness",
+] as const;
 const flags = variantFlags.flatMap((name) => (values[name] ? [`--${name}`] : [])).join(" ");
 const variant = variants.get(flags);
 if (variant === undefined) {
@@ -92,6 +102,8 @@ const counts = new Map<string, number>();
 const faults = new Map<string, number>();
 /** The number of seeds that have reached each state. */
 const reached = new Map<string, number>();
+/** The number of seeds that have used each exception, and any. */
+const excused = new Map<string, number>();
 let simulatedMs = 0;
 let seeds = 0;
 let failed = 0;
@@ -100,8 +112,9 @@ function addTo(totals: Map<string, number>, name: string, count: number): void {
   totals.set(name, (totals.get(name) ?? 0) + count);
 }
 
-function add({ states, report, counts: further = {} }: Outcome): void {
+function add({ states, exceptions = [], report, counts: further = {} }: Outcome): void {
   for (const state of states) addTo(reached, state, 1);
+  if (exceptions.length > 0) for (const name of ["any", ...exceptions]) addTo(excused, name, 1);
   if (report === undefined) return;
 
   simulatedMs += report.simulatedMs;
@@ -133,6 +146,7 @@ if (simulatedMs > 0) {
   console.log(`simulated hours ${(simulatedMs / 3_600_000).toFixed(2)}, ${listOf(counts)}`);
   console.log(`faults: ${listOf(faults)}`);
 }
+if (excused.size > 0) console.log(`seeds with an exception: ${listOf(excused)}`);
 console.log(`seeds from ${firstSeed}: ${seeds}, failed ${failed}`);
 
 // A search that has stopped at a failure says nothing about the states.

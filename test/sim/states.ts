@@ -81,6 +81,19 @@ export const healing: RequiredStates = {
   ],
 };
 
+export const oneFault: RequiredStates = {
+  common: [bumped, "repaired the database", "fault: lost end", "fault: hole", "fault: garbage"],
+  rare: [
+    corruptionDetected,
+    halted,
+    learnerAdded,
+    "this member has caught up after losing the end of its WAL",
+    "checking the database for a member that has lost its own",
+    "fault: lost disk",
+    "fault: stale page",
+  ],
+};
+
 export const sharedLog: RequiredStates = {
   common: [
     "loading snapshot from the shared log",

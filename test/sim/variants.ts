@@ -1,6 +1,6 @@
 /** The variants of the random search, and the states that each must reach. */
 import { startSimulations } from "./auto-starts.ts";
-import { HealingSimulation } from "./healing.ts";
+import { type HealingOptions, HealingSimulation } from "./healing.ts";
 import { OperatorSimulation } from "./operator/operator-simulation.ts";
 import { SharedSimulation } from "./shared/shared-simulation.ts";
 import { Simulation, type SimulationOptions, type SimulationReport } from "./simulation.ts";
@@ -14,6 +14,8 @@ interface SeedOptions {
 export interface Outcome {
   /** The messages that members have logged, and the faults as `fault: KIND`. */
   readonly states: readonly string[];
+  /** The names of those that the checks have granted. Only the variants of `--healing` have any. */
+  readonly exceptions?: readonly string[];
   /** Only the variants with concurrent clients have statistics. */
   readonly report?: SimulationReport;
   /** Further statistics of the variant. */
@@ -34,7 +36,8 @@ export const variants: ReadonlyMap<string, Variant> = new Map([
   ["--auto --lost-tails", cluster(states.lostTails, { isAuto: true, losesTails: true })],
   ["--witness", cluster(states.witness, { hasWitness: true, faultyMs: 40_000 })],
   ["--auto --witness", cluster(states.autoWitness, { isAuto: true, hasWitness: true, faultyMs: 40_000 })],
-  ["--healing", { required: states.healing, simulate: simulateHealing }],
+  ["--healing", healing(states.healing, {})],
+  ["--healing --one-fault", healing(states.oneFault, { hasOneFault: true })],
   ["--shared-log", { required: states.sharedLog, simulate: simulateSharedLog }],
   ["--operator", { required: states.operator, simulate: simulateOperator }],
 ]);
@@ -62,12 +65,17 @@ async function simulateSharedLog(options: SeedOptions): Promise<Outcome> {
   return { ...outcomeOf(report), counts: { ...report.recovery } };
 }
 
-async function simulateHealing(options: SeedOptions): Promise<Outcome> {
+function healing(required: states.RequiredStates, fixed: Omit<HealingOptions, "seed">): Variant {
+  return { required, simulate: (options) => simulateHealing({ ...fixed, ...options }) };
+}
+
+async function simulateHealing(options: HealingOptions): Promise<Outcome> {
   const simulation = new HealingSimulation(options);
   await simulation.run();
 
-  const exceptions = [...simulation.check.used].map((name) => `exception: ${name}`);
-  return { states: [...simulation.cluster.messages.keys(), ...exceptions] };
+  const { cluster, faults, check } = simulation;
+  const injected = [...faults.injected].map((kind) => `fault: ${kind}`);
+  return { states: [...cluster.messages.keys(), ...injected], exceptions: [...check.exceptions.used] };
 }
 
 async function simulateOperator(options: SeedOptions): Promise<Outcome> {

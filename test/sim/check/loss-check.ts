@@ -1,12 +1,13 @@
 /**
  * Keeps the acknowledged writes that a cluster must still serve, and the revision that it must exceed. A
  * fault removes only what it has made unreadable (readable.ts). Every other excuse has a name in
- * `exceptions`, and a row in docs/reference/data-loss.md.
+ * exceptions.ts.
  */
 
 import { quorumOf } from "../../../src/lib/quorum.ts";
 import { isSameUpload, type SimBackup } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
+import { type Exception, Exceptions } from "./exceptions.ts";
 import {
   type Base,
   basesOf,
@@ -17,64 +18,24 @@ import {
   type Reach,
   reachOf,
 } from "./readable.ts";
+import type { Excuses } from "./state-check.ts";
 import { Violation } from "./violation.ts";
-
-const exceptions = [
-  /** Revisions may repeat if nothing that is readable shows that there were later entries. */
-  "unseen loss",
-  /** Writes may be lost if they depend on a copy that was unreachable when a member asked for it. */
-  "unreachable copy",
-  /** A recovery point is no base if neither a common entry nor the member's record shows its history. */
-  "unproven history",
-  /** With `--recovery off`, a member does not take writes from its backup. */
-  "ignored backup",
-  /** A cluster member with a usable database gives up its entries after a corrupt frame, as it starts. */
-  "entries after a gap",
-  /** A cluster member whose WAL does not show its ID any more counts as one that has lost its disk. */
-  "lost identity",
-  /**
-   * An operator is needed, and chooses between the writes of a rolled-back disk and those of the backup. A
-   * disk that has lost both its last entries and its record of their upload looks the same.
-   */
-  "stale data",
-  /**
-   * Revisions may repeat after an operator has started an empty cluster, or forced data from before a bump.
-   */
-  "earlier history",
-  /**
-   * An operator is needed if the quorum depends on a member that has no WAL, and so has lost its promises.
-   */
-  "lost disk",
-  /**
-   * An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead.
-   * In a pair, that also holds if the lost entries include its promotion.
-   */
-  "learner",
-  /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
-  "no base",
-  /**
-   * Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. An operator is
-   * needed if the other voters have no quorum without its member.
-   */
-  "corrupt rows",
-  /** Without a permission to lose writes, an operator is needed if a member's WAL may have lost entries. */
-  "possible loss",
-  /** Without `auto`, an operator is needed for a member that has lost its ID. */
-  "lost ID",
-  /** An operator is needed if another fault has hit the one attempt for which a serving member stops. */
-  "spent attempt",
-  /** If the disk loses the record that an entry was rejected for a corrupt row, a repair applies it. */
-  "lost rejection",
-  /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
-  "corrupt backup",
-] as const;
-export type Exception = (typeof exceptions)[number];
 
 type Owner = Base["owner"];
 
-export class LossCheck {
+export interface LossOptions {
+  readonly members: readonly SimMember[];
+  readonly backup: SimBackup | undefined;
+  readonly marks: Marks;
+  /** Whether each fault hits one disk of a site that has healed. A cluster then loses nothing. */
+  readonly hasOneFault: boolean;
+}
+
+export class LossCheck implements Excuses {
   /** Changes whenever writes are excused, so that the responses to earlier calls are ignored. */
   epoch = 0;
+  /** The entry of the last acknowledged write that can still be read, whether or not it has created a key. */
+  acknowledgedIndex = 0;
   /** Whether an acknowledged write has become unreadable since the cluster was last intact. */
   hasLostWrites = false;
   /** Whether the last copy of an entry has been in a corrupt file of the backup since then. */
@@ -85,15 +46,23 @@ export class LossCheck {
   hasLostPromotion = false;
   /** The writes whose loss a readable entry shows, until a member starts. */
   knownLosses: ReadonlySet<string> = new Set();
-  readonly used = new Set<Exception>();
+  readonly lostRows = new Set<string>();
+  readonly exceptions: Exceptions;
   readonly #members: readonly SimMember[];
   readonly #backup: SimBackup | undefined;
   readonly #marks: Marks;
   /** The revisions of the acknowledged writes that must be served, by key. */
   readonly #required = new Map<string, number>();
+  readonly #mayLose: boolean;
   #issued = 0;
+  /** Whether a member of a cluster has lost entries without a trace since it was last intact. */
+  #hasUnawareMember = false;
+  /** Whether a quorum with such a member may have continued without entries that another one has. */
+  #mayLeaveMemberOut = false;
 
-  constructor(members: readonly SimMember[], backup: SimBackup | undefined, marks: Marks) {
+  constructor({ members, backup, marks, hasOneFault }: LossOptions) {
+    this.exceptions = new Exceptions(hasOneFault);
+    this.#mayLose = !hasOneFault || members.length === 1;
     this.#members = members;
     this.#backup = backup;
     this.#marks = marks;
@@ -101,6 +70,15 @@ export class LossCheck {
 
   get required(): ReadonlySet<string> {
     return new Set(this.#required.keys());
+  }
+
+  get mayShiftRevisions(): boolean {
+    return this.lostRows.size > 0 || this.exceptions.used.has("lost rejection");
+  }
+
+  /** Call it for an acknowledged write that takes no revision. */
+  require(key: string): void {
+    this.#required.set(key, 0);
   }
 
   /** Call it in the order of the writes. `key` is undefined for a write that has created none. */
@@ -133,6 +111,7 @@ export class LossCheck {
     const copies = await this.#copies();
     this.hasLookedStale ||= copies.every((copy) => !isWiped(copy) && this.#lacksLastUpload(copy));
     this.#excuseLostPromotion(copies);
+    this.#excuseUnawareQuorum(copies);
 
     const ignoresBackup = this.#backup !== undefined && this.#members[0]!.recovery === "off";
     if (ignoresBackup) await this.excuseCopies(new Set([this.#backup]), "ignored backup");
@@ -141,11 +120,37 @@ export class LossCheck {
   /** A member that takes its only peer for a learner continues with what it can read itself. */
   #excuseLostPromotion(copies: readonly Copy[]): void {
     const unaware = copies.length === 2 ? copies.find(hasLostPromotion) : undefined;
-    if (unaware === undefined) return;
+    if (unaware === undefined || !this.exceptions.use("learner")) return;
 
-    this.used.add("learner");
     this.hasLostPromotion = true;
     this.keepOnly(unionOf(this.#reaches([unaware])));
+  }
+
+  /** A member that cannot notice its loss votes as usual, so any quorum may continue with what it has. */
+  #excuseUnawareQuorum(copies: readonly Copy[]): void {
+    if (copies.length === 1 || !this.#mayLose) return;
+
+    this.#hasUnawareMember ||= copies.some(isUnaware);
+    if (!this.#hasUnawareMember) return;
+
+    // With the witness, one member of a pair is a quorum.
+    const quorum = copies.length === 2 ? 1 : quorumOf(copies.length);
+    const unsuspecting = copies.filter((copy) => !showsLoss(copy));
+    if (unsuspecting.length < quorum) return;
+
+    const bases = this.#bases(copies).filter(isIntact);
+    const reaches = unsuspecting.map((copy) => ownReachOf(copy, bases));
+    const weakest = reaches.sort((a, b) => a.index - b.index).slice(0, quorum);
+    const { index } = weakest.at(-1)!;
+    this.#mayLeaveMemberOut ||= copies.some((copy) => ownReachOf(copy, bases).index > index);
+
+    const kept = unionOf(weakest);
+    const losesWrites = index < this.acknowledgedIndex || !this.required.isSubsetOf(kept);
+    if (!losesWrites && !this.hasLostWrites) return;
+
+    this.exceptions.use("unseen loss");
+    this.keepOnly(kept);
+    this.allowRepeats("unseen loss");
   }
 
   /** Call it when the cluster is intact again. */
@@ -154,17 +159,23 @@ export class LossCheck {
     this.hasLostUpload = false;
     this.hasLookedStale = false;
     this.hasLostPromotion = false;
+    this.#hasUnawareMember = false;
+    this.#mayLeaveMemberOut = false;
   }
 
   /** Excuses the writes that depend on the bases of `owners`. */
   async excuseCopies(owners: ReadonlySet<Owner>, exception: Exception): Promise<void> {
+    if (!this.exceptions.permits(exception)) return;
+
     const before = this.#required.size;
     await this.#excuseUnreadable(owners);
-    if (this.#required.size < before) this.used.add(exception);
+    if (this.#required.size < before) this.exceptions.use(exception);
   }
 
   /** Excuses the corrupt and stale rows that no complete copy can replace, before an operator's repair. */
   async excuseRows(): Promise<void> {
+    if (!this.#mayLose) return;
+
     const copies = await this.#copies();
     const reaches = this.#reaches(copies);
     const reached = Math.max(...reaches.map(({ index }) => index), ...copies.map(({ endIndex }) => endIndex));
@@ -179,10 +190,13 @@ export class LossCheck {
     const stale = this.#members.flatMap(({ images }) =>
       images.stores.flatMap(({ staleKey }) => staleKey ?? []),
     );
+    for (const key of [...corrupt, ...stale]) this.lostRows.add(key);
     this.keepOnly(this.required.difference(new Set([...corrupt, ...stale])));
   }
 
   keepOnly(keys: ReadonlySet<string>): void {
+    if (!this.#mayLose) return;
+
     for (const key of this.required.difference(keys)) {
       this.#required.delete(key);
       this.hasLostWrites = true;
@@ -192,9 +206,10 @@ export class LossCheck {
 
   /** Lets the revisions after the last write that must be served repeat. */
   allowRepeats(exception: Exception): void {
+    if (!this.#mayLose) return;
+
     const issued = Math.max(0, ...this.#required.values());
-    if (issued < this.#issued) this.used.add(exception);
-    this.#issued = issued;
+    if (issued < this.#issued && this.exceptions.use(exception)) this.#issued = issued;
     this.epoch++;
   }
 
@@ -208,20 +223,24 @@ export class LossCheck {
     const readable = unionOf(reaches);
 
     const bridged = unionOf(this.#reaches(copies, unreachable, true));
-    if (!this.required.intersection(bridged).isSubsetOf(readable)) this.used.add("entries after a gap");
+    if (!this.required.intersection(bridged).isSubsetOf(readable)) this.exceptions.use("entries after a gap");
     const losesToOutage = unreachable.size > 0 && !this.required.isSubsetOf(readable);
     const lost = this.knownLosses.union(this.required.difference(readable));
     this.keepOnly(readable);
 
-    // The loss is known if a readable entry follows the last one that can be reached.
     const reached = Math.max(...reaches.map(({ index }) => index));
+    this.hasLostWrites ||= this.#mayLose && reached < this.acknowledgedIndex;
+    this.acknowledgedIndex = Math.min(this.acknowledgedIndex, reached);
+
+    // The loss is known if a readable entry follows the last one that can be reached.
     const shows = ({ log }: Copy) =>
       [...log.values()].some(({ index, isReadable }) => isReadable && index > reached);
     const isHidden = ({ endIndex, databases }: Copy) =>
       endIndex > reached || databases.some(({ index }) => index > reached);
     const wasWiped = copies.some(isWiped);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
-    if (hasLoss && !copies.some(shows)) this.allowRepeats("unseen loss");
+    const isSeen = copies.some(shows) || (copies.length === 1 && showsLoss(copies[0]!));
+    if (hasLoss && !isSeen) this.allowRepeats("unseen loss");
     this.knownLosses = copies.some(shows) ? lost : new Set();
 
     const latestPoint = this.#backup?.points.at(-1);
@@ -240,13 +259,15 @@ export class LossCheck {
     if (this.hasLostWrites || !this.#isComplete(copies)) return "lost writes";
 
     const exception = hasSpentAttempt ? "spent attempt" : this.#exceptionFor(copies);
-    if (exception !== undefined) this.used.add(exception);
+    if (exception === undefined || !this.exceptions.use(exception)) return undefined;
+
     this.hasLookedStale ||= exception === "stale data";
     return exception;
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
-    if (copies.some(isWiped) && !this.#isAuto) return "lost ID";
+    const hasLostId = (copy: Copy) => isWiped(copy) || (copies.length > 1 && !copy.hasIdentity);
+    if (copies.some(hasLostId) && !this.#isAuto) return "lost ID";
 
     // Nothing shows whose history a database is, before its first write.
     const hasHistory = ({ index, keys }: Base) => index === 0 || keys.size > 0;
@@ -261,6 +282,8 @@ export class LossCheck {
   }
 
   #exceptionForCluster(copies: readonly Copy[], bases: readonly Base[]): Exception | undefined {
+    if (this.#mayLeaveMemberOut) return "unseen loss";
+
     const voters = copies.filter(({ member }) => this.#isVoter(member));
     const hasQuorum = voters.filter(isUnharmed).length >= quorumOf(voters.length);
     if (hasQuorum) return undefined;
@@ -352,8 +375,8 @@ export class LossCheck {
     const copies = await Promise.all(this.#members.map((member) => this.#marks.copyOf(member)));
     return copies.map((copy) => {
       if (copies.length === 1 || copy.hasIdentity || copy.endIndex === 0) return copy;
+      if (!this.exceptions.use("lost identity")) return copy;
 
-      this.used.add("lost identity");
       return { ...copy, databases: [], log: new Map(), endIndex: 0 };
     });
   }
@@ -370,15 +393,16 @@ export class LossCheck {
     return bases.filter((base) => !this.#isUnproven(base, copy));
   }
 
-  #isUnproven({ owner, index }: Base, { member, log }: Copy): boolean {
+  #isUnproven({ owner, index }: Base, { member, log, endIndex }: Copy): boolean {
     let compared = index;
     while (log.get(compared)?.isReadable && log.get(compared)!.isEmpty) compared--;
 
-    const sharesNoEntry = log.has(index + 1) && log.get(compared)?.isReadable !== true;
+    const isAdjacent = log.has(index + 1) || index === endIndex;
+    const sharesNoEntry = isAdjacent && log.get(compared)?.isReadable !== true;
     const isAdjacentPoint = owner !== undefined && owner === this.#backup && sharesNoEntry;
     const isUnproven = isAdjacentPoint && (member.backupPosition?.index ?? 0) < index;
-    if (isUnproven && member.hasUnusableData) this.used.add("unproven history");
-    return isUnproven;
+    if (isUnproven && member.hasUnusableData) this.exceptions.use("unproven history");
+    return isUnproven && this.exceptions.permits("unproven history");
   }
 
   /** Every base by itself, and with every log that may continue it. */
@@ -408,6 +432,23 @@ export class LossCheck {
 }
 
 const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flatMap(({ keys }) => [...keys]));
+
+/** Whether the member has lost entries, and neither its WAL nor its database shows that. */
+function isUnaware(copy: Copy): boolean {
+  const isShown = ({ index, isTorn }: Base) => isTorn || index > copy.readableIndex;
+  return copy.looksShorter && !copy.databases.some(isShown);
+}
+
+/** Whether the member has lost the end of its WAL, and either sees that or has no database to rule it out. */
+const showsLoss = (copy: Copy): boolean => !isWiped(copy) && copy.endsWithMark && !isUnaware(copy);
+
+/** What a member has without the entries of its peers. Without a database, it takes one of `bases`. */
+function ownReachOf(copy: Copy, bases: readonly Base[]): Reach {
+  const own = copy.databases.filter(({ isTorn }) => !isTorn);
+  const continued = bases.filter((base) => reachOf(base, copy).index > base.index);
+  const reaches = [emptyDatabase, ...(own.length > 0 ? own : continued)].map((base) => reachOf(base, copy));
+  return reaches.reduce((a, b) => (b.index > a.index ? b : a));
+}
 
 const hasCorruptRow = ({ databases }: Copy): boolean =>
   databases.some(({ corruptKeys }) => corruptKeys.size > 0);

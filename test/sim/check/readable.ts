@@ -1,17 +1,24 @@
 /**
  * Computes which writes can still be read, from the faults' marks alone: a database, a row, a WAL frame or a
- * backup file is unreadable or stale. It knows the format of the WAL, and none of the product's rules of
- * recovery. Each write has a key of its own, so a state is a set of keys.
+ * backup file is unreadable or stale. It follows only the writes that nothing undoes, which are the markers
+ * of state-check.ts and the start of authentication. So a state is a set of keys.
+ *
+ * It calls none of the recovery's code, but shares two of its rules, because they follow from the format of
+ * the WAL: a gap before a new term (`followsGap`), and the distance of a bump (`bumpedFrom`).
  */
 
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
-import { EntryType } from "../../../src/codec/raftpb/entry.ts";
+import { EntryType, type HardState } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { digestOf } from "../../../src/replication/raft/base/entry-digests.ts";
+import { authBuckets, authEnabledKey } from "../../../src/state/auth/auth-state.ts";
+import { authEnable } from "../../../src/state/requests/auth/enable.ts";
 import { put } from "../../../src/state/requests/kv/put.ts";
+import type { MetaChange } from "../../../src/storage/backend/backend.ts";
 import { FileWindow } from "../../../src/storage/wal/file-window.ts";
 import { frameHeaderBytes, readSegmentHeader, segmentHeaderBytes } from "../../../src/storage/wal/format.ts";
 import { readRecords } from "../../../src/storage/wal/records.ts";
@@ -21,9 +28,13 @@ import { readFrame } from "../../../src/storage/wal/segment-reader.ts";
 import { viewOf } from "../../../src/storage/wal/tail.ts";
 import { textOf } from "../../framework/test-client.ts";
 import type { StoreImage } from "../world/durable-store.ts";
-import type { SimBackup } from "../world/sim-backup.ts";
+import type { SimBackup, SimPoint } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { walDir } from "../world/sim-repair.ts";
+import { isMarker } from "./state-check.ts";
+
+/** Stands for a key in a state that has authentication enabled. */
+export const authentication = "authentication";
 
 /** A database: a member's, a recovery point, or the empty one. */
 export interface Base {
@@ -33,6 +44,8 @@ export interface Base {
   readonly keys: ReadonlySet<string>;
   readonly isTorn: boolean;
   readonly corruptKeys: ReadonlySet<string>;
+  /** Of the requests that a recovery point is known to have, by index. */
+  readonly checksums?: ReadonlyMap<number, number>;
 }
 
 interface LogEntry {
@@ -44,6 +57,8 @@ interface LogEntry {
   readonly isPromotion: boolean;
   /** An empty entry starts a term, and is the same in every history. */
   readonly isEmpty: boolean;
+  /** Identifies its request, as in a backup. */
+  readonly checksum: number | undefined;
   readonly isReadable: boolean;
   /**
    * Whether it starts a term right after an unreadable frame. Nothing then shows that this frame has not
@@ -61,8 +76,14 @@ export interface Copy {
   readonly replayed: Base | undefined;
   /** The last entry in the WAL, readable or not. */
   readonly endIndex: number;
+  /** The last readable entry or snapshot record. */
+  readonly readableIndex: number;
   /** Whether an unreadable frame follows the last readable entry, or the last readable hard state. */
   readonly endsWithMark: boolean;
+  /** Whether nothing but zeros is in the place of those frames, as if they had never been written. */
+  readonly looksShorter: boolean;
+  /** The last readable one. */
+  readonly hardState: HardState | undefined;
   /** Whether a readable frame has the member's ID. */
   readonly hasIdentity: boolean;
   /**
@@ -78,16 +99,22 @@ interface Frame {
   readonly bytes: number;
   /** The checksum of its header, which identifies it. */
   readonly checksum: number;
-  readonly entries: readonly Pick<LogEntry, "index" | "term" | "key" | "isPromotion" | "isEmpty">[];
+  readonly entries: readonly Pick<
+    LogEntry,
+    "index" | "term" | "key" | "isPromotion" | "isEmpty" | "checksum"
+  >[];
   /** The index of its snapshot record, or 0. */
   readonly snapshotIndex: number;
   readonly hasMetadata: boolean;
-  readonly hasHardState: boolean;
+  readonly hardState: HardState | undefined;
   /** The checksum of the header before it. */
   readonly chain: number;
-  /** Set if the disk has zeros in its place. */
-  readonly isStale?: true;
+  /** Set if the disk has that in its place, or in the place of its end. */
+  readonly isReplacedBy?: "zeros" | "garbage";
 }
+
+/** What a card that lies does to the last frames. In a hole, later frames survive. */
+export type EndDamage = "lost end" | "hole" | "garbage";
 
 const blockBytes = 4096;
 const placeOf = ({ path, position, chain }: Pick<Frame, "path" | "position" | "chain">) =>
@@ -107,11 +134,11 @@ export const isIntact = ({ isTorn, corruptKeys }: Base): boolean => !isTorn && c
 export class Marks {
   /** The corrupt frames, by checksum. */
   readonly #frames = new Map<number, Frame>();
-  /** The frames that a stale block lacks, by `placeOf`. */
-  readonly #staleFrames = new Map<string, Frame>();
+  /** The frames that have lost their headers, by `placeOf`. */
+  readonly #replacedFrames = new Map<string, Frame>();
 
-  #isReadable({ checksum, isStale }: Frame): boolean {
-    return !isStale && !this.#frames.has(checksum);
+  #isReadable({ checksum, isReplacedBy }: Frame): boolean {
+    return isReplacedBy === undefined && !this.#frames.has(checksum);
   }
 
   /** Changes one bit in a frame of a member that is down. Resolves with false if it has none. */
@@ -130,9 +157,9 @@ export class Marks {
 
   /**
    * Returns a block of the WAL of a member that is down to its state before one of its frames was written.
-   * @param mayHideEnd Whether that may leave a WAL that merely looks shorter.
+   * @param mayHideVote Whether that may leave a WAL that merely looks shorter, and has an earlier vote.
    */
-  async revertBlock({ disk }: SimMember, random: Prng, mayHideEnd: boolean): Promise<void> {
+  async revertBlock({ disk }: SimMember, random: Prng, mayHideVote: boolean): Promise<void> {
     const frames = await this.#framesOf(disk);
     if (frames.length === 0) return;
 
@@ -142,14 +169,43 @@ export class Marks {
     const rest = frames.slice(frames.indexOf(first));
     const lost = rest.filter((frame) => frame.path === path && frame.position < end);
 
-    // The first frame after the block may have been written before the block was synced.
-    const later = rest
-      .slice(lost.length)
-      .filter((frame) => this.#isReadable(frame) && frame.entries.length > 0);
-    if (later.length < 2 && !mayHideEnd) return;
+    const showsLoss = rest.slice(lost.length).some((frame) => this.#isReadable(frame));
+    const hidesVote = !showsLoss && rest.length > framesSinceVote(frames).length;
+    if (hidesVote && !mayHideVote) return;
 
     disk.put(path, disk.contentOf(path).fill(0, position, end));
-    for (const frame of lost) this.#staleFrames.set(placeOf(frame), { ...frame, isStale: true });
+    this.#replace(lost, "zeros");
+  }
+
+  /**
+   * Damages some of the last `count` frames of a member that is down, within its latest segment.
+   * @param mayHideVote As for `revertBlock`.
+   */
+  async damageEnd(
+    { disk }: SimMember,
+    random: Prng,
+    { damage, count, mayHideVote }: { damage: EndDamage; count: number; mayHideVote: boolean },
+  ): Promise<void> {
+    const frames = await this.#framesOf(disk);
+    const reachable = mayHideVote || damage === "garbage" ? frames : framesSinceVote(frames);
+
+    // A segment is synced and renamed with its first frame.
+    const isAppended = ({ path, hasMetadata }: Frame) => path === frames.at(-1)!.path && !hasMetadata;
+    const recent = reachable.filter(isAppended).slice(-count);
+    if (count === 0 || recent.length === 0) return;
+
+    const lost = damage === "lost end" ? recent : recent.slice(0, 1 + random.below(recent.length));
+    const { path, position } = lost[0]!;
+    const end = lost.at(-1)!.position + lost.at(-1)!.bytes;
+
+    const content = disk.contentOf(path);
+    for (let at = position; at < end; at++) content[at] = damage === "garbage" ? 1 + random.below(255) : 0;
+    disk.put(path, content);
+    this.#replace(lost, damage === "garbage" ? "garbage" : "zeros");
+  }
+
+  #replace(frames: readonly Frame[], isReplacedBy: NonNullable<Frame["isReplacedBy"]>): void {
+    for (const frame of frames) this.#replacedFrames.set(placeOf(frame), { ...frame, isReplacedBy });
   }
 
   async copyOf(member: SimMember): Promise<Copy> {
@@ -189,11 +245,25 @@ export class Marks {
     const history = hasHole ? undefined : new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
     const hasIdentity = frames.some((frame) => frame.hasMetadata && this.#isReadable(frame));
 
-    const lastMark = frames.findLastIndex((frame) => !this.#isReadable(frame));
-    const hidesHardState =
-      lastMark > frames.findLastIndex((frame) => frame.hasHardState && this.#isReadable(frame));
-    const endsWithMark = followsMark || hidesHardState;
-    return { member, databases, log, replayed, endIndex, endsWithMark, hasIdentity, history };
+    const end = this.#endOf(frames, followsMark);
+    return { member, databases, log, replayed, endIndex, ...end, hasIdentity, history };
+  }
+
+  /** @param hidesEntries Whether an unreadable frame follows the last readable entry. */
+  #endOf(frames: readonly Frame[], hidesEntries: boolean) {
+    const readable = frames.filter((frame) => this.#isReadable(frame));
+    const withHardState = readable.findLast(({ hardState }) => hardState !== undefined);
+    const after = (frame: Frame | undefined) => frames.slice(frames.indexOf(frame!) + 1);
+    const hidesHardState = after(withHardState).some((frame) => !this.#isReadable(frame));
+
+    const tail = after(readable.at(-1));
+    const lastIndexIn = ({ entries, snapshotIndex }: Frame) => entries.at(-1)?.index ?? snapshotIndex;
+    return {
+      endsWithMark: hidesEntries || hidesHardState,
+      looksShorter: tail.length > 0 && tail.every(({ isReplacedBy }) => isReplacedBy === "zeros"),
+      readableIndex: Math.max(0, ...readable.map(lastIndexIn)),
+      hardState: withHardState?.hardState,
+    };
   }
 
   async #framesOf(live: FaultDisk): Promise<Frame[]> {
@@ -226,7 +296,7 @@ export class Marks {
 
     const read = await readFrame(window, location, systemClock);
     if (typeof read.header === "string")
-      return this.#staleFrames.get(placeOf({ ...location, path: window.path }));
+      return this.#replacedFrames.get(placeOf({ ...location, path: window.path }));
 
     const checksum = read.header.headerChecksum;
     if (!("payload" in read)) return this.#frames.get(checksum);
@@ -234,11 +304,11 @@ export class Marks {
     const entries: Frame["entries"][number][] = [];
     let snapshotIndex = 0;
     let hasMetadata = false;
-    let hasHardState = false;
+    let hardState: HardState | undefined;
     readRecords(read.payload, {
       ...ignoringSink,
       metadata: () => (hasMetadata = true),
-      hardState: () => (hasHardState = true),
+      hardState: (state) => (hardState = state),
       snapshot: ({ index }) => (snapshotIndex = index),
       entry: (type, term, index, payload, from, to) =>
         entries.push({
@@ -247,6 +317,7 @@ export class Marks {
           key: type === EntryType.normal ? keyIn(payload.subarray(from, to)) : undefined,
           isPromotion: type === EntryType.confChange && isPromotion(payload.subarray(from, to)),
           isEmpty: from === to,
+          checksum: digestOf({ type, term, index, data: payload.subarray(from, to) }).checksum,
         }),
     });
     const bytes = frameHeaderBytes + read.payload.length;
@@ -259,9 +330,19 @@ export class Marks {
       entries,
       snapshotIndex,
       hasMetadata,
-      hasHardState,
+      hardState,
     };
   }
+}
+
+/** Returns the frames after the last one that has changed the term, the vote or the state of a recovery. */
+function framesSinceVote(frames: readonly Frame[]): Frame[] {
+  const voteOf = ({ term, vote, isRecovering }: HardState) => `${term} ${vote} ${isRecovering === true}`;
+  const votes = frames.map(({ hardState }) => hardState && voteOf(hardState));
+  const latest = votes.findLast((vote) => vote !== undefined);
+
+  const lastOther = votes.findLastIndex((vote) => vote !== undefined && vote !== latest);
+  return frames.slice(votes.indexOf(latest, lastOther + 1) + 1);
 }
 
 /** Returns the state at `index`, if that is a bump of the one after `start` and all of `log`. */
@@ -281,34 +362,55 @@ function keyIn(data: Uint8Array): string | undefined {
   if (data.length === 0) return undefined;
 
   const { body } = decodeRaftRequest(data);
-  const request = body.kind === "request" && body.field === put.field ? put.decode(body.bytes) : undefined;
-  return request && !request.ignoreValue ? toBinaryKey(request.key) : undefined;
+  if (body.kind !== "request") return undefined;
+  if (body.field === authEnable.field) return authentication;
+  if (body.field !== put.field) return undefined;
+
+  const { key, ignoreValue } = put.decode(body.bytes);
+  return isMarker(toBinaryKey(key)) && !ignoreValue ? toBinaryKey(key) : undefined;
 }
 
 const isPromotion = (data: Uint8Array): boolean => textOf(data).includes('"isPromote":true');
 
-function baseOf({ written, corruptKeys }: StoreImage, owner: Base["owner"]): Base {
+export function baseOf({ written, corruptKeys }: StoreImage, owner: Base["owner"]): Base {
   const memtables = written.flatMap((step) => ("memtable" in step ? [step.memtable] : []));
   const keys = new Set<string>();
   for (const { key, version } of memtables.flatMap(({ versions }) => versions)) {
-    if (version > 0) keys.add(key);
+    if (version > 0 && isMarker(key)) keys.add(key);
     else keys.delete(key);
   }
 
-  // A revision bump is a row with an empty key.
-  keys.delete("");
+  const isAuthRow = ({ bucket, key }: MetaChange) => bucket === authBuckets.auth && key === authEnabledKey;
+  const authRow = memtables.flatMap(({ meta }) => meta).findLast(isAuthRow);
+  if (authRow?.value?.[0] === 1) keys.add(authentication);
+
   return { owner, index: memtables.at(-1)?.appliedIndex ?? 0, keys, isTorn: false, corruptKeys };
 }
 
-const pointBases = new WeakMap<StoreImage, Base>();
+const pointBases = new WeakMap<SimPoint, Base>();
 
 /** The recovery points that have no corrupt file. */
 export function basesOf(backup: SimBackup | undefined): Base[] {
   const readable = backup?.points.filter(({ isCorrupt }) => !isCorrupt) ?? [];
-  return readable.map(({ image }) => {
-    if (!pointBases.has(image)) pointBases.set(image, baseOf(image, backup));
-    return pointBases.get(image)!;
+  return readable.map((point) => {
+    if (!pointBases.has(point)) pointBases.set(point, baseOfPoint(point, backup!));
+    return pointBases.get(point)!;
   });
+}
+
+function baseOfPoint(point: SimPoint, backup: SimBackup): Base {
+  const chain = backup.points.slice(0, backup.points.indexOf(point) + 1);
+  const requests = chain.flatMap(({ digests }) => digests).filter(({ checksum }) => checksum !== undefined);
+  const checksums = new Map(requests.map(({ index, checksum }) => [index, checksum!]));
+  return { ...baseOf(point.image, backup), checksums };
+}
+
+/** Writes that create no marker can fork a history too. */
+function isSameHistory({ keys, checksums }: Base, { log, history }: Pick<Copy, "log" | "history">): boolean {
+  const contradicts = ({ index, checksum, isReadable }: LogEntry) =>
+    isReadable && checksums!.has(index) && checksums!.get(index) !== checksum;
+  const hasForked = checksums !== undefined && [...log.values()].some(contradicts);
+  return !hasForked && keys.isSubsetOf(history ?? keys);
 }
 
 /** The state after `base` and the readable entries of `copy` that continue it. */
@@ -319,10 +421,11 @@ export interface Reach {
 }
 
 export function reachOf(base: Base, copy: Pick<Copy, "log" | "history"> | undefined): Reach {
-  const isSameHistory = copy !== undefined && base.keys.isSubsetOf(copy.history ?? base.keys);
+  const hasNextEntry = copy?.log.has(base.index + 1) === true;
+  const isContinued = hasNextEntry && isSameHistory(base, copy);
   const added: string[] = [];
   let { index } = base;
-  for (; isSameHistory && copy.log.get(index + 1)?.isReadable; index++) {
+  for (; isContinued && copy.log.get(index + 1)?.isReadable; index++) {
     const { key, followsGap } = copy.log.get(index + 1)!;
     if (followsGap && index > base.index) break;
     if (key !== undefined) added.push(key);

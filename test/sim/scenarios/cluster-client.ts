@@ -2,6 +2,14 @@
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import type { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import {
+  AuthEnableRequestSchema,
+  AuthEnableResponseSchema,
+  AuthUserAddRequestSchema,
+  AuthUserAddResponseSchema,
+  AuthUserDeleteRequestSchema,
+  AuthUserDeleteResponseSchema,
+  AuthUserGrantRoleRequestSchema,
+  AuthUserGrantRoleResponseSchema,
   DeleteRangeRequestSchema,
   DeleteRangeResponseSchema,
   LeaseGrantRequestSchema,
@@ -34,6 +42,7 @@ import {
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import type { Peer } from "../../../src/transport/grpc.ts";
 import { ClientNetwork } from "../clients/client-network.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster, type SimClusterOptions } from "../world/sim-cluster.ts";
@@ -55,15 +64,22 @@ const methods = {
   memberList: ["Cluster/MemberList", MemberListRequestSchema, MemberListResponseSchema],
   moveLeader: ["Maintenance/MoveLeader", MoveLeaderRequestSchema, MoveLeaderResponseSchema],
   status: ["Maintenance/Status", StatusRequestSchema, StatusResponseSchema],
+  authEnable: ["Auth/AuthEnable", AuthEnableRequestSchema, AuthEnableResponseSchema],
+  userAdd: ["Auth/UserAdd", AuthUserAddRequestSchema, AuthUserAddResponseSchema],
+  userDelete: ["Auth/UserDelete", AuthUserDeleteRequestSchema, AuthUserDeleteResponseSchema],
+  userGrantRole: ["Auth/UserGrantRole", AuthUserGrantRoleRequestSchema, AuthUserGrantRoleResponseSchema],
 } as const satisfies Record<string, readonly [string, DescMessage, DescMessage]>;
 type Methods = typeof methods;
 
 export class ClusterClient {
   readonly network: ClientNetwork;
   readonly #cluster: SimCluster;
+  readonly #peer: Peer | undefined;
 
-  constructor(cluster: SimCluster) {
+  /** @param peer The connection as the members see it. By default, it has no certificate. */
+  constructor(cluster: SimCluster, peer?: Peer) {
     this.#cluster = cluster;
+    this.#peer = peer;
     this.network = new ClientNetwork(cluster.events, new Prng(1, 99));
   }
 
@@ -86,7 +102,7 @@ export class ClusterClient {
   ) {
     const [path, input, output] = methods[name] as Methods[Name];
     const bytes = toBinary(input as DescMessage, create(input as DescMessage, request as never));
-    const response = this.network.call(member, `/etcdserverpb.${path}`, bytes);
+    const response = this.network.call(member, `/etcdserverpb.${path}`, bytes, undefined, this.#peer);
     const result = await response;
     if (result.kind === "error") throw result.error;
     if (result.kind !== "response") throw new Error(result.kind);
