@@ -36,10 +36,10 @@ const times = <const T>(count: number, item: T): T[] => Array<T>(count).fill(ite
 
 /** These need no second fault in order to matter. The commonest one on real devices is the commonest here. */
 const faultsOfOneDisk = [
-  ...times(6, "lying card"),
+  ...times(7, "lying card"),
   ...times(3, "unreadable files"),
   "unreadable files after a stop",
-  "unreadable files after a change of users",
+  ...times(2, "unreadable files after a change of users"),
   "corrupt row",
   "power loss",
   "long outage",
@@ -95,7 +95,7 @@ const effectsOnAnyFile: readonly Effect[] = [
 
 /** The database shows the change, and the only intact base may lack it. */
 const effectsAfterChange: readonly Effect[] = [
-  ["meta", "frame"],
+  ["meta", "frame", "garbage"],
   ["meta", "hole"],
   ["meta", "lost end"],
   ["stale page", "lost end"],
