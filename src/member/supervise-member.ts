@@ -19,7 +19,14 @@ import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
 import type { Announcer, Rebuilder } from "../recovery/rebuild/perform.ts";
-import type { HaltStep, OpenStep, RebaseStep, RepairStep, WaitStep } from "../recovery/steps.ts";
+import type {
+  HaltStep,
+  OpenStep,
+  RebaseStep,
+  RepairStep,
+  RestoreOverStep,
+  WaitStep,
+} from "../recovery/steps.ts";
 import type { SurveyWal } from "../recovery/survey-once.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
@@ -305,10 +312,10 @@ class MemberHost implements RecoveryHost<RunningMember> {
     return this.#backup!.restore(this.policy.mayWait);
   }
 
-  async restoreOver(revisionMin: number) {
+  async restoreOver(step: RestoreOverStep) {
     const backup = this.#backup!;
     const before = backup.restored;
-    const result = await backup.restoreOver(revisionMin);
+    const result = await backup.restoreOver(step);
     if (backup.restored !== before)
       this.#loss =
         "may have lost acknowledged writes: it has restored a backup that its WAL did not continue";

@@ -65,7 +65,8 @@ function lastResortAfter(
   // 4. A restore. That sets the WAL aside, so it must be certain that the WAL continues no base.
   const mayRestore = hasBackup && rebase.kind === "unfit" && restore === undefined;
   const revisionMin = Math.max(servedRevision, rebase.loadableRevision ?? 0);
-  return mayRestore ? { action: "restore over", revisionMin } : undefined;
+  const { authIndex } = rebase;
+  return mayRestore ? { action: "restore over", revisionMin, ...(authIndex && { authIndex }) } : undefined;
 }
 
 function baseInsteadOf(repair: RepairFailure, servedRevision: number | undefined): RebaseStep {

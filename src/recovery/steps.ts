@@ -99,6 +99,8 @@ export interface RebaseStep {
 export interface RestoreOverStep {
   readonly action: "restore over";
   readonly revisionMin: number;
+  /** @see RebaseFailure.authIndex */
+  readonly authIndex?: number;
 }
 
 export interface Warning {

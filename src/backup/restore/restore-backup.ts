@@ -23,7 +23,7 @@ import {
   type NewCluster,
   type NewMemberOptions,
 } from "../../server/datadir/new-member.ts";
-import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
+import { AuthState, authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
 import { membershipBuckets, removedRow } from "../../state/membership/cluster.ts";
 import { parseMemberId } from "../../state/membership/member.ts";
@@ -73,11 +73,8 @@ interface BackupSource {
    * resulting revision is marked as compacted. 0 disables both the bump and the compaction.
    */
   readonly bumpRevision: number;
-  /**
-   * Set if a single member restores the backup in the place of its unusable data: the revision that the
-   * result must have.
-   */
-  readonly revisionMin?: number | undefined;
+  /** Set if a single member restores the backup in the place of its unusable data. */
+  readonly bounds?: ReplacementBounds | undefined;
   /** Whether an operator restores the backup in the place of a member's data. */
   readonly replacesData?: boolean | undefined;
   /** Whether the restored member is known to have a cluster secret. */
@@ -212,7 +209,7 @@ async function buildStore(
         `revision ${goal.revision} is not in the backup: the cluster skipped it after its shared log had lost writes`,
       );
     }
-    if (source.revisionMin !== undefined) checkReplacement(backend, source.revisionMin);
+    if (source.bounds !== undefined) checkReplacement(backend, source.bounds);
     const bumpRevision = bumpBeyond(catalog, revision, source.bumpRevision);
     // The cluster ID is derived from the recovery point, so members restored to different points cannot form
     // one cluster.
@@ -276,14 +273,30 @@ async function laterTrustOf(
   return readLaterTrust(target, catalog, restored, auth, { followsReplacements: !hasTrustRecord });
 }
 
-/**
- * @throws Error if the restored state is earlier than `revisionMin`, whatever the target's names say, or has
- * other voters.
- */
-function checkReplacement(backend: Backend, revisionMin: number): void {
-  const { revision } = backend.position;
+/** What the unusable data of a member still shows. */
+export interface ReplacementBounds {
+  /** The revision that the result must have. */
+  readonly revisionMin: number;
+  /** A result that ends before this entry must have authentication enabled. */
+  readonly authIndex?: number | undefined;
+}
+
+export function isAuthEnabledIn(backend: Backend): boolean {
+  const rows = backend.meta(authBuckets.auth, undefined, 1000);
+  return rows.some(({ key, value }) => key === authEnabledKey && value[0] === 1);
+}
+
+/** @throws Error if the restored state is out of bounds, whatever the target's names say, or has other voters. */
+function checkReplacement(backend: Backend, { revisionMin, authIndex = 0 }: ReplacementBounds): void {
+  const { revision, appliedIndex } = backend.position;
   if (revision < revisionMin)
     throw new Error(`the backup ends at revision ${revision}, and must reach ${revisionMin}`);
+
+  if (appliedIndex < authIndex && !isAuthEnabledIn(backend)) {
+    throw new Error(
+      "the backup ends before authentication was enabled: restore it with `etclite utl restore --replace`, and enable that again before you admit clients",
+    );
+  }
 
   if (storedMembers(backend).voters().length > 1) {
     throw new Error(

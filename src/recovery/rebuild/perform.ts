@@ -205,7 +205,10 @@ export async function tryRebase(
     .withSite(rebaseOrInspect)
     .catch((error) => failureOf(isUnfit(error) ? "unfit" : "blocked", messageOf(error)));
   if (!("kind" in result)) return result;
-  return { ...result, peers, loadableRevision: old?.isLoadable ? old.position!.revision : undefined };
+
+  const loadableRevision = old?.isLoadable ? old.position!.revision : undefined;
+  const authIndex = old?.auth.isEnabled ? old.position!.appliedIndex : undefined;
+  return { ...result, peers, loadableRevision, authIndex };
 }
 
 /** @throws UnfitBaseError if no base can fit. */

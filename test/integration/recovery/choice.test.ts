@@ -229,6 +229,30 @@ describe("a copy that ends before the old database", () => {
     assert.deepEqual(await keysAfterStart(site), keys);
   });
 
+  it("does not turn authentication off with a restore either", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    await changeOffline(site, enableAuth);
+    site.removeWalSegments();
+    corruptText(site.database, "clientURLs");
+
+    await assert.rejects(site.start(), /store\.db/);
+    assert.deepEqual(site.quarantined, []);
+  });
+
+  it("restores a backup that has authentication enabled", slow, async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    await changeOffline(site, enableAuth);
+    await (await site.start()).close();
+    site.removeWalSegments();
+    corruptText(site.database, "clientURLs");
+
+    await using etcd = await site.start();
+    await assert.rejects(keysOf(etcd), /user name is empty/);
+    assert.equal(site.quarantined.length, 1);
+  });
+
   it("rises above a revision that the old database has reached by a bump", slow, async () => {
     const site = await withShortWal();
     site.corruptValue("k2");

@@ -3,16 +3,14 @@
  * but clients without credentials could read and change it.
  */
 
+import { hasAuth } from "../world/durable-store.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { SimRecoveryHost } from "../world/sim-recovery-host.ts";
-import { authentication, baseOf } from "./readable.ts";
 import { Violation } from "./violation.ts";
 
 /** Whether the member's database can be opened, and has authentication enabled. */
-function showsAuth(member: SimMember): boolean {
-  const hasAuth = member.images.stores.some((image) => baseOf(image, member).keys.has(authentication));
-  return hasAuth && member.startError === undefined;
-}
+const showsAuth = ({ images, startError }: SimMember): boolean =>
+  startError === undefined && images.stores.some(hasAuth);
 
 /** Observes the steps of `host` that install another database. An operator's commands use none of them. */
 export function checkAuthKept(

@@ -15,10 +15,8 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { digestOf } from "../../../src/replication/raft/base/entry-digests.ts";
-import { authBuckets, authEnabledKey } from "../../../src/state/auth/auth-state.ts";
 import { authEnable } from "../../../src/state/requests/auth/enable.ts";
 import { put } from "../../../src/state/requests/kv/put.ts";
-import type { MetaChange } from "../../../src/storage/backend/backend.ts";
 import { FileWindow } from "../../../src/storage/wal/file-window.ts";
 import { frameHeaderBytes, readSegmentHeader, segmentHeaderBytes } from "../../../src/storage/wal/format.ts";
 import { readRecords } from "../../../src/storage/wal/records.ts";
@@ -27,7 +25,7 @@ import { listSegments } from "../../../src/storage/wal/segment-list.ts";
 import { readFrame } from "../../../src/storage/wal/segment-reader.ts";
 import { viewOf } from "../../../src/storage/wal/tail.ts";
 import { textOf } from "../../framework/test-client.ts";
-import type { StoreImage } from "../world/durable-store.ts";
+import { hasAuth, type StoreImage } from "../world/durable-store.ts";
 import type { SimBackup, SimPoint } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { walDir } from "../world/sim-repair.ts";
@@ -372,7 +370,8 @@ function keyIn(data: Uint8Array): string | undefined {
 
 const isPromotion = (data: Uint8Array): boolean => textOf(data).includes('"isPromote":true');
 
-export function baseOf({ written, corruptKeys }: StoreImage, owner: Base["owner"]): Base {
+function baseOf(image: StoreImage, owner: Base["owner"]): Base {
+  const { written, corruptKeys } = image;
   const memtables = written.flatMap((step) => ("memtable" in step ? [step.memtable] : []));
   const keys = new Set<string>();
   for (const { key, version } of memtables.flatMap(({ versions }) => versions)) {
@@ -380,9 +379,7 @@ export function baseOf({ written, corruptKeys }: StoreImage, owner: Base["owner"
     else keys.delete(key);
   }
 
-  const isAuthRow = ({ bucket, key }: MetaChange) => bucket === authBuckets.auth && key === authEnabledKey;
-  const authRow = memtables.flatMap(({ meta }) => meta).findLast(isAuthRow);
-  if (authRow?.value?.[0] === 1) keys.add(authentication);
+  if (hasAuth(image)) keys.add(authentication);
 
   return { owner, index: memtables.at(-1)?.appliedIndex ?? 0, keys, isTorn: false, corruptKeys };
 }

@@ -5,6 +5,7 @@
 
 import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
+import { authBuckets, authEnabledKey } from "../../../src/state/auth/auth-state.ts";
 import type {
   Backend,
   BackendPosition,
@@ -71,6 +72,13 @@ export function emptyImage(): StoreImage {
 }
 
 export const isCorrupt = (image: StoreImage): boolean => checkImage(image).kind !== "intact";
+
+/** Whether the image's rows, corrupt or not, have authentication enabled. */
+export function hasAuth({ written }: StoreImage): boolean {
+  const rows = written.flatMap((step) => ("memtable" in step ? step.memtable.meta : []));
+  const row = rows.findLast(({ bucket, key }) => bucket === authBuckets.auth && key === authEnabledKey);
+  return row?.value?.[0] === 1;
+}
 
 /** As `checkStore`. */
 export function checkImage({ corruptKeys, corruptBucket, staleKey }: StoreImage): CheckResult {

@@ -24,6 +24,7 @@ import {
   type WantedBase,
 } from "../../../src/recovery/rebuild/base-source.ts";
 import { sharedPrefix } from "../../../src/recovery/rebuild/shared-prefix.ts";
+import type { RestoreOverStep } from "../../../src/recovery/steps.ts";
 import { initialMembers, sha1 } from "../../../src/replication/initial-members.ts";
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
 import { digestOf, type EntryDigest } from "../../../src/replication/raft/base/entry-digests.ts";
@@ -34,7 +35,13 @@ import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { Backend, BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { saveToWal } from "../../../src/storage/wal/wal.ts";
-import { type DurableStore, emptyImage, openDurableStore, type StoreImage } from "./durable-store.ts";
+import {
+  type DurableStore,
+  emptyImage,
+  hasAuth,
+  openDurableStore,
+  type StoreImage,
+} from "./durable-store.ts";
 import type { SimMember } from "./sim-member.ts";
 
 export const backedUpKey = "key";
@@ -210,12 +217,17 @@ export class SimBackup {
   }
 
   /** Why the latest point must not replace the member's data; undefined if it may. */
-  whyNoReplacement({ backupPosition }: SimMember, revisionMin: number): string | undefined {
+  whyNoReplacement(
+    { backupPosition }: SimMember,
+    { revisionMin, authIndex = 0 }: RestoreOverStep,
+  ): string | undefined {
     const latest = this.#latest;
     if (latest === undefined || backupPosition?.history !== this.#history)
       return "the backup has another history";
     if (latest.isCorrupt) return "a file is corrupt";
     if (!latest.isSingleMember) return "the backup belongs to a cluster of several members";
+    if (latest.position.appliedIndex < authIndex && !hasAuth(latest.image))
+      return "the backup ends before authentication was enabled";
     return this.revision < revisionMin ? "the backup lacks the last writes" : undefined;
   }
 
