@@ -203,6 +203,20 @@ describe("decide, for a member of a cluster", () => {
     assert.deepEqual(stepOf(false, 200), { action: "require", index: 20 });
   });
 
+  it("requires every entry of a member of a pair that has lost some, because a change of users has no revision", () => {
+    const data = {
+      ...clusterVoter,
+      hasWitness: true,
+      isRecovering: true,
+      revision: 200,
+      appliedRevision: 200,
+    };
+    assert.deepEqual(decide(factsOf(starting({ data }), { backup: ahead })), {
+      action: "require",
+      index: 20,
+    });
+  });
+
   it("does nothing about elections once it is free, or without loaded data", () => {
     for (const member of [starting({ requiredIndex: 0 }), starting({ data: undefined })]) {
       assert.deepEqual(decide(factsOf(member, { backup: ahead })), { action: "watch" });

@@ -274,9 +274,9 @@ function mayLead(data: VoterData, { requiredIndex, backupRevision }: Staleness):
   // In a pair with a witness, one member can commit entries while its peer is down. If those hold no write,
   // the peer may still win an election with the witness's vote, and only then receives them. So it must be
   // allowed to campaign with the shorter log.
-  // `revision` is an upper bound, which could hide a write that the member has lost.
-  const revision = data.isRecovering ? data.appliedRevision : data.revision;
-  const mayLackOnlyEmptyEntries = data.hasWitness && revision >= backupRevision;
+  // A recovering member cannot win that way, and what it has lost may be a lease or a change of users, which
+  // take no revision.
+  const mayLackOnlyEmptyEntries = data.hasWitness && !data.isRecovering && data.revision >= backupRevision;
   return data.index >= requiredIndex || mayLackOnlyEmptyEntries;
 }
 
