@@ -1,4 +1,4 @@
-/** The client of `HealingSimulation`. It sends one request at a time, and reports each result to the checks. */
+/** The client of `HealingSimulation`. It sends one request at a time, and checks each result. */
 
 import type { Prng } from "../../src/lib/prng.ts";
 import type { Peer } from "../../src/transport/grpc.ts";
@@ -35,8 +35,8 @@ export class HealingClient {
   readonly #options: ClientOptions;
   readonly #client: ClusterClient;
   readonly #state = new StateCheck();
-  /** The epoch of `LossCheck` that `#state` knows of. */
-  #epoch = 0;
+  /** The forks of `LossCheck` that `#state` knows of. */
+  #forks = 0;
   /** The epoch in which the entire state was last read. */
   #checkedEpoch = 0;
   /** Makes the values, leases and users unique. */
@@ -98,20 +98,24 @@ export class HealingClient {
   }
 
   /** Resolves with undefined if writes may have been lost during the call. Its result then proves nothing. */
-  async #inOneEpoch<T>(call: () => Promise<T>): Promise<T | undefined> {
+  async #inOneEpoch<T>(member: SimMember, call: () => Promise<T>): Promise<T | undefined> {
     const { check } = this.#options;
-    if (this.#epoch !== check.epoch) this.#state.onFork();
-    this.#epoch = check.epoch;
+    const { epoch, forks } = check;
+    if (forks !== this.#forks) this.#state.onFork();
+    this.#forks = forks;
 
     const result = await call();
-    return this.#epoch === check.epoch ? result : undefined;
+    if (epoch !== check.epoch) return undefined;
+
+    check.observedIndex = member.server?.store.position.appliedIndex ?? check.observedIndex;
+    return result;
   }
 
   /** Like `#inOneEpoch`, for a request that is an entry. */
   async #write<T>(member: SimMember, call: () => Promise<T>): Promise<T | undefined> {
-    const response = await this.#inOneEpoch(call);
-    const index = member.server?.store.position.appliedIndex;
-    if (response !== undefined && index !== undefined) this.#options.check.acknowledgedIndex = index;
+    const { check } = this.#options;
+    const response = await this.#inOneEpoch(member, call);
+    if (response !== undefined) check.acknowledgedIndex = check.observedIndex;
     return response;
   }
 
@@ -143,7 +147,7 @@ export class HealingClient {
     values: Record<string, string | undefined>,
     call: () => Promise<T>,
   ): Promise<T | undefined> {
-    const change = this.#state.newChange(new Map(Object.entries(values)));
+    const change = this.#state.newChange(new Map(Object.entries(values)), this.#options.check.epoch);
     const response = await this.#write(member, call).catch((error: Error) => {
       if (error.message === "refused") this.#state.onRefused(change);
       throw error;
@@ -235,7 +239,7 @@ export class HealingClient {
     const { required } = check;
     const isDue = this.isCalm || member.hasUnusableData || this.#checkedEpoch !== check.epoch;
     const readsValues = isDue || random.chance(0.2);
-    const state = await this.#inOneEpoch(() => this.#readState(member, readsValues));
+    const state = await this.#inOneEpoch(member, () => this.#readState(member, readsValues));
     if (state === undefined) return;
 
     const keys = state.markers.map(({ key }) => key);

@@ -123,7 +123,7 @@ const isLearner = ({ server }: SimMember): boolean =>
 export class HealingFaults {
   /** The kinds of faults and of damage so far. */
   readonly injected = new Set<FaultKind | Damage>();
-  /** The members that have lost the end of their WAL and their database, and have not started since. */
+  /** The members that have lost the end of their WAL and must suspect that, and have not started since. */
   readonly withLostEnd = new Set<SimMember>();
   /** A repair may have deleted these. */
   readonly corruptKeys = new Set<string | undefined>();
@@ -272,17 +272,25 @@ export class HealingFaults {
     return this.#whileDown(victims, async () => {
       for (const member of hasOneFault ? [random.pick(victims)] : victims) {
         const effect = random.pick(effects);
-        if (!hasOneFault || (await this.#hasOtherCopies(member))) await this.#damage(member, effect);
+        const isSecondFault = hasOneFault && (await this.#isNeeded(member, effect, victims));
+        if (!isSecondFault) await this.#damage(member, effect);
       }
     });
   }
 
-  /** Whether a member is single, or each of its peers could replace it. A write may have been under way. */
-  async #hasOtherCopies(member: SimMember): Promise<boolean> {
-    const { cluster, marks } = this.#options;
-    const copies = await Promise.all(cluster.members.map((one) => marks.copyOf(one)));
+  /**
+   * Whether the cluster depends on what `effect` destroys. A member that is unaware of its loss and a peer
+   * that lags are a quorum, if the third member is down.
+   */
+  async #isNeeded(member: SimMember, effect: Effect, victims: readonly SimMember[]): Promise<boolean> {
+    if (this.#isSolo) return true;
+
+    const mayLeaveNoTrace = effect.length === 1 && ["lost end", "hole", "stale block"].includes(effect[0]!);
+    if (!mayLeaveNoTrace || victims.length < 3) return false;
+
+    const copies = await Promise.all(victims.map((one) => this.#options.marks.copyOf(one)));
     const own = copies.find((copy) => copy.member === member)!;
-    return !this.#isSolo && copies.every(({ endIndex }) => endIndex >= own.endIndex);
+    return copies.some(({ endIndex }) => endIndex < own.endIndex);
   }
 
   async #damage(member: SimMember, effect: Effect): Promise<void> {
@@ -297,9 +305,12 @@ export class HealingFaults {
       await this.#damageFile(member, damage);
     }
 
-    const { hardState, endsWithMark } = await marks.copyOf(member);
+    const { hardState, endsWithMark, databases, readableIndex } = await marks.copyOf(member);
     votes.onDamage(member, hardState);
-    if (endsWithMark && confirmsNothing(member)) this.withLostEnd.add(member);
+
+    const mustSuspectLoss = confirmsNothing(member) || databases.some(({ index }) => index > readableIndex);
+    if (endsWithMark && mustSuspectLoss) this.withLostEnd.add(member);
+
     if (!hasOneFault && member.disk.paths().length > 0 && random.chance(0.4)) this.#planBurst(member);
   }
 
@@ -331,15 +342,21 @@ export class HealingFaults {
         return this.#revertFile(member);
       case "lost disk":
         return this.#loseDisk(member);
-      default: {
-        const count = Math.min(this.#writes.get(member) ?? 0, 1 + random.below(heldWritesMax));
-        await marks.damageEnd(member, random, { damage, count, mayHideVote });
-        return damage === "lost end" && random.chance(0.7) && this.#loseLaterRows(member);
-      }
+      default:
+        return this.#loseHeldWrites(member, damage, mayHideVote);
     }
   }
 
-  /** A card that loses its last writes in order also loses those to the database, which then shows no loss. */
+  async #loseHeldWrites(member: SimMember, damage: EndDamage, mayHideVote: boolean): Promise<void> {
+    const { marks, random } = this.#options;
+    const count = Math.min(this.#writes.get(member) ?? 0, 1 + random.below(heldWritesMax));
+    if (count === 0) return;
+
+    await marks.damageEnd(member, random, { damage, count, mayHideVote });
+    if (damage === "lost end" && random.chance(0.7)) await this.#loseLaterRows(member);
+  }
+
+  /** A card that loses writes in order also loses those to the database, which then shows no loss. */
   async #loseLaterRows(member: SimMember): Promise<void> {
     const [image, second] = member.images.stores;
     if (image === undefined || second !== undefined || image.isClosed || member.hasUnusableData) return;

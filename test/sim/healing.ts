@@ -54,6 +54,7 @@ export interface HealingOptions {
 const faultyMs = { single: 50_000, cluster: 30_000 };
 /** One fault at a time also waits for the site to heal. */
 const faultEveryMs = { several: 4_000, one: 2_000 };
+const slowDisk = { slow: 0.5, slowMs: 300 };
 /** A backup that lags is not always the best copy. */
 const uploadEveryMs = [500, 500, 3_000];
 /** The delay between attempts to heal grows with each. */
@@ -85,6 +86,8 @@ export class HealingSimulation {
   readonly cluster: SimCluster;
   readonly check: LossCheck;
   readonly faults: HealingFaults;
+  /** Why members that may heal themselves have needed an operator. */
+  readonly operatorReasons = new Set<string>();
   readonly #options: HealingOptions;
   readonly #random: Prng;
   readonly #kind: "single" | "cluster";
@@ -138,6 +141,9 @@ export class HealingSimulation {
     });
     this.cluster = cluster;
     this.#runner = new Runner(cluster.events, calmMsMax);
+
+    // Two members then commit entries that the third has yet to write.
+    if (size === 3 && random.chance(0.3)) Object.assign(cluster.members[0]!.diskSpeed, slowDisk);
 
     const backup = hasBackup ? new SimBackup(random) : undefined;
     for (const member of cluster.members) Object.assign(member, { backup, recovery });
@@ -464,11 +470,13 @@ export class HealingSimulation {
     const isAutomatic = recovery === "automatic" || recovery === "default";
     const mayBeStale = this.#operator.hasSeenRollback || this.check.hasLookedStale;
     const isStale = mayBeStale && staleReason !== undefined;
+    if (isAutomatic && isStale) this.check.exceptions.use("stale data");
     if (isAutomatic && !isStale) {
       const excuse = await this.check.excuseOperator(this.#attempts.hasSpentAttempt);
       if (excuse === undefined) return;
 
       this.#log(`an operator is needed: ${excuse}`);
+      this.operatorReasons.add(excuse);
     }
 
     this.#progressMs = events.nowMs;

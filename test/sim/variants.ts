@@ -75,7 +75,11 @@ async function simulateHealing(options: HealingOptions): Promise<Outcome> {
 
   const { cluster, faults, check } = simulation;
   const injected = [...faults.injected].map((kind) => `fault: ${kind}`);
-  return { states: [...cluster.messages.keys(), ...injected], exceptions: [...check.exceptions.used] };
+  const reasons = [...simulation.operatorReasons].map((reason) => `operator: ${reason}`);
+  return {
+    states: [...cluster.messages.keys(), ...injected, ...reasons],
+    exceptions: [...check.exceptions.used],
+  };
 }
 
 async function simulateOperator(options: SeedOptions): Promise<Outcome> {

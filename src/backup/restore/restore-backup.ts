@@ -286,7 +286,7 @@ export function isAuthEnabledIn(backend: Backend): boolean {
   return rows.some(({ key, value }) => key === authEnabledKey && value[0] === 1);
 }
 
-/** @throws Error if the restored state is out of bounds, whatever the target's names say, or has other voters. */
+/** @throws Error if the restored state is out of bounds, or has other voters. */
 function checkReplacement(backend: Backend, { revisionMin, authIndex = 0 }: ReplacementBounds): void {
   const { revision, appliedIndex } = backend.position;
   if (revision < revisionMin)

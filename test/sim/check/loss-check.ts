@@ -34,6 +34,10 @@ export interface LossOptions {
 export class LossCheck implements Excuses {
   /** Changes whenever writes are excused, so that the responses to earlier calls are ignored. */
   epoch = 0;
+  /** Changes only if the cluster may continue from a state before one that the client has seen. */
+  forks = 0;
+  /** The applied index at the last response, as far as it can still be reached. */
+  observedIndex = 0;
   /** The entry of the last acknowledged write that can still be read, whether or not it has created a key. */
   acknowledgedIndex = 0;
   /** Whether an acknowledged write has become unreadable since the cluster was last intact. */
@@ -46,7 +50,7 @@ export class LossCheck implements Excuses {
   hasLostPromotion = false;
   /** The writes whose loss a readable entry shows, until a member starts. */
   knownLosses: ReadonlySet<string> = new Set();
-  readonly lostRows = new Set<string>();
+  readonly lostRows = new Map<string, number>();
   readonly exceptions: Exceptions;
   readonly #members: readonly SimMember[];
   readonly #backup: SimBackup | undefined;
@@ -109,7 +113,8 @@ export class LossCheck implements Excuses {
     await this.#excuseUnreadable(new Set());
 
     const copies = await this.#copies();
-    this.hasLookedStale ||= copies.every((copy) => !isWiped(copy) && this.#lacksLastUpload(copy));
+    const looksStale = copies.every((copy) => !isWiped(copy) && this.#lacksLastUpload(copy));
+    this.hasLookedStale ||= looksStale && this.exceptions.permits("stale data");
     this.#excuseLostPromotion(copies);
     this.#excuseUnawareQuorum(copies);
 
@@ -135,7 +140,7 @@ export class LossCheck implements Excuses {
 
     // With the witness, one member of a pair is a quorum.
     const quorum = copies.length === 2 ? 1 : quorumOf(copies.length);
-    const unsuspecting = copies.filter((copy) => !showsLoss(copy));
+    const unsuspecting = copies.filter((copy) => !isWiped(copy) && !showsLoss(copy));
     if (unsuspecting.length < quorum) return;
 
     const bases = this.#bases(copies).filter(isIntact);
@@ -143,6 +148,8 @@ export class LossCheck implements Excuses {
     const weakest = reaches.sort((a, b) => a.index - b.index).slice(0, quorum);
     const { index } = weakest.at(-1)!;
     this.#mayLeaveMemberOut ||= copies.some((copy) => ownReachOf(copy, bases).index > index);
+
+    this.#limitObserved(index);
 
     const kept = unionOf(weakest);
     const losesWrites = index < this.acknowledgedIndex || !this.required.isSubsetOf(kept);
@@ -190,18 +197,33 @@ export class LossCheck implements Excuses {
     const stale = this.#members.flatMap(({ images }) =>
       images.stores.flatMap(({ staleKey }) => staleKey ?? []),
     );
-    for (const key of [...corrupt, ...stale]) this.lostRows.add(key);
+    for (const key of [...corrupt, ...stale]) this.lostRows.set(key, this.epoch);
     this.keepOnly(this.required.difference(new Set([...corrupt, ...stale])));
   }
 
+  /** Excuses the writes that have not created one of `keys`. */
   keepOnly(keys: ReadonlySet<string>): void {
+    this.#keepMarkers(keys);
+    if (this.#mayLose) this.forks++;
+  }
+
+  #keepMarkers(keys: ReadonlySet<string>): void {
     if (!this.#mayLose) return;
 
     for (const key of this.required.difference(keys)) {
       this.#required.delete(key);
       this.hasLostWrites = true;
+      this.forks++;
     }
     this.epoch++;
+  }
+
+  /** Excuses the changes after entry `index`. */
+  #limitObserved(index: number): void {
+    if (!this.#mayLose || index >= this.observedIndex) return;
+
+    this.observedIndex = index;
+    this.forks++;
   }
 
   /** Lets the revisions after the last write that must be served repeat. */
@@ -211,6 +233,7 @@ export class LossCheck implements Excuses {
     const issued = Math.max(0, ...this.#required.values());
     if (issued < this.#issued && this.exceptions.use(exception)) this.#issued = issued;
     this.epoch++;
+    this.forks++;
   }
 
   get issued(): number {
@@ -226,11 +249,12 @@ export class LossCheck implements Excuses {
     if (!this.required.intersection(bridged).isSubsetOf(readable)) this.exceptions.use("entries after a gap");
     const losesToOutage = unreachable.size > 0 && !this.required.isSubsetOf(readable);
     const lost = this.knownLosses.union(this.required.difference(readable));
-    this.keepOnly(readable);
+    this.#keepMarkers(readable);
 
     const reached = Math.max(...reaches.map(({ index }) => index));
     this.hasLostWrites ||= this.#mayLose && reached < this.acknowledgedIndex;
     this.acknowledgedIndex = Math.min(this.acknowledgedIndex, reached);
+    this.#limitObserved(reached);
 
     // The loss is known if a readable entry follows the last one that can be reached.
     const shows = ({ log }: Copy) =>
@@ -239,7 +263,8 @@ export class LossCheck implements Excuses {
       endIndex > reached || databases.some(({ index }) => index > reached);
     const wasWiped = copies.some(isWiped);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
-    const isSeen = copies.some(shows) || (copies.length === 1 && showsLoss(copies[0]!));
+    const isRestored = copies.every(isWiped) && basesOf(this.#backup).length > 0;
+    const isSeen = isRestored || copies.some(shows) || (copies.length === 1 && showsLoss(copies[0]!));
     if (hasLoss && !isSeen) this.allowRepeats("unseen loss");
     this.knownLosses = copies.some(shows) ? lost : new Set();
 

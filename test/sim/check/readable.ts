@@ -190,7 +190,7 @@ export class Marks {
     // A segment is synced and renamed with its first frame.
     const isAppended = ({ path, hasMetadata }: Frame) => path === frames.at(-1)!.path && !hasMetadata;
     const recent = reachable.filter(isAppended).slice(-count);
-    if (count === 0 || recent.length === 0) return;
+    if (recent.length === 0) return;
 
     const lost = damage === "lost end" ? recent : recent.slice(0, 1 + random.below(recent.length));
     const { path, position } = lost[0]!;

@@ -25,6 +25,8 @@ export interface ServedState {
 export interface Change {
   /** The new values by name. Undefined deletes the item. */
   readonly values: ReadonlyMap<string, string | undefined>;
+  /** The epoch of `LossCheck` in which it was sent. */
+  readonly epoch: number;
   isAcknowledged?: true;
   /** Every state with this change has that marker. */
   follows?: string | undefined;
@@ -46,8 +48,8 @@ export const valueOfMarker = (key: string): string => key.padEnd(1_000, ".");
 
 /** What the faults have excused. */
 export interface Excuses {
-  /** The keys that a repair may have deleted, or returned to an earlier value. */
-  readonly lostRows: ReadonlySet<string>;
+  /** The keys that a repair may have deleted or returned to an earlier value, with its epoch. */
+  readonly lostRows: ReadonlyMap<string, number>;
   /** Whether a repair may have skipped a write or applied a rejected one, which shifts later revisions. */
   readonly mayShiftRevisions: boolean;
 }
@@ -84,8 +86,8 @@ export class StateCheck {
   }
 
   /** Call it before the request is sent. */
-  newChange(values: Change["values"]): Change {
-    const change = { values };
+  newChange(values: Change["values"], epoch: number): Change {
+    const change = { values, epoch };
     for (const name of values.keys()) this.#changes.set(name, [...(this.#changes.get(name) ?? []), change]);
     return change;
   }
@@ -120,7 +122,8 @@ export class StateCheck {
     const mustHave = (change: Change) => unmarked.has(change) || present.has(change.precedes ?? "");
     for (const name of new Set([...items.keys(), ...this.#changes.keys()])) {
       const changes = this.#changes.get(name) ?? [];
-      const latest = excuses.lostRows.has(name) ? -1 : changes.findLastIndex(mustHave);
+      const lostEpoch = excuses.lostRows.get(name) ?? -1;
+      const latest = changes.findLastIndex((change) => change.epoch > lostEpoch && mustHave(change));
       const isCurrent = (change: Change, at: number) => at >= latest || !change.isAcknowledged;
       const candidates = changes.filter(isCurrent).filter(({ follows }) => mayHave(follows));
 
@@ -144,7 +147,7 @@ export class StateCheck {
   }
 
   /** A marker belongs to one branch, so it always follows the same others. */
-  #checkOrder(keys: readonly string[], mayHave: (key?: string) => boolean, lostRows: ReadonlySet<string>) {
+  #checkOrder(keys: readonly string[], mayHave: (key?: string) => boolean, lostRows: Excuses["lostRows"]) {
     const isKept = (key: string) => !lostRows.has(key);
 
     for (const [count, key] of keys.entries()) {

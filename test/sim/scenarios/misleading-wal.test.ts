@@ -1,4 +1,4 @@
-/** The first reading of a WAL misleads a repair: a read fails, or the WAL does not show the member's peers. */
+/** The first reading of a WAL misleads a repair: a read fails, or the WAL shows none of the peers. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { jumpRevisions } from "../../../src/lib/ids.ts";

@@ -63,9 +63,11 @@ export async function surveySimWal(member: SimMember): Promise<WalSurvey | undef
   const { disk } = member;
   await disk.makeDir(walDir);
 
+  // A step may survey the WAL within `withSimSite`.
+  const { hook } = disk;
   disk.hook = async ({ kind }) => (kind === "read" ? readFaultOf(member) : undefined);
   return surveyWal(walFilesOf(member)).finally(() => {
-    disk.hook = undefined;
+    disk.hook = hook;
   });
 }
 
