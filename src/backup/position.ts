@@ -34,7 +34,10 @@ export interface TargetIdentity {
 
 export interface BackupPosition {
   readonly target?: TargetIdentity | undefined;
-  /** The latest known timeline, and the highest index that its writer may have uploaded to it by then. */
+  /**
+   * The latest known timeline, and the highest index that its writer may have uploaded to it by then. It is
+   * saved before those uploads, which may never happen.
+   */
   readonly written?: TimelineLink | undefined;
   /** That timeline's parent. */
   readonly parent?: TimelineLink | undefined;

@@ -5,6 +5,7 @@ import { readCatalog } from "../catalog.ts";
 import { readEntriesFile } from "../entries-file.ts";
 import { sourcesAfter } from "../histories.ts";
 import { planRestore } from "../plan-restore.ts";
+import { decodePosition } from "../position.ts";
 import { logFiles, verifyFile } from "../read-files.ts";
 import { type BackupContent, BackupTargetError, type ListOptions } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
@@ -114,7 +115,7 @@ describe("BackupWriter", () => {
     const member = await TestMember.start(target);
     await member.write(3);
     await member.startWriter();
-    await member.advance(2000);
+    await member.advance(4000);
     assert.deepEqual(await member.chains(), [[3, 3]]);
     await member.write(2);
     await member.advance(4000);
@@ -141,7 +142,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(2000);
+    await member.advance(4000);
     for (let second = 0; second < 5; second++) {
       await member.write(10);
       await member.advance(1000);
@@ -180,7 +181,7 @@ describe("BackupWriter", () => {
     const member = await TestMember.start(target);
     await member.write(40);
     await member.startWriter();
-    await member.advance(2000);
+    await member.advance(4000);
     member.isLeaderReady = false;
     await member.advance(1000);
     member.isLeaderReady = true;
@@ -194,7 +195,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(3);
     for (let election = 0; election < 4; election++) {
       await member.advance(12_000);
@@ -214,7 +215,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(10);
     await member.advance(12_000);
     target.isUnreachable = true;
@@ -245,7 +246,7 @@ describe("BackupWriter", () => {
     const member = await TestMember.start(target);
     member.pointsText = "recovery points of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(10);
     await member.advance(12_000);
     assert.deepEqual(await member.chains(), [[0, 10]]);
@@ -255,13 +256,13 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(10);
     await member.advance(12_000);
     const other = await TestMember.start(target, { salt: "b", clock: member.clock });
     await other.write(15);
     await other.startWriter();
-    await other.advance(2000);
+    await other.advance(4000);
     await other.write(5);
     await other.advance(12_000);
     assert.deepEqual(await other.chains(), [
@@ -282,7 +283,9 @@ describe("BackupWriter", () => {
     for (const one of [member, other]) {
       await one.write(10);
       await one.startWriter();
+      await one.advance(4000);
     }
+    await member.clock.advance(600_000);
     await member.advance(12_000);
     assert.deepEqual([warnings(member), warnings(other)], [[], []]);
     for (const one of [member, other]) await one.write(5);
@@ -302,7 +305,7 @@ describe("BackupWriter", () => {
     await member.writer.stop();
     const fresh = await TestMember.start(target, { salt: "b", clock: member.clock });
     await fresh.startWriter();
-    await fresh.advance(2000);
+    await fresh.advance(4000);
     const warnings = [member, fresh].map(({ logger }) =>
       logger.lines.filter(({ level }) => level === "warn"),
     );
@@ -318,7 +321,7 @@ describe("BackupWriter", () => {
     const warningCount = () =>
       member.logger.lines.filter(({ message }) => /not in the backup yet/.test(message)).length;
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(3);
     await member.writer.stop();
     assert.equal(warningCount(), 0);
@@ -334,7 +337,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(4000);
     target.isUnreachable = true;
     for (let minute = 0; minute < 30; minute++) {
       await member.write(2);
@@ -370,15 +373,11 @@ describe("BackupWriter", () => {
   });
 
   it("reads the entries that were written while its timeline started, before the next poll", async () => {
-    const target = new FaultyTarget();
-    const member = await TestMember.start(target);
-    const create = target.create.bind(target);
-    target.create = async (name, ...rest) => {
-      if (name.includes("/entries-")) {
-        target.create = create;
-        await member.write(40, 500);
-      }
-      await create(name, ...rest);
+    const member = await TestMember.start(new FaultyTarget());
+    member.onPosition = async (text) => {
+      if (decodePosition(text).written === undefined) return;
+      member.onPosition = undefined;
+      await member.write(40, 500);
     };
     await member.write(3);
     await member.startWriter();
@@ -411,7 +410,7 @@ describe("BackupWriter", () => {
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 20_000 });
     await member.write(1);
-    await member.advance(2000);
+    await member.advance(4000);
     target.isUnreachable = true;
     for (let written = 0; written < 30; written++) {
       await member.write(1);
@@ -448,7 +447,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.advance(1000);
+    await member.advance(3000);
     await member.write(5);
     await member.advance(12_000);
     target.isUnreachable = true;
@@ -477,7 +476,7 @@ describe("BackupWriter", () => {
       const leader = await TestMember.start(target);
       await leader.write(5);
       await leader.startWriter({ delayMs: 1000 });
-      await leader.advance(1000);
+      await leader.advance(3000);
       const next = await TestMember.start(target, { clock: leader.clock });
       Object.assign(next, {
         memberId: "2",
@@ -532,7 +531,7 @@ describe("BackupWriter", () => {
     await member.startWriter({ snapshotIntervalMs: 3_600_000, snapshotsMax: 3 });
     for (let minute = 0; minute < 10 * 60; minute += 10) {
       await member.write(1);
-      await member.advance(2000);
+      await member.advance(4000);
       await member.clock.advance(598_000);
     }
     await member.advance(10_000);
@@ -579,7 +578,7 @@ describe("BackupWriter", () => {
       if (run > 0) await member.writer.stop();
       await member.write(2);
       await member.startWriter(settings);
-      await member.advance(2000);
+      await member.advance(4000);
     }
 
     if (restarts) await member.writer.stop();
@@ -588,7 +587,7 @@ describe("BackupWriter", () => {
     if (restarts) await member.startWriter(settings);
     await member.advance(5000);
     await member.write(1);
-    await member.advance(2000);
+    await member.advance(4000);
 
     const { history, chain, snapshots } = planRestore((await readCatalog(target)).histories, {});
     const snapshot = snapshots[0]!;
@@ -641,7 +640,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ delayMs: 1000 });
-    await member.advance(2000);
+    await member.advance(4000);
     const set = target.files.set.bind(target.files);
     target.files.set = (name, bytes) => set(name, name.includes("/entries-") ? bytes.fill(0, 20, 30) : bytes);
     await member.write(1);
@@ -653,7 +652,7 @@ describe("BackupWriter", () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 86_400_000 });
-    await member.advance(2000);
+    await member.advance(4000);
     for (let written = 0; written < 40; written++) {
       await member.write(1);
       await member.clock.advance(10_000);
@@ -679,7 +678,7 @@ describe("BackupWriter", () => {
     };
     assert.deepEqual([await snapshotsAfter(33_000), await snapshotsAfter(12_000)], [1, 2]);
     await member.write(1);
-    assert.equal(await snapshotsAfter(2000), 3);
+    assert.equal(await snapshotsAfter(4000), 3);
   });
 
   it("lets the age grow while an idle cluster's snapshot is gone or its target is unreachable", async () => {
@@ -704,7 +703,7 @@ describe("BackupWriter", () => {
     await member.startWriter({ delayMs: 1000, timelineFilesMax: 4, snapshotIntervalMs: 12_000 });
     for (let written = 0; written < 10; written++) {
       await member.write(1);
-      await member.advance(2000);
+      await member.advance(4000);
     }
     const { timelines } = await readCatalog(target);
     const fileCounts = [...timelines.values()].map(({ segments }) => segments[0]!.files);

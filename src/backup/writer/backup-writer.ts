@@ -19,6 +19,7 @@ import {
 import { BackupKeyError } from "../read-files.ts";
 import { adoptIdentity, confirmIdentity } from "../target-identity.ts";
 import { readHeads, type TimelineHead } from "../timelines.ts";
+import { leadMsOf } from "./announcements.ts";
 import { AuthOffUpdater } from "./auth-off-updater.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
@@ -43,6 +44,15 @@ const takeoverMsMax = 30_000;
 const emptyPollsMax = 3;
 const emptyPollMs = 10_000;
 
+/**
+ * Of `delayMs`, one poll passes before an entry is noticed, and two are left for its upload. Only a poll
+ * announces, so the rest is rounded down.
+ */
+function announceAfterMsOf(delayMs: number, pollIntervalMs: number): number {
+  const polls = Math.floor((delayMs - leadMsOf(delayMs)) / pollIntervalMs) - 3;
+  return polls * pollIntervalMs;
+}
+
 export class BackupWriter {
   readonly #deps: BackupDependencies;
   readonly #points: RecoveryPointIndex;
@@ -51,6 +61,8 @@ export class BackupWriter {
   readonly #authOff: AuthOffUpdater;
   readonly #readiness: Readiness;
   readonly #pollIntervalMs: number;
+  /** How long entries wait before the position announces them. */
+  readonly #announceAfterMs: number;
   #position: BackupPosition;
   #positionWrite: Promise<void> = Promise.resolve();
   /** When a follower next requests the leader's position, on the monotonic clock. */
@@ -83,6 +95,7 @@ export class BackupWriter {
     this.#authOff = new AuthOffUpdater(deps);
     this.#readiness = new Readiness(deps, () => this.#position);
     this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
+    this.#announceAfterMs = announceAfterMsOf(settings.delayMs, this.#pollIntervalMs);
   }
 
   static async start(deps: BackupDependencies): Promise<BackupWriter> {
@@ -199,7 +212,18 @@ export class BackupWriter {
     await this.#round;
     this.#poll();
     await this.#round;
+
+    // That round may have announced a snapshot.
+    this.#timeline?.skipLead();
+    await this.#runNextRound();
     await this.#timeline?.snapshotSettled();
+  }
+
+  /** A round that is running may have missed what the caller has to upload. Never rejects. */
+  async #runNextRound(): Promise<void> {
+    await this.#round;
+    this.#startRound();
+    await this.#round;
   }
 
   /**
@@ -242,7 +266,7 @@ export class BackupWriter {
     if (this.#timeline === undefined || !this.#deps.server.isLeaderReady) return;
     this.#recordApplied();
     // After a failure the next leader uploads these entries.
-    await this.#timeline.sendEntries(0).catch(() => {});
+    await this.#timeline.sendEntries(0, Number.POSITIVE_INFINITY).catch(() => {});
     if (this.#timeline.chain === undefined) await this.#timeline.snapshotSettled();
   }
 
@@ -251,6 +275,11 @@ export class BackupWriter {
     this.#recordApplied();
     this.#pollMonitor();
     this.#readiness.poll();
+    this.#startRound();
+  }
+
+  #startRound(): void {
+    if (this.#isStopping) return;
     this.#round ??= this.#runRound().finally(() => {
       this.#round = undefined;
     });
@@ -374,7 +403,7 @@ export class BackupWriter {
   }
 
   async #backUp(): Promise<void> {
-    const { settings, log } = this.#deps;
+    const { log } = this.#deps;
     if (this.#timeline === undefined) {
       this.#timeline = await this.#startTimeline();
       // The entries of that time are not buffered, and a small disk may trim them before the next poll.
@@ -383,7 +412,7 @@ export class BackupWriter {
 
     const timeline = this.#timeline;
     try {
-      await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs, this.#overdueIndex);
+      await timeline.sendEntries(this.#announceAfterMs, this.#overdueIndex);
     } catch (error) {
       if (!timeline.isEnded) throw error;
       await this.#endTimeline(timeline, error as Error);
@@ -429,6 +458,7 @@ export class BackupWriter {
       verifiedFiles: () => this.#position.verified,
       saveVerified: (verified: VerifiedFiles) => this.#savePosition({ ...this.#position, verified }),
       onStall: (error: Error) => this.#failures.failed(error),
+      onRelease: () => void this.#runNextRound(),
       onBacklog: () => deps.clock.nextIteration(() => this.#poll()),
     };
     return TimelineWriter.start(context, found);

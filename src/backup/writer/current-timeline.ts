@@ -14,6 +14,7 @@ import type { BackupPosition } from "../position.ts";
 import type { SnapshotFile } from "../read-files.ts";
 import type { BackupContent } from "../target.ts";
 import { encodeTimelineFile, type Generation, type TimelineInfo } from "../timeline-file.ts";
+import { Announcements, leadMsOf } from "./announcements.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { type Upload, upload } from "./upload.ts";
 
@@ -33,6 +34,8 @@ export interface TimelineContext {
   readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
   /** Called when an upload has made no progress for too long. */
   readonly onStall: (error: Error) => void;
+  /** Called when announced entries may be uploaded. */
+  readonly onRelease: () => void;
 }
 
 /** Where a timeline continues its history. All are unset for the first timeline of a history. */
@@ -40,6 +43,8 @@ type TimelineLinks = Pick<TimelineInfo, "parent" | "grandparent" | "followsGap">
 
 export class CurrentTimeline {
   readonly id: string;
+  /** A position names its timeline, so a child starts without any. */
+  readonly announcements: Announcements;
   readonly #context: TimelineContext;
   readonly #stopSignal: AbortSignal;
   readonly #links: TimelineLinks;
@@ -50,12 +55,13 @@ export class CurrentTimeline {
 
   /** Uploads nothing yet. */
   constructor(context: TimelineContext, stopSignal: AbortSignal, links: TimelineLinks) {
-    const { clock, random } = context.deps;
+    const { clock, random, settings } = context.deps;
     this.#context = context;
     this.#stopSignal = stopSignal;
     this.#links = links;
     this.#beginMs = clock.wallMs();
     this.id = timelineId(this.#beginMs, random());
+    this.announcements = new Announcements(clock, leadMsOf(settings.delayMs), context.onRelease);
   }
 
   /** The last timeline of this history that exists in the target. */
@@ -97,15 +103,27 @@ export class CurrentTimeline {
   }
 
   /**
-   * Returns the name of the uploaded file.
-   * @param highestIndex The highest index that the timeline may hold afterwards, also in a snapshot.
+   * Saves a position that permits uploads up to `index`, which the log must have. It precedes them, or after
+   * a crash the target would seem to have another writer's files. It follows the metadata, because its
+   * readers expect the target to have its timeline.
+   * @throws the error of the target.
+   */
+  async announce(index: RaftIndex): Promise<void> {
+    await this.open();
+
+    const { generation, savePosition } = this.#context;
+    await savePosition({ written: { timeline: this.id, index }, parent: this.#links.parent, generation });
+    this.announcements.add(index);
+  }
+
+  /**
+   * Returns the name of the uploaded file, whose entries `announcements` must have released.
    * @param after The name of the preceding entries file.
    * @throws FileGoneError if that no longer exists, or the error of the target.
    */
-  async addEntries(file: EntriesFile, highestIndex: RaftIndex, after: string | undefined): Promise<string> {
+  async addEntries(file: EntriesFile, after: string | undefined): Promise<string> {
     const { chunks, totalBytes } = file;
     const name = formatName({ kind: "entries", timeline: this.id, ...file });
-    await this.#announce(highestIndex);
     await this.#upload({ name, content: chunks, totalBytes, after, signal: this.#stopSignal });
 
     this.#entriesFiles++;
@@ -113,21 +131,14 @@ export class CurrentTimeline {
     return name;
   }
 
-  /** @throws the error of the target or the content, or the signal's reason. */
-  async addSnapshot(file: SnapshotFile, content: BackupContent, signal: AbortSignal): Promise<void> {
-    await this.#announce(file.index);
-    await this.#upload({ name: file.name, content, totalBytes: file.bytes, signal });
-  }
-
   /**
-   * The position is saved before the upload. After a crash in between, the target would otherwise seem to
-   * have another writer's files.
+   * Call it just after the snapshot's announcement, for whose release it waits.
+   * @throws the error of the target or the content, or the signal's reason.
    */
-  async #announce(index: RaftIndex): Promise<void> {
-    await this.open();
-
-    const { generation, savePosition } = this.#context;
-    await savePosition({ written: { timeline: this.id, index }, parent: this.#links.parent, generation });
+  async addSnapshot(file: SnapshotFile, content: BackupContent, signal: AbortSignal): Promise<void> {
+    await this.announcements.whenReleased();
+    signal.throwIfAborted();
+    await this.#upload({ name: file.name, content, totalBytes: file.bytes, signal });
   }
 
   #upload(file: Pick<Upload, "name" | "content" | "totalBytes" | "after" | "signal">): Promise<void> {

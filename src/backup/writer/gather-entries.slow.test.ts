@@ -9,7 +9,7 @@ describe("an entries file that is full before the next recovery point", () => {
       const member = await TestMember.start(new MemoryTarget());
       await member.write(40);
       await member.startWriter();
-      await member.advance(2000);
+      await member.advance(4000);
       if (entryCount > 0) await member.write(entryCount);
       await member.advance(12_000);
       member.isLeaderReady = false;

@@ -21,8 +21,7 @@ export class EntriesGatherer {
   #idlePolls = 0;
   /** The last recovery point collected; initially the last one in the backup. */
   #last: RecoveryPoint;
-  /** When the first recovery point of the current file was recorded. */
-  #sinceMs: number | undefined;
+  #isEmpty = true;
   #failure: unknown;
 
   /** `reader` must be positioned immediately after `last`. */
@@ -33,9 +32,9 @@ export class EntriesGatherer {
     this.#points = points;
   }
 
-  /** When the oldest pending entry started waiting, in monotonic milliseconds; undefined if there is none. */
-  get sinceMs(): number | undefined {
-    return this.#sinceMs;
+  /** The last entry of the current file; undefined if that is empty. */
+  get lastIndex(): number | undefined {
+    return this.#isEmpty ? undefined : this.#last.index;
   }
 
   /** Whether the current file accepts no more entries. */
@@ -44,19 +43,19 @@ export class EntriesGatherer {
   }
 
   /**
-   * Collects entries up to the latest recovery point, or until the file is full. Invalidates the file last
-   * returned by `take`. A read error is thrown only after the entries collected before it have been
-   * taken.
+   * Collects entries up to the latest recovery point that is at most `indexMax`, or until the file is full.
+   * Invalidates the file last returned by `take`. A read error is thrown only after the entries collected
+   * before it have been taken.
    */
-  async gather(): Promise<void> {
+  async gather(indexMax = Number.POSITIVE_INFINITY): Promise<void> {
     if (this.#isTaken) this.#writer.begin();
     this.#isTaken = false;
     try {
-      while (!this.isFull && (await this.#readToNextPoint())) {}
+      while (!this.isFull && (await this.#readToNextPoint(indexMax))) {}
     } catch (error) {
       this.#failure = error;
     }
-    if (this.#sinceMs !== undefined) this.#idlePolls = 0;
+    if (!this.#isEmpty) this.#idlePolls = 0;
     else if (this.#failure !== undefined) throw this.#failure;
     else if (++this.#idlePolls === idlePollsMax) this.#writer = new EntriesWriter();
   }
@@ -66,12 +65,12 @@ export class EntriesGatherer {
     this.#reader.releaseMemory();
   }
 
-  /** Returns false if there is no further recovery point. */
-  async #readToNextPoint(): Promise<boolean> {
+  /** Returns false if there is no further recovery point up to `indexMax`. */
+  async #readToNextPoint(indexMax: number): Promise<boolean> {
     const reader = this.#reader;
     const writer = this.#writer;
     const point = this.#points.after(reader.index);
-    if (point === undefined) return false;
+    if (point === undefined || point.index > indexMax) return false;
     try {
       await reader.read(point, (run) => writer.addRun(run, this.#isRejected), fileBytesMax - writer.bytes);
     } finally {
@@ -81,8 +80,7 @@ export class EntriesGatherer {
         // revision, since the exact revision is unknown.
         this.#last = index === point.index ? point : { ...this.#last, index, atMs: point.atMs };
         writer.addRecoveryPoint(this.#last);
-        // Entries from before a restart are due immediately.
-        this.#sinceMs ??= point.recordedMs ?? Number.NEGATIVE_INFINITY;
+        this.#isEmpty = false;
       }
     }
     return true;
@@ -90,9 +88,9 @@ export class EntriesGatherer {
 
   /** Finishes and returns the current file, or undefined if it is empty. */
   take(): EntriesFile | undefined {
-    if (this.#sinceMs === undefined) return undefined;
+    if (this.#isEmpty) return undefined;
     this.#isTaken = true;
-    this.#sinceMs = undefined;
+    this.#isEmpty = true;
     return this.#writer.finish();
   }
 }

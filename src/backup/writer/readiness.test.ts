@@ -33,7 +33,7 @@ async function follower({ keyId, ...changes }: Partial<TestMember> & { keyId?: s
     ...changes,
   });
   await member.startWriter();
-  await member.advance(2000);
+  await member.advance(4000);
   return { backup, leader, member };
 }
 

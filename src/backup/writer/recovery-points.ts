@@ -43,6 +43,10 @@ export class RecoveryPointIndex {
     this.#file.add(point, this.#points);
   }
 
+  get latest(): RecordedPoint | undefined {
+    return this.#points.at(-1);
+  }
+
   /** Returns the first point after `index`. */
   after(index: number): RecordedPoint | undefined {
     return this.#points[this.#firstAfter(index)];

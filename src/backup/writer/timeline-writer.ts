@@ -12,10 +12,13 @@
  * One writer can fill several timelines in turn: `#timeline.close()` requests the next, and `#rotateIfDue`
  * switches once that is safe.
  *
+ * Nothing is uploaded before `#timeline` has announced it in the member's position, and that announcement
+ * has waited until it is released (announcements.ts).
+ *
  * The owner, `BackupWriter`, runs this loop, so `sendEntries` and `snapshotIfDue` never run at once:
  *
  *     writer = await TimelineWriter.start(...)     when the member becomes the leader
- *     repeat at least once per second:
+ *     repeat at least once per second, and after each release:
  *       await writer.sendEntries(waitMs)
  *       await writer.snapshotIfDue()
  *     writer.stop()                                when it no longer is
@@ -76,8 +79,8 @@ type ChainState =
   | { readonly state: "broken"; readonly restorable: RecoveryPoint | undefined };
 
 /**
- *     gathering ──file due──► sending ──uploaded──► gathering
- *         └─────► ended ◄────────┘
+ *     gathering ──file released──► sending ──uploaded──► gathering
+ *         └─────► ended ◄─────────────┘
  */
 type EntriesState =
   | { readonly state: "gathering" }
@@ -125,6 +128,8 @@ export class TimelineWriter {
   #sent: Sent = { point: { index: 0 as RaftIndex, revision: 0 as Revision, atMs: 0 } };
   /** Reads the log after `#sent` into the next entries file. Opened on first use. */
   #gatherer: EntriesGatherer | undefined;
+  /** The `#fingerprintFile`, until it is released. */
+  #fingerprint: EntriesFile | undefined;
 
   private constructor(context: WriterContext, found: FoundParent | undefined) {
     // These go into the timeline's metadata. If it starts with a snapshot of its own, entries may be missing
@@ -140,7 +145,7 @@ export class TimelineWriter {
 
   /**
    * Extends the chain of an earlier leader if that is intact, and this member's log reaches back to its end.
-   * Otherwise starts with a snapshot, and resolves when its upload has started.
+   * Otherwise starts with a snapshot, and resolves when that is announced.
    * @param found The end of this cluster's history in the target, and which of the two applies. Undefined if
    * there is no such history.
    */
@@ -171,10 +176,16 @@ export class TimelineWriter {
   async #startWithSnapshot(): Promise<void> {
     const point = await this.#startSnapshot();
     this.#sent = { point };
+    this.#fingerprint = await this.#fingerprintFile(point);
+  }
+
+  async #sendFingerprintIfReleased(): Promise<void> {
+    const file = this.#fingerprint;
+    if (file === undefined || file.index > this.#timeline.announcements.releasedIndex) return;
 
     // If the upload fails, the next entries file provides the fingerprint.
-    const fingerprint = await this.#fingerprintFile(point);
-    if (fingerprint !== undefined) await this.#sendFile(fingerprint).catch(() => {});
+    this.#fingerprint = undefined;
+    await this.#sendFile(file).catch(() => {});
   }
 
   /**
@@ -204,6 +215,14 @@ export class TimelineWriter {
   stop(): void {
     this.#stop.abort(new Error("this member no longer writes the backup"));
     this.#gatherer?.releaseMemory();
+
+    // A waiting snapshot ends, and closes its transaction.
+    this.skipLead();
+  }
+
+  /** Lets what has been announced so far be uploaded at once. */
+  skipLead(): void {
+    this.#timeline.announcements.releaseAll();
   }
 
   // The chain.
@@ -255,8 +274,9 @@ export class TimelineWriter {
   }
 
   /**
-   * Uploads full files at once, and other entries when the oldest has waited for `waitMs`.
-   * @param overdueIndex The entries up to this index do not wait.
+   * Uploads the released entries. Announces the others if they fill a file, or when the oldest has waited for
+   * `waitMs`.
+   * @param overdueIndex The entries up to this index wait neither for that nor for their release.
    * @throws the error of the target or the log. The call may be repeated, unless `isEnded` is true.
    */
   async sendEntries(waitMs: number, overdueIndex = 0): Promise<void> {
@@ -265,8 +285,9 @@ export class TimelineWriter {
     // No snapshot starts during this loop, so under steady writes it must reach a file that is not due.
     for (;;) {
       this.#rotateIfDue();
-      const dueMs = this.sentIndex < overdueIndex ? 0 : waitMs;
-      const file = this.#entries.state === "sending" ? this.#entries.file : await this.#nextFile(dueMs);
+      const entries = this.#entries;
+      const file = entries.state === "sending" ? entries.file : await this.#nextFile(waitMs, overdueIndex);
+      await this.#sendFingerprintIfReleased();
       if (file === undefined) return;
 
       this.#entries = { state: "sending", file };
@@ -278,34 +299,58 @@ export class TimelineWriter {
     }
   }
 
-  /** Returns undefined if no file is due. */
-  async #nextFile(waitMs: number): Promise<EntriesFile | undefined> {
+  /** Returns undefined if no file is released. */
+  async #nextFile(waitMs: number, overdueIndex: number): Promise<EntriesFile | undefined> {
+    const { announcements } = this.#timeline;
+    const gatherer = await this.#gather();
+
+    const isOverdue = this.sentIndex < overdueIndex;
+    if (this.#isAnnouncementDue(gatherer, isOverdue ? 0 : waitMs)) await this.#announce();
+    if (isOverdue) this.skipLead();
+
+    const { lastIndex = Number.POSITIVE_INFINITY } = gatherer;
+    return lastIndex <= announcements.releasedIndex ? gatherer.take() : undefined;
+  }
+
+  async #gather(): Promise<EntriesGatherer> {
     const { deps, points, onBacklog } = this.#context;
     try {
       if (this.#gatherer === undefined) {
         const reader = await deps.log.readCommitted(this.sentIndex, { onBacklog });
         this.#gatherer = new EntriesGatherer(reader, this.#sent.point, points, deps.server.isRejected);
       }
-      await this.#gatherer.gather();
+      await this.#gatherer.gather(this.#timeline.announcements.limitAfter(this.sentIndex));
+      return this.#gatherer;
     } catch (error) {
       this.#entries = { state: "ended" };
       throw error;
     }
+  }
 
-    const { sinceMs, isFull } = this.#gatherer;
-    if (sinceMs === undefined) return undefined;
+  #isAnnouncementDue({ isFull }: EntriesGatherer, waitMs: number): boolean {
+    const { deps, points } = this.#context;
+    const { announcements } = this.#timeline;
 
-    // Until the entries reach the latest snapshot, the backup has a gap before it.
-    const isUrgent = isFull || this.#isSnapshotAhead;
-    const hasWaited = deps.clock.monotonicMs() - sinceMs >= waitMs;
-    return isUrgent || hasWaited ? this.#gatherer.take() : undefined;
+    const oldest = points.after(Math.max(this.sentIndex, announcements.index));
+    if (oldest === undefined) return false;
+
+    // The next part of a backlog waits while the previous one is uploaded.
+    if (isFull && !announcements.isWaiting) return true;
+
+    // Entries from before a restart are due immediately.
+    const { recordedMs = Number.NEGATIVE_INFINITY } = oldest;
+    return deps.clock.monotonicMs() - recordedMs >= waitMs;
+  }
+
+  /** Announces all entries so far, so that a backlog of many files waits only once. */
+  #announce(): Promise<void> {
+    return this.#timeline.announce(this.#context.points.latest!.index);
   }
 
   async #sendFile(file: EntriesFile): Promise<void> {
     const { index, revision, atMs } = file;
-    const highestIndex = Math.max(index, this.#snapshot.index) as RaftIndex;
     try {
-      const fileName = await this.#timeline.addEntries(file, highestIndex, this.#sent.fileName);
+      const fileName = await this.#timeline.addEntries(file, this.#sent.fileName);
       this.#sent = { point: { index, revision, atMs }, fileName };
     } catch (error) {
       if (error instanceof FileGoneError) this.#entries = { state: "ended" };
@@ -360,7 +405,8 @@ export class TimelineWriter {
 
   /** Resolves to the snapshot's recovery point, and uploads it in the background. */
   async #startSnapshot(): Promise<AppliedPoint> {
-    const { server, clock, metrics } = this.#context.deps;
+    const { deps, points } = this.#context;
+    const { server, clock, metrics } = deps;
 
     // Write the metadata first: the target may be unreachable, and opening a snapshot reads the entire store.
     await this.#timeline.open();
@@ -378,6 +424,11 @@ export class TimelineWriter {
     const file = { ...parsed, name: formatName(parsed), bytes: contentBytes(snapshot) };
     const startIndex = this.sentIndex + 1;
     const takenMs = clock.monotonicMs();
+
+    // Until the entries reach the snapshot, the backup has a gap before it. So they share its announcement,
+    // which cannot fail in an open timeline.
+    points.record({ ...point, recordedMs: takenMs });
+    await this.#announce();
 
     const send = async () => {
       try {
@@ -413,6 +464,9 @@ export class TimelineWriter {
 
     // A failed attempt may have created the file in the current timeline, so the retry must go there too.
     if (this.#entries.state === "sending") return;
+
+    // It has entries from before the index at which the child starts.
+    if (this.#fingerprint !== undefined) return;
 
     // A snapshot after the index at which the child starts would not be part of the history.
     if (this.#snapshot.state === "uploading" || this.#isSnapshotAhead) return;

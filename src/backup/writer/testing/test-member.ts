@@ -56,6 +56,8 @@ export class TestMember {
   positionText = "";
   /** If set, writes of the position fail with it. */
   positionError: Error | undefined;
+  /** Runs within each write of the position. */
+  onPosition: ((text: string) => Promise<void>) | undefined;
   #index = 0;
   #term = 1;
   #writer: BackupWriter | undefined;
@@ -115,6 +117,7 @@ export class TestMember {
         replace: async (text) => {
           if (this.positionError) throw this.positionError;
           this.positionText = text;
+          await this.onPosition?.(text);
         },
       },
       peerPositions: async () => this.peers.map(({ writer }) => writer.positionText),
