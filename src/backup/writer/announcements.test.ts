@@ -81,7 +81,8 @@ class Site {
   /** Writes until the member has saved a position whose upload is yet to start. */
   async writeUntilAnnounced(): Promise<void> {
     const isAnnounced = () => (this.positions.at(-1)?.index ?? 0) > (this.uploads.at(-1)?.index ?? 0);
-    for (let passedMs = 0; passedMs < 20_000 && !isAnnounced(); passedMs += stepMs) await this.writeFor(stepMs);
+    for (let passedMs = 0; passedMs < 20_000 && !isAnnounced(); passedMs += stepMs)
+      await this.writeFor(stepMs);
     assert.ok(isAnnounced());
   }
 

@@ -4,7 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { decodePosition } from "../../../src/backup/position.ts";
 import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { truncateWalAt } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, runPrinted, utl } from "./member-with-backup.ts";
@@ -133,5 +135,66 @@ describe("a member that has lost its own uploads", () => {
     const flags = ["--replace", `--to-revision=${earlyRevision}`];
     await utl("restore", "--from", site.backupTo, "--data-dir", site.dataDir, ...flags);
     assert.deepEqual(await keysAfterStart(site), ["early"]);
+  });
+});
+
+describe("a member whose position is ahead of its backup", () => {
+  /** The backup has the key "early". The running member has announced "announced", and cannot upload it. */
+  async function withAnnouncedWrite() {
+    const site = new MemberWithBackup(root);
+    const positionFile = join(storesDirOf(site.dataDir), names.backupPosition);
+    const announcedIndex = () => decodePosition(readFileSync(positionFile, "utf8")).written!.index;
+
+    const etcd = await site.start(defaults);
+    await site.uploaded(await etcd.client.kv.put("early", ""));
+    const uploadedIndex = announcedIndex();
+
+    const remount = site.unmountBackup();
+    const revision = await etcd.client.kv.put("announced", "");
+    await eventually("the write is announced", async () => announcedIndex() > uploadedIndex);
+    return { site, etcd, revision, remount };
+  }
+
+  it("starts from an image of that time, if the backup has only that upload", slow, async () => {
+    const { site, etcd, revision, remount } = await withAnnouncedWrite();
+    const rollBack = site.saveImage();
+    remount();
+    await site.uploaded(revision);
+    await etcd.close();
+
+    rollBack();
+    assert.deepEqual(await keysAfterStart(site), ["announced", "early"]);
+  });
+
+  it("waits as an image of that time, if the backup has a later upload", slow, async () => {
+    const { site, etcd, remount } = await withAnnouncedWrite();
+    const rollBack = site.saveImage();
+    remount();
+    await site.uploaded(await etcd.client.kv.put("late", ""));
+    await etcd.close();
+
+    rollBack();
+    await assert.rejects(site.start(defaults), stale);
+  });
+
+  it("keeps the announced write when it repairs its database", slow, async () => {
+    const { site, etcd, remount } = await withAnnouncedWrite();
+    await etcd.close();
+    remount();
+
+    site.zeroDatabaseHeader();
+    assert.deepEqual(await keysAfterStart(site), ["announced", "early"]);
+  });
+
+  it("bumps its revision when it has only the backup left", slow, async () => {
+    const { site, etcd, revision, remount } = await withAnnouncedWrite();
+    await etcd.close();
+    remount();
+
+    site.zeroDatabaseHeader();
+    site.removeWalSegments();
+    await using restored = await site.start({ recovery: "automatic" });
+    assert.deepEqual(await keysOf(restored), ["early"]);
+    assert.ok((await restored.client.kv.put("next", "")) > revision + 1);
   });
 });
