@@ -4,7 +4,6 @@
  */
 import { sameBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { unlessUnreadable } from "../format/failures.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { decodeRecord, type Row } from "../format/record.ts";
@@ -16,17 +15,22 @@ import { describeVersion } from "./findings.ts";
 import type { Columns } from "./pages/columns.ts";
 import type { Tables } from "./pages/tables.ts";
 
+/** Runs a lookup through SQLite. Returns undefined if that fails, as `unlessUnreadable` does. */
+export type LookUp = <T>(read: () => T) => T | undefined;
+
 export class ReadCheck {
   readonly #file: string;
   readonly #context: CheckContext;
+  readonly #lookUp: LookUp;
   readonly #cur: KeyTable;
   readonly #tombstone: KeyTable;
   /** The row before a position in `leased`, and the two from it on. */
   readonly #leasedAround: SqliteStatement<LeasedRow>;
 
-  constructor(db: SqliteDatabase, file: string, context: CheckContext) {
+  constructor(db: SqliteDatabase, file: string, context: CheckContext, lookUp: LookUp) {
     this.#file = file;
     this.#context = context;
+    this.#lookUp = lookUp;
     this.#cur = new KeyTable(db, file, "cur");
     this.#tombstone = new KeyTable(db, file, "tombstone");
     this.#leasedAround = db.prepare(`SELECT * FROM (
@@ -60,7 +64,7 @@ export class ReadCheck {
     if (this.#isBalanced(key)) return;
 
     const lease = leaseBytes(row.lease);
-    const isListed = unlessUnreadable(() => {
+    const isListed = this.#lookUp(() => {
       const rows = this.#leasedAround.all(lease, key, lease, key);
       for (const found of rows) verifyLeased(found, this.#file);
       return rows.some((found) => sameBytes(found.lease, lease) && sameBytes(found.key, key));
@@ -88,7 +92,7 @@ export class ReadCheck {
 
   /** The lookup of `PointReader`. Undefined if it fails. */
   #latestOf(key: Uint8Array): Row | "absent" | undefined {
-    return unlessUnreadable(
+    return this.#lookUp(
       () =>
         this.#cur.get(key) ?? this.#tombstone.verifyAround(key) ?? this.#cur.verifyAround(key) ?? "absent",
     );

@@ -11,6 +11,7 @@ import type {
   SqliteDriverName,
 } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { systemClock } from "../../../../lib/runtime/system-clock.ts";
 import type { BinaryKey, CheckResult } from "../../backend.ts";
 import { BackendFormatError } from "../../errors.ts";
 import { openReader } from "../format/connection.ts";
@@ -21,6 +22,7 @@ import type { State } from "../format/state.ts";
 import { CheckAborted } from "./check-control.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { Findings, ProblemLimitReached } from "./findings.ts";
+import { BadSectors } from "./pages/bad-sectors.ts";
 import { DatabaseFiles } from "./pages/database-pages.ts";
 import { type CheckObserver, type OnCheckProgress, StoreCheck } from "./store-check.ts";
 
@@ -59,19 +61,21 @@ export function checkStore(
   onProgress?: OnCheckProgress,
   onRead?: CheckObserver["onRead"],
 ): Promise<StoreReport> {
+  const badSectors = new BadSectors(systemClock);
   return confirmStoreRead(
     join(dir, fileName),
-    () => checkOnce(dir, driver, { onProgress, onRead }),
+    () => checkOnce(dir, driver, { onProgress, onRead }, badSectors),
     ({ problems, result }) => (result.kind === "intact" ? undefined : [result.kind, ...problems].join()),
     onRead,
   );
 }
 
-/** `checkStore` without confirmation. */
+/** `checkStore` without confirmation. Without `badSectors`, it ends at the first page that fails with EIO. */
 export async function checkOnce(
   dir: string,
   driver?: SqliteDriverName,
   observer: CheckObserver = {},
+  badSectors?: BadSectors,
 ): Promise<StoreReport> {
   const file = join(dir, fileName);
   if (!existsBlocking(file)) {
@@ -80,7 +84,8 @@ export async function checkOnce(
   }
 
   const sqlite = await sqliteDriver(driver);
-  const files = new DatabaseFiles(file);
+  const files = new DatabaseFiles(file, badSectors);
+  badSectors?.startAttempt();
   try {
     return checkFiles(sqlite, files, observer);
   } finally {
@@ -90,7 +95,7 @@ export async function checkOnce(
 
 /** Like `checkOnce`, but leaves `files` open, so that a store which this process has open keeps its lock. */
 export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer: CheckObserver): StoreReport {
-  const { file } = files;
+  const { file, badSectors } = files;
   const findings = new Findings();
   const { problems } = findings;
   let db: SqliteDatabase | undefined;
@@ -99,6 +104,9 @@ export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer:
   /** An error that says nothing about the data. */
   let obstacle: string | undefined;
   try {
+    // SQLite would report a disk that has gone as a corrupt database.
+    files.probe();
+
     problems.push(...headerProblems(file, files.database));
     const isHeaderValid = problems.length === 0;
     db = openReader(sqlite, file, cacheBytes);
@@ -117,6 +125,13 @@ export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer:
   } finally {
     db?.close();
   }
+
+  const skipped = badSectors?.problem;
+  if (skipped !== undefined) {
+    problems.unshift(skipped);
+    hasOnlyCorruptRows = false;
+  }
+  if (badSectors?.isUnconfirmed) obstacle ??= skipped;
 
   const { versions, keys, state, meta } = check ?? nothingRead;
   return { problems, result: resultOf(findings, obstacle), hasOnlyCorruptRows, versions, keys, state, meta };

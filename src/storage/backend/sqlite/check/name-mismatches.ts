@@ -1,13 +1,13 @@
 /** Looks up the rows of the keys whose sums do not match, to name the rows that contradict each other. */
 import { sameBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { unlessUnreadable } from "../format/failures.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import type { Row } from "../format/record.ts";
 import { headTableNames, isMilestone, type KeyColumns, type LogColumns } from "../format/schema.ts";
 import { intactKeyRow, intactLogRow, keyName } from "../format/verify-row.ts";
 import { keyRowOf, leasedRowOf, milestoneOf } from "./check-keys.ts";
 import type { CheckContext } from "./check-log.ts";
+import type { LookUp } from "./check-reads.ts";
 import type { Columns } from "./pages/columns.ts";
 import type { Tables } from "./pages/tables.ts";
 
@@ -16,12 +16,22 @@ const sharedFields = ["modRevision", "sub", "createRevision", "version", "lease"
 /** Rows that are missing from `log` or corrupt have been reported already, and are skipped. */
 export class MismatchNamer {
   readonly #context: CheckContext;
+  readonly #lookUp: LookUp;
+  readonly #mayBeReadable: (seq: number) => boolean;
   readonly #log: SqliteStatement<LogColumns>;
   readonly #cur: SqliteStatement<KeyColumns>;
   readonly #milestone: SqliteStatement;
 
-  constructor(db: SqliteDatabase, context: CheckContext) {
+  /** `mayBeReadable` selects the rows of `log` to look up. */
+  constructor(
+    db: SqliteDatabase,
+    context: CheckContext,
+    lookUp: LookUp,
+    mayBeReadable: (seq: number) => boolean,
+  ) {
     this.#context = context;
+    this.#lookUp = lookUp;
+    this.#mayBeReadable = mayBeReadable;
     this.#log = db.prepare("SELECT * FROM log WHERE seq = +?");
     this.#cur = db.prepare("SELECT * FROM cur WHERE key = +?");
     this.#milestone = db.prepare("SELECT 1 FROM milestone WHERE key = +? AND seq = +?");
@@ -43,7 +53,9 @@ export class MismatchNamer {
     if (facts.isKeyBalanced) return;
 
     for (const [index, seq] of [row.seq, ...row.older].entries()) {
-      const columns = unlessUnreadable(() => this.#log.get(seq));
+      if (!this.#mayBeReadable(seq)) continue;
+
+      const columns = this.#lookUp(() => this.#log.get(seq));
       const version = columns ? intactLogRow(columns) : undefined;
       if (version !== undefined) this.#compareVersion(table, row, index, version);
     }
@@ -63,7 +75,7 @@ export class MismatchNamer {
     else if (!hasSameLink) findings.contradict(`${name}: differs from the link in log row ${seq}`);
 
     if (!isMilestone(version.chain)) return;
-    const milestone = unlessUnreadable(() => this.#milestone.get(version.storedKey(), seq));
+    const milestone = this.#lookUp(() => this.#milestone.get(version.storedKey(), seq));
     if (!milestone) findings.mismatch(`log row ${seq}: its milestone is missing`, ["milestone"]);
   }
 
@@ -74,7 +86,7 @@ export class MismatchNamer {
     facts.selectKey(row.key);
     if (facts.isKeyBalanced) return;
 
-    const found = unlessUnreadable(() => this.#cur.get(row.key));
+    const found = this.#lookUp(() => this.#cur.get(row.key));
     const lease = found ? intactKeyRow(found, "cur")?.lease : undefined;
     const isSame = lease !== undefined && sameBytes(leaseBytes(lease), row.lease);
     if (!isSame)

@@ -14,12 +14,13 @@ import { keyName } from "../format/verify-row.ts";
 import { KeyCheck, keyRowOf, storedKeyOf } from "./check-keys.ts";
 import { type CheckContext, LogCheck } from "./check-log.ts";
 import { LongKeyCheck } from "./check-long-keys.ts";
-import { ReadCheck } from "./check-reads.ts";
+import { type LookUp, ReadCheck } from "./check-reads.ts";
 import { ValueFileCheck } from "./check-values.ts";
 import { Facts } from "./facts.ts";
 import type { Findings } from "./findings.ts";
 import { IntegerSet } from "./integer-set.ts";
 import { MismatchNamer } from "./name-mismatches.ts";
+import type { BadSectors } from "./pages/bad-sectors.ts";
 import type { Columns } from "./pages/columns.ts";
 import { type DatabaseFiles, DatabasePages } from "./pages/database-pages.ts";
 import type { RowVisitor } from "./pages/table-reader.ts";
@@ -51,6 +52,7 @@ export class StoreCheck {
   readonly #findings: Findings;
   readonly #onProgress: OnCheckProgress;
   readonly #onRead: () => void;
+  readonly #badSectors: BadSectors | undefined;
   readonly #pages: DatabasePages;
   readonly #tables: Tables;
   #log: LogCheck | undefined;
@@ -67,6 +69,7 @@ export class StoreCheck {
     this.#findings = findings;
     this.#onProgress = observer.onProgress ?? (() => {});
     this.#onRead = observer.onRead ?? (() => {});
+    this.#badSectors = files.badSectors;
     this.#pages = new DatabasePages(files, db, this.#onRead);
     this.#tables = new Tables(db, this.#pages, findings);
   }
@@ -110,12 +113,18 @@ export class StoreCheck {
 
   #explainImbalance(context: CheckContext): void {
     const findings = this.#findings;
-    new MismatchNamer(this.#db, context).run(this.#tables);
+
+    // Each lookup that leads to a bad sector is another failed read.
+    const badSectors = this.#badSectors?.problem === undefined ? undefined : this.#badSectors;
+    const lookUp: LookUp = (read) => unlessUnreadable(badSectors ? () => badSectors.timed(read) : read);
+    const mayBeReadable = (seq: number) => badSectors === undefined || this.#log!.seqs.has(seq);
+
+    new MismatchNamer(this.#db, context, lookUp, mayBeReadable).run(this.#tables);
     if (findings.contradiction !== undefined) return;
 
     if (findings.isComplete(factTables))
       findings.contradict("log: the rows do not match those of the other tables");
-    else new ReadCheck(this.#db, this.#file, context).run(this.#tables);
+    else new ReadCheck(this.#db, this.#file, context, lookUp).run(this.#tables);
   }
 
   /** Compares the seal with as much as could be read. */

@@ -1,14 +1,18 @@
 /** Reads the current version of a database's pages from its files, without SQLite. */
-import { closeSync, fstatSync, openSync, statSync } from "node:fs";
+import { closeSync, constants, fstatSync, openSync, readSync, statSync } from "node:fs";
+import { alignedMemory } from "../../../../../lib/runtime/disk/aligned-memory.ts";
 import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../../errors.ts";
 import { pragmaValue } from "../../format/connection.ts";
+import { type BadSectors, isEio } from "./bad-sectors.ts";
 import { committedFrames, readFully } from "./committed-frames.ts";
 
 /** Consecutive pages are read together, up to this size. */
 const readBytesMax = 256 * 1024;
 /** The offset in the database's header of the number of unused bytes at the end of each page. */
 const reservedBytesAt = 20;
+/** A multiple of the sector size, as direct I/O requires. */
+const probeBytes = 4096;
 
 interface PageItem {
   readonly page: number;
@@ -25,11 +29,16 @@ export const uint32At = (bytes: Uint8Array, at: number): number =>
  */
 export class DatabaseFiles {
   readonly file: string;
+  /** Without it, the first failed read of a page throws. */
+  readonly badSectors: BadSectors | undefined;
   #database: number | undefined;
   #wal: number | undefined;
+  #direct: number | undefined;
+  #probeMemory: Uint8Array | undefined;
 
-  constructor(file: string) {
+  constructor(file: string, badSectors?: BadSectors) {
     this.file = file;
+    this.badSectors = badSectors;
   }
 
   get database(): number {
@@ -44,7 +53,28 @@ export class DatabaseFiles {
     return this.#wal;
   }
 
+  /** @see readFully */
+  read(descriptor: number, into: Uint8Array, offset: number): number {
+    return readFully(descriptor, into, offset);
+  }
+
+  /**
+   * Reads the start of the database, without the page cache where direct I/O is available.
+   * @throws A `node:fs` error. EIO shows that the disk has failed as a whole, or SQLite could not open it.
+   */
+  probe(): void {
+    this.#probeMemory ??= alignedMemory(1) ?? new Uint8Array(probeBytes);
+    try {
+      this.#direct ??= openSync(this.file, constants.O_RDONLY | (constants.O_DIRECT ?? 0));
+      readSync(this.#direct, this.#probeMemory, 0, probeBytes, 0);
+    } catch (error) {
+      if (isEio(error)) throw error;
+      readSync(this.database, this.#probeMemory, 0, probeBytes, 0);
+    }
+  }
+
   close(): void {
+    if (this.#direct !== undefined) closeSync(this.#direct);
     if (this.#database !== undefined) closeSync(this.#database);
     if (this.#wal !== undefined) closeSync(this.#wal);
   }
@@ -52,7 +82,7 @@ export class DatabaseFiles {
 
 /**
  * Pages are numbered from 1. Nothing may write to the database meanwhile. Reads throw a `node:fs` error, or
- * BackendCorruptError if the file ends before the page.
+ * BackendCorruptError if the file ends before the page. A page that `files.badSectors` accepts reads as zeros.
  */
 export class DatabasePages {
   readonly count: number;
@@ -130,6 +160,41 @@ export class DatabasePages {
 
   /** Fills `into` with adjacent pages. */
   #readRun(first: number, into: Uint8Array): void {
+    const { badSectors } = this.#files;
+    if (badSectors === undefined) this.#readFromDisk(first, into);
+    else this.#readAround(badSectors, first, into);
+  }
+
+  #readAround(badSectors: BadSectors, first: number, into: Uint8Array): void {
+    const { pageSize } = this;
+    const count = into.length / pageSize;
+
+    const isKnownToFail = badSectors.hasAny(first, count);
+    if (!isKnownToFail && this.#tryRead(badSectors, first, into)) return;
+
+    if (count === 1) {
+      if (!isKnownToFail) badSectors.add(first);
+      into.fill(0);
+      return;
+    }
+
+    for (let at = 0; at < count; at++)
+      this.#readAround(badSectors, first + at, into.subarray(at * pageSize, (at + 1) * pageSize));
+  }
+
+  /** Returns false if the read fails with EIO although the disk is working. */
+  #tryRead(badSectors: BadSectors, first: number, into: Uint8Array): boolean {
+    try {
+      badSectors.timed(() => this.#readFromDisk(first, into));
+      return true;
+    } catch (error) {
+      if (!isEio(error)) throw error;
+      this.#files.probe();
+      return false;
+    }
+  }
+
+  #readFromDisk(first: number, into: Uint8Array): void {
     this.#onRead();
 
     const { file, database } = this.#files;
@@ -137,7 +202,7 @@ export class DatabasePages {
     const descriptor = walOffset === undefined ? database : this.#files.wal!;
     const offset = walOffset ?? (first - 1) * this.pageSize;
 
-    const count = readFully(descriptor, into, offset);
+    const count = this.#files.read(descriptor, into, offset);
     if (count < into.length) {
       const page = first + Math.floor(count / this.pageSize);
       throw new BackendCorruptError(file, `page ${page}`, "the file is truncated");
