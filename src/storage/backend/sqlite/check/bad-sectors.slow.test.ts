@@ -52,6 +52,8 @@ interface Faults {
   readonly fails: (page: number, elapsedMs: number) => boolean;
   /** How long the disk takes to fail a read of the check. */
   readonly failureMs?: number;
+  /** How long a probe waits behind the kernel's read-ahead, which fails too. */
+  readonly probeMs?: number;
   /** The reads between two attempts succeed. */
   readonly passesBetweenAttempts?: boolean;
   /** After a failed read, so does every one that bypasses the page cache, until the next attempt. */
@@ -59,10 +61,10 @@ interface Faults {
 }
 
 /**
- * Checks a store on a failing disk. SQLite's own reads do not fail. Only failed reads take time.
+ * Checks a store on a failing disk. SQLite's own reads do not fail. Only faults take time.
  */
 async function checkWith(dir: string, faults: Faults) {
-  const { fails, failureMs = 0, passesBetweenAttempts, failsProbeAfterError } = faults;
+  const { fails, failureMs = 0, probeMs = 0, passesBetweenAttempts, failsProbeAfterError } = faults;
   const file = join(dir, fileName);
   const pages = Array.from({ length: readFileSync(file).length / pageBytes }, (_, at) => at + 1);
   const handle = await open(file);
@@ -91,6 +93,7 @@ async function checkWith(dir: string, faults: Faults) {
     return read.call(this, descriptor, into, offset);
   };
   files.probe = function () {
+    elapsedMs += probeMs;
     if (failsProbeAfterError && failedReads > failedBeforeAttempt) throw ioError();
     access(0, pageBytes, failureMs);
     probe.call(this);
@@ -193,10 +196,11 @@ describe("a sector that fails with EIO", { timeout: 120_000 }, () => {
     const { dir, leaves } = await createStore();
     const { kind, elapsedMs } = await checkWith(dir, {
       fails: (page) => leaves.includes(page),
-      failureMs: 3000,
+      failureMs: 1000,
+      probeMs: 2000,
     });
 
     assert.equal(kind, "not run");
-    assert.ok(elapsedMs < 70_000 + 3 * sweepFailureMs, `${elapsedMs} ms`);
+    assert.ok(elapsedMs < 70_000, `${elapsedMs} ms`);
   });
 });

@@ -62,12 +62,13 @@ export function checkStore(
   onRead?: CheckObserver["onRead"],
 ): Promise<StoreReport> {
   const badSectors = new BadSectors(systemClock);
-  return confirmStoreRead(
-    join(dir, fileName),
-    () => checkOnce(dir, driver, { onProgress, onRead }, badSectors),
-    ({ problems, result }) => (result.kind === "intact" ? undefined : [result.kind, ...problems].join()),
-    onRead,
-  );
+  const attempt = () => checkOnce(dir, driver, { onProgress, onRead }, badSectors);
+
+  const findingOf = ({ problems, result: { kind } }: StoreReport) => {
+    const isFinal = kind === "intact" || (kind === "not run" && badSectors.hasTimedOut);
+    return isFinal ? undefined : [kind, ...problems].join();
+  };
+  return confirmStoreRead(join(dir, fileName), attempt, findingOf, onRead);
 }
 
 /** `checkStore` without confirmation. Without `badSectors`, it ends at the first page that fails with EIO. */

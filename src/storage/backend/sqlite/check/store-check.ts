@@ -116,7 +116,8 @@ export class StoreCheck {
 
     // Each lookup that leads to a bad sector is another failed read.
     const badSectors = this.#badSectors?.problem === undefined ? undefined : this.#badSectors;
-    const lookUp: LookUp = (read) => unlessUnreadable(badSectors ? () => badSectors.timed(read) : read);
+    const lookUp: LookUp = (read) =>
+      badSectors ? badSectors.timed(() => unlessUnreadable(read)) : unlessUnreadable(read);
     const mayBeReadable = (seq: number) => badSectors === undefined || this.#log!.seqs.has(seq);
 
     new MismatchNamer(this.#db, context, lookUp, mayBeReadable).run(this.#tables);

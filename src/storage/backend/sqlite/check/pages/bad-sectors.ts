@@ -1,7 +1,6 @@
 /** Decides when a page whose read fails with EIO counts as corrupt. See "Read errors" in ../DESIGN.md. */
 import type { Clock } from "../../../../../lib/clock.ts";
 import { transientMsMax } from "../../../../../lib/runtime/disk/confirm-read.ts";
-import { isCorrupt } from "../../format/failures.ts";
 
 /** A disk can take seconds to fail one read, so a large bad region could delay a start by hours. */
 const failedReadsMsMax = 60_000;
@@ -58,21 +57,22 @@ export class BadSectors {
     else this.#suspected.set(page, sinceMs);
   }
 
-  /**
-   * Runs `read`, and passes on its result or error.
-   * @throws Error without a code instead, if it fails and the failed reads have taken too long in all.
-   */
-  timed<T>(read: () => T): T {
-    const startMs = this.#clock.monotonicMs();
-    try {
-      return read();
-    } catch (error) {
-      const mayBeIoError = isEio(error) || isCorrupt(error);
-      if (!mayBeIoError) throw error;
+  /** Whether failed reads have taken too long for the check to continue. */
+  get hasTimedOut(): boolean {
+    return this.#failedReadsMs >= failedReadsMsMax;
+  }
 
-      this.#failedReadsMs += this.#clock.monotonicMs() - startMs;
-      if (this.#failedReadsMs < failedReadsMsMax) throw error;
-      throw new Error(`failed reads have taken more than ${failedReadsMsMax / 1000} s; replace the disk`);
-    }
+  /**
+   * Runs `read`, which returns undefined if it has failed.
+   * @throws Error if that has made the check time out.
+   */
+  timed<T>(read: () => T | undefined): T | undefined {
+    const startMs = this.#clock.monotonicMs();
+    const result = read();
+    if (result !== undefined) return result;
+
+    this.#failedReadsMs += this.#clock.monotonicMs() - startMs;
+    if (!this.hasTimedOut) return undefined;
+    throw new Error(`failed reads have taken more than ${failedReadsMsMax / 1000} s; replace the disk`);
   }
 }

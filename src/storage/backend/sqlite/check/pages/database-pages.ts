@@ -170,7 +170,8 @@ export class DatabasePages {
     const count = into.length / pageSize;
 
     const isKnownToFail = badSectors.hasAny(first, count);
-    if (!isKnownToFail && this.#tryRead(badSectors, first, into)) return;
+    const filled = isKnownToFail ? undefined : badSectors.timed(() => this.#tryRead(first, into));
+    if (filled !== undefined) return;
 
     if (count === 1) {
       if (!isKnownToFail) badSectors.add(first);
@@ -182,15 +183,15 @@ export class DatabasePages {
       this.#readAround(badSectors, first + at, into.subarray(at * pageSize, (at + 1) * pageSize));
   }
 
-  /** Returns false if the read fails with EIO although the disk is working. */
-  #tryRead(badSectors: BadSectors, first: number, into: Uint8Array): boolean {
+  /** Returns `into`, or undefined if the read fails with EIO although the disk is working. */
+  #tryRead(first: number, into: Uint8Array): Uint8Array | undefined {
     try {
-      badSectors.timed(() => this.#readFromDisk(first, into));
-      return true;
+      this.#readFromDisk(first, into);
+      return into;
     } catch (error) {
       if (!isEio(error)) throw error;
       this.#files.probe();
-      return false;
+      return undefined;
     }
   }
 
