@@ -64,11 +64,13 @@ class Site {
     this.writtenMs.push(this.clock.monotonicMs());
   }
 
+  async passTime(durationMs: number): Promise<void> {
+    await this.clock.advance(durationMs);
+    for (let i = 0; i < 20; i++) await settle();
+  }
+
   async idleFor(durationMs: number): Promise<void> {
-    for (let passedMs = 0; passedMs < durationMs; passedMs += stepMs) {
-      await this.clock.advance(stepMs);
-      for (let i = 0; i < 20; i++) await settle();
-    }
+    for (let passedMs = 0; passedMs < durationMs; passedMs += stepMs) await this.passTime(stepMs);
   }
 
   async writeFor(durationMs: number): Promise<void> {
@@ -156,6 +158,21 @@ describe("the position of a backup writer", () => {
     assert.ok(site.uploads.length > 2);
     assert.equal(site.uploads.at(-1)!.index, 41);
     assert.equal(site.leadMsMin, 2000);
+  });
+
+  it("does not wait during a burst, which a small disk would trim from the log", async () => {
+    const site = await Site.start();
+    await site.idleFor(4000);
+    await site.writeUntilAnnounced();
+
+    for (let count = 0; count < 100; count++) {
+      await site.write(500);
+      site.clock.runIteration();
+      await site.passTime(1);
+    }
+    site.member.log.trim(site.writtenMs.length, 0);
+    await site.idleFor(10_000);
+    assert.deepEqual(await site.member.chains(), [[1, site.writtenMs.length]]);
   });
 
   it("does not advance while uploads fail", async () => {

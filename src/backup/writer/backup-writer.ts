@@ -278,6 +278,12 @@ export class BackupWriter {
     this.#startRound();
   }
 
+  #readBurst(): void {
+    // Nothing is read from the log while a file waits, and a small disk would soon trim those entries.
+    this.#timeline?.skipLead();
+    this.#poll();
+  }
+
   #startRound(): void {
     if (this.#isStopping) return;
     this.#round ??= this.#runRound().finally(() => {
@@ -459,7 +465,7 @@ export class BackupWriter {
       saveVerified: (verified: VerifiedFiles) => this.#savePosition({ ...this.#position, verified }),
       onStall: (error: Error) => this.#failures.failed(error),
       onRelease: () => void this.#runNextRound(),
-      onBacklog: () => deps.clock.nextIteration(() => this.#poll()),
+      onBacklog: () => deps.clock.nextIteration(() => this.#readBurst()),
     };
     return TimelineWriter.start(context, found);
   }
