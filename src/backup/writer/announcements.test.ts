@@ -147,6 +147,20 @@ describe("the position of a backup writer", () => {
     assert.equal(await site.member.histories(), 1);
   });
 
+  it("covers a snapshot that has writes from after the last poll", async () => {
+    const site = await Site.start();
+    const { target } = site;
+    const { create } = target;
+    target.create = async (name, ...rest) => {
+      if (parseName(name)?.kind === "metadata") await site.write();
+      await create(name, ...rest);
+    };
+    await site.idleFor(4000);
+
+    assert.deepEqual(await site.member.chains(), [[2, 2]]);
+    assert.equal(site.leadMsMin, 2000);
+  });
+
   it("waits once for a backlog of several files", async () => {
     const site = await Site.start();
     await site.idleFor(4000);
