@@ -409,10 +409,15 @@ export class HealingSimulation {
         "unique revisions",
         `revision ${revision} is not above the backup's ${backup.revision}`,
       );
-    if (this.cluster.events.nowMs >= this.faults.nextUploadMs) this.#uploadFrom(member, backup);
+    this.#uploadFrom(member, backup);
   }
 
   #uploadFrom(member: SimMember, backup: SimBackup): void {
+    if (this.cluster.events.nowMs < this.faults.nextUploadMs) {
+      backup.announce(member);
+      return;
+    }
+
     const earlier = member.backupPosition;
     backup.upload(member, (index) => this.#logs.get(member)!.get(index));
     if (member.backupPosition !== earlier) this.faults.earlierPositions.set(member, earlier);

@@ -274,8 +274,8 @@ export class TimelineWriter {
   }
 
   /**
-   * Uploads the released entries. Announces the others if they fill a file, or when the oldest has waited for
-   * `waitMs`.
+   * Uploads the released entries. Announces later ones if they fill a file, or when the oldest has waited
+   * for `waitMs`.
    * @param overdueIndex The entries up to this index wait neither for that nor for their release.
    * @throws the error of the target or the log. The call may be repeated, unless `isEnded` is true.
    */

@@ -65,6 +65,18 @@ export interface SimPosition {
 export const isSameUpload = (a: SimPosition | undefined, b: SimPosition | undefined): boolean =>
   a?.history === b?.history && a?.index === b?.index;
 
+/**
+ * A position that was saved ahead of its upload. A real one names a timeline, and counts only as far as that
+ * reaches. So `position` keeps its old index until the same run of the leader has made the upload.
+ */
+interface Announcement {
+  readonly leader: SimMember;
+  readonly incarnation: number;
+  readonly index: number;
+  /** An image of the disk shares this object. */
+  readonly position: { readonly history: number; index: number };
+}
+
 /** A recovery point. It stands for a snapshot, or for the files that lead to it from the point before. */
 export interface SimPoint {
   readonly image: StoreImage;
@@ -88,6 +100,7 @@ export class SimBackup {
   #clusterId: ClusterId | undefined;
   /** The generations that have been uploaded. */
   readonly #generations = new Set<string>();
+  #announcement: Announcement | undefined;
   isReachable = true;
 
   constructor(random: Prng) {
@@ -119,6 +132,25 @@ export class SimBackup {
   /** The position of the latest upload. */
   get position(): SimPosition {
     return { history: this.#history, index: this.#latest?.position.appliedIndex ?? 0 };
+  }
+
+  /** Saves a position for the leader's entries so far, unless an earlier one still waits for its upload. */
+  announce(leader: SimMember): void {
+    const { backupPosition, incarnation } = leader;
+    const hasMadeLastUpload = isSameUpload(backupPosition, this.position) && !backupPosition!.isFromPeer;
+    const index = intactStoreOf(leader).position.appliedIndex;
+    const isDue = index > this.position.index && this.#announcementOf(leader) === undefined;
+    if (!isDue || !hasMadeLastUpload) return;
+
+    const position = { ...this.position };
+    this.#announcement = { leader, incarnation, index, position };
+    leader.backupPosition = position;
+  }
+
+  #announcementOf(leader: SimMember): Announcement | undefined {
+    const announcement = this.#announcement;
+    const isOwn = announcement?.leader === leader && announcement.incarnation === leader.incarnation;
+    return isOwn && announcement.position.history === this.#history ? announcement : undefined;
   }
 
   /**
@@ -153,6 +185,10 @@ export class SimBackup {
     this.#lastVersion = lastVersion;
     this.#clusterId = cluster.id;
     leader.backupPosition = this.position;
+
+    const announcement = this.#announcementOf(leader);
+    if (announcement !== undefined) announcement.position.index = announcement.index;
+    this.#announcement = undefined;
   }
 
   #startHistory(): void {
