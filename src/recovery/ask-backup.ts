@@ -98,7 +98,7 @@ async function localHistoryOf({ config, history }: BackupQuery, data: ComparedDa
   };
 }
 
-/** A position names only entries that the WAL has, so the WAL of an old image reaches the one in that image. */
+/** A position names only entries that the WAL has, so the WAL of an old image reaches its position. */
 function isOwnUpload(
   { staleness, own }: ReturnType<typeof compareWithBackup>,
   { position: { written, isFromPeer }, state, index }: LocalHistory,

@@ -82,7 +82,7 @@ export class DatabaseFiles {
 
 /**
  * Pages are numbered from 1. Nothing may write to the database meanwhile. Reads throw a `node:fs` error, or
- * BackendCorruptError if the file ends before the page. A page that `files.badSectors` accepts reads as zeros.
+ * BackendCorruptError if the file ends before the page. A page in `files.badSectors` reads as zeros.
  */
 export class DatabasePages {
   readonly count: number;
