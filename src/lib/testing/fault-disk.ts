@@ -46,6 +46,13 @@ export interface DiskFault {
 /** Called before each operation. It may delay to simulate a slow disk, and may return a fault to inject. */
 export type DiskHook = (operation: DiskOperation) => DiskFault | undefined | Promise<DiskFault | undefined>;
 
+/** A change that a process has made. `file` identifies a file across its renames. */
+export type DiskChange =
+  | { readonly kind: "write"; readonly file: object; readonly position: number; readonly bytes: Uint8Array }
+  | { readonly kind: "truncate"; readonly file: object; readonly sizeBytes: number }
+  /** `files` has all files after a creation, a rename or a removal, by path. */
+  | { readonly kind: "names"; readonly files: ReadonlyMap<string, object> };
+
 interface Node {
   /** The content visible to a process. Bytes beyond `size` are zero. */
   bytes: Uint8Array;
@@ -69,6 +76,7 @@ export class FaultDisk implements Disk {
   #unsynced: Names[] = [];
   readonly #dirs = new Set<string>();
   hook: DiskHook | undefined;
+  #onChange: ((change: DiskChange) => void) | undefined;
 
   // The `Disk` interface.
 
@@ -95,9 +103,9 @@ export class FaultDisk implements Disk {
       this.#change((names) => names.set(path, created));
     }
     if (node === undefined) throw diskError("ENOENT", path);
-    return new FaultFile(path, node, mode === "read", (kind, position, length) =>
-      this.#runHook(kind, path, position, length),
-    );
+
+    const runHook: RunHook = (kind, position, length) => this.#runHook(kind, path, position, length);
+    return new FaultFile(path, node, mode === "read", runHook, (change) => this.#onChange?.(change));
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -161,6 +169,12 @@ export class FaultDisk implements Disk {
     return after;
   }
 
+  /** Reports every later change, whether or not it is synced. Returns the files as they are now, by path. */
+  observe(onChange: (change: DiskChange) => void): ReadonlyMap<string, object> {
+    this.#onChange = onChange;
+    return new Map(this.#names);
+  }
+
   /** All paths, sorted. */
   paths(): string[] {
     return [...this.#names.keys()].sort();
@@ -195,6 +209,7 @@ export class FaultDisk implements Disk {
   #change(change: (names: Names) => void): void {
     change(this.#names);
     this.#unsynced.push(new Map(this.#names));
+    this.#onChange?.({ kind: "names", files: new Map(this.#names) });
   }
 
   async #runHook(
@@ -217,13 +232,15 @@ class FaultFile implements DiskFile {
   readonly #node: Node;
   readonly #readOnly: boolean;
   readonly #runHook: RunHook;
+  readonly #onChange: (change: DiskChange) => void;
   #closed = false;
 
-  constructor(path: string, node: Node, readOnly: boolean, runHook: RunHook) {
+  constructor(path: string, node: Node, readOnly: boolean, runHook: RunHook, onChange: (change: DiskChange) => void) {
     this.#path = path;
     this.#node = node;
     this.#readOnly = readOnly;
     this.#runHook = runHook;
+    this.#onChange = onChange;
   }
 
   async size(): Promise<number> {
@@ -263,6 +280,7 @@ class FaultFile implements DiskFile {
     this.#node.bytes.fill(0, sizeBytes);
     this.#node.size = sizeBytes;
     for (let at = sizeBytes; at < this.#node.durable.length; at += sectorBytes) this.#markDirty(at);
+    this.#onChange({ kind: "truncate", file: this.#node, sizeBytes });
   }
 
   async close(): Promise<void> {
@@ -284,6 +302,7 @@ class FaultFile implements DiskFile {
     this.#node.size = Math.max(this.#node.size, position + count);
     for (let at = position; at < position + count; at += sectorBytes - (at % sectorBytes))
       this.#markDirty(at);
+    this.#onChange({ kind: "write", file: this.#node, position, bytes: taken.subarray(0, count) });
     if (fault !== undefined) throw diskError(fault.code, this.#path);
   }
 
