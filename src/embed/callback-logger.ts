@@ -35,6 +35,22 @@ function callbackSink(onLog: (line: string) => void): LogSink {
 }
 
 /**
+ * Returns a function that prints the first loss or repair of the store in `dataDir`, or undefined if `logger`
+ * passes those to an `onLog`.
+ */
+export function recoveryPrinter(logger: Logger, dataDir: string): ((text: string) => void) | undefined {
+  if (logger !== silentLogger) return undefined;
+
+  let hasPrinted = false;
+  return (text) => {
+    if (hasPrinted) return;
+    hasPrinted = true;
+    // biome-ignore lint/suspicious/noConsole: the application has given no other destination.
+    console.error(`etclite: the store in ${dataDir} ${text}`);
+  };
+}
+
+/**
  * The default of `onFatal`. It does not depend on `onLog`, so that no server stops silently. It prints only
  * the message, because the properties of an S3 library's error can hold credentials.
  */

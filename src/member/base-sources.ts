@@ -13,7 +13,7 @@ import { recoveryOfflineAfterMs } from "../recovery/decide-history.ts";
 import { backupBase } from "../recovery/rebuild/backup-base.ts";
 import type { BaseSource } from "../recovery/rebuild/base-source.ts";
 import { peerBases } from "../recovery/rebuild/peer-base.ts";
-import type { WithSources } from "../recovery/rebuild/perform.ts";
+import type { Uploads, WithSources } from "../recovery/rebuild/perform.ts";
 import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
 import { readHistoryState } from "../server/datadir/history-state.ts";
@@ -67,6 +67,14 @@ async function backupSources(
   const position = await readPosition(config);
   const isInSync = (await readHistoryState(storesDirOf(config.dataDir))).kind === "in sync";
   return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle, isInSync })];
+}
+
+/** Undefined without a backup. */
+export function uploadsOf(config: Config): Uploads | undefined {
+  if (config.backupTo === "") return undefined;
+
+  const recordedIndex = async () => (await readPosition(config)).written?.index ?? 0;
+  return { recordedIndex, endIndex: () => backupEndOf(config) };
 }
 
 /** @see RepairEnvironment.backupEnd */

@@ -19,6 +19,7 @@ import type { RecoveryHost } from "../recovery/host.ts";
 import { runRecovery } from "../recovery/loop.ts";
 import { policyOf } from "../recovery/policy.ts";
 import type { Announcer, Rebuilder } from "../recovery/rebuild/perform.ts";
+import { describeLostWrites } from "../recovery/report.ts";
 import type {
   HaltStep,
   OpenStep,
@@ -62,6 +63,8 @@ export interface SuperviseOptions
   readonly mayWait: () => boolean;
   /** Called before each such wait, and if the member needs its peers. Either wait may never end. */
   readonly onWait?: (() => void) | undefined;
+  /** Called after a loss of writes or a repair. `text` continues a sentence whose subject is the member. */
+  readonly onRecovery?: ((text: string) => void) | undefined;
   /** Called whenever a member has opened its ports, and again when it is ready. A restart keeps the ports. */
   readonly onServing: (member: RunningMember, isReady: boolean) => void;
   /** Called before that member is stopped. `fatal` is set if it has failed, and will not start again. */
@@ -163,7 +166,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   open({ checksDatabase }: OpenStep) {
     this.#startId = randomU64().toString(16);
-    return openMember({ ...this.#memberOptions, checksDatabase, startId: this.#startId });
+    const onLoss = (revision: number) => this.#reportLoss(describeLostWrites(revision));
+    return openMember({ ...this.#memberOptions, checksDatabase, onLoss, startId: this.#startId });
   }
 
   rejoin(request: RejoinRequest) {
@@ -293,8 +297,10 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   async #rebuilderOf(surveyWal: SurveyWal): Promise<Rebuilder> {
     const { withSiteIn } = await loadRebuild();
-    const { maxLearners } = this.#config;
-    return { withSite: withSiteIn(dirsOf(this.#config)), surveyWal, clock: systemClock, maxLearners };
+    const config = this.#config;
+    const uploads = this.#backup && (await import("./base-sources.ts")).uploadsOf(config);
+    const { maxLearners } = config;
+    return { withSite: withSiteIn(dirsOf(config)), surveyWal, uploads, clock: systemClock, maxLearners };
   }
 
   #whileRepairing<T>(work: () => Promise<T>): Promise<T> {
@@ -302,10 +308,16 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   get #announcer(): Announcer {
-    const onLoss = (text: string) => {
-      this.#loss = text;
+    return {
+      logger: this.logger.at("corruption"),
+      onLoss: (text) => this.#reportLoss(text),
+      onRepair: (text) => this.#options.onRecovery?.(text),
     };
-    return { logger: this.logger.at("corruption"), onLoss };
+  }
+
+  #reportLoss(text: string): void {
+    this.#loss = text;
+    this.#options.onRecovery?.(text);
   }
 
   restore() {
@@ -317,8 +329,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const before = backup.restored;
     const result = await backup.restoreOver(step);
     if (backup.restored !== before)
-      this.#loss =
-        "may have lost acknowledged writes: it has restored a backup that its WAL did not continue";
+      this.#reportLoss(
+        "may have lost acknowledged writes: it has restored a backup that its WAL did not continue",
+      );
     return result;
   }
 

@@ -7,7 +7,7 @@ import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";
-import type { Failed, Loss, RebaseFailure, RepairFailure } from "./facts.ts";
+import type { Failed, Loss, RebaseFailure, RepairFailure, TailFacts } from "./facts.ts";
 import { hasPeers } from "./failure.ts";
 import type { Candidate, LostWrites, OldState, RepairReport } from "./report.ts";
 import type { RebaseStep, RepairStep, RestoreOverStep } from "./steps.ts";
@@ -15,7 +15,7 @@ import type { RebaseStep, RepairStep, RestoreOverStep } from "./steps.ts";
 export type CopyStep = RepairStep | RebaseStep | RestoreOverStep;
 
 /** The results of the steps so far, and what the member could serve without any of them. */
-export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevision">;
+export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevision" | "beforeCorruptTail">;
 
 export interface Terms {
   /** The most that the last resort may lose. Only an operator gives up a key. */
@@ -29,14 +29,20 @@ export interface Terms {
 
 /** Returns the next copy to try for a single member, or undefined if there is none. */
 export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
-  const { repair, rebase } = tried;
+  const { repair, rebase, beforeCorruptTail } = tried;
   const mayLose = terms.lossMax !== "nothing";
 
   // 1. Its own files, if they lose nothing.
-  const first: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone: terms.isListedAlone };
+  const first: RepairStep = {
+    action: "repair",
+    lossMax: "nothing",
+    isListedAlone: terms.isListedAlone,
+    ...(beforeCorruptTail && { beforeCorruptTail }),
+  };
   const canServe = tried.servedRevision !== undefined && { canServe: true as const };
   if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true, ...canServe };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
+  if ("tail" in repair && repair.tail) return stepBeforeTail(repair, repair.tail, rebase, terms);
 
   // 2. A base, with as much of the WAL as continues it.
   if (!mayLose)
@@ -45,6 +51,28 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
 
   const base = baseInsteadOf(repair, tried.servedRevision);
   return repair.kind === "loses last writes" ? { ...base, precedesLoss: true } : base;
+}
+
+/** Steps 2 and 3 for an intact database. No copy of it could apply an entry after the corrupt data. */
+function stepBeforeTail(
+  repair: RepairFailure,
+  tail: TailFacts,
+  rebase: RebaseFailure | undefined,
+  { lossMax, isListedAlone }: Terms,
+): CopyStep | undefined {
+  const mayLose = lossMax !== "nothing";
+  // Without such a change, the member could admit a client that it has been told to reject.
+  const mayDropTail = mayLose || !tail.changesAccess;
+
+  if (tail.mayBeInBackup && rebase === undefined) {
+    const base: RebaseStep = { ...baseInsteadOf(repair, undefined), isOldIntact: true };
+    if (mayLose) return { ...base, precedesLoss: true };
+    return mayDropTail ? base : { ...base, mustBeLossless: true };
+  }
+
+  const awaitsBackup = !mayLose && rebase?.kind === "blocked";
+  if (awaitsBackup || !mayDropTail) return undefined;
+  return { action: "repair", lossMax: "last writes", isListedAlone, truncates: tail };
 }
 
 /** Returns what the failure of a base adds to the results. If it has shown peers, the order starts again. */
@@ -184,6 +212,13 @@ export function withoutLastWrites(
 
   const result = { index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
   return { kind: "loses last writes", reason: `a repair may lose the last writes: ${own.message}`, result };
+}
+
+/** The failure of a repair that may lose nothing, and has found a corrupt tail beside an intact database. */
+export function withCorruptTail(tail: TailFacts, problem: string): RepairFailure {
+  // A base must reach further than the member's own files, so their users and revision do not matter.
+  const result = { index: tail.index, auth: { isEnabled: false, revision: 0 }, revisionMin: 0 };
+  return { kind: "loses last writes", reason: `a repair may lose the last writes: ${problem}`, result, tail };
 }
 
 /**

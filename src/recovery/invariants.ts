@@ -3,8 +3,8 @@
  * terms, so that a mistake in one rule stops the member instead of costing its data. Pure.
  */
 import { assert } from "../lib/assert.ts";
-import type { Facts, Failed } from "./facts.ts";
-import type { Step } from "./steps.ts";
+import type { Facts, Failed, TailFacts } from "./facts.ts";
+import type { RepairStep, Step } from "./steps.ts";
 
 /** @throws AssertionError if `step` must not follow `facts`. */
 export function assertMayPerform(step: Step, facts: Facts): void {
@@ -17,17 +17,10 @@ export function assertMayPerform(step: Step, facts: Facts): void {
         "recovery: a member keeps its ID if a base fits",
       );
       return;
-    case "repair": {
-      const isPermitted = step.lossMax === "nothing" ? policy.mayRepair : policy.mayLose;
-      const { rebase } = unusableData(facts, isPermitted, "repair");
-      const hasTriedBackup = rebase !== undefined;
-      assert(
-        hasTriedBackup || step.lossMax === "nothing",
-        "recovery: the backup may have what a repair loses",
-      );
-      assert(step.lossMax !== "keys", "recovery: only an operator gives up a key");
+    case "repair":
+      if (step.truncates === undefined) assertMayRepair(step, facts);
+      else assertMayTruncate(facts);
       return;
-    }
     case "rebase": {
       const { hasUnusableFiles, indexInBackup } = unusableData(facts, policy.mayRepair, "take a base");
       assert(
@@ -36,7 +29,8 @@ export function assertMayPerform(step: Step, facts: Facts): void {
       );
 
       const isLossless = step.mustBeLossless || indexInBackup !== undefined;
-      const mayLose = step.isSingle ? policy.mayLose : policy.mayRejoin;
+      const mayLoseAlone = policy.mayLose || tailOf(facts)?.changesAccess === false;
+      const mayLose = step.isSingle ? mayLoseAlone : policy.mayRejoin;
       assert(isLossless || mayLose, "recovery: the settings forbid the member to give up writes");
       return;
     }
@@ -67,6 +61,34 @@ export function assertMayPerform(step: Step, facts: Facts): void {
     default:
       return;
   }
+}
+
+/** Returns the corrupt tail that a repair has found beside an intact database. */
+function tailOf({ member }: Facts): TailFacts | undefined {
+  const { repair } = member as Failed;
+  return repair?.kind === "loses last writes" ? repair.tail : undefined;
+}
+
+function assertMayRepair({ lossMax }: RepairStep, facts: Facts): void {
+  const { mayRepair, mayLose } = facts.policy;
+  const { rebase } = unusableData(facts, lossMax === "nothing" ? mayRepair : mayLose, "repair");
+  const hasTriedBackup = rebase !== undefined;
+  assert(hasTriedBackup || lossMax === "nothing", "recovery: the backup may have what a repair loses");
+  assert(lossMax !== "keys", "recovery: only an operator gives up a key");
+}
+
+function assertMayTruncate(facts: Facts): void {
+  const { mayRepair, mayLose } = facts.policy;
+  const { rebase } = unusableData(facts, mayRepair, "truncate its WAL");
+  const tail = tailOf(facts);
+  assert(tail !== undefined, "recovery: only a corrupt tail beside an intact database is dropped");
+  assert(
+    mayLose || !tail.changesAccess,
+    "recovery: the settings forbid the member to undo a change of access",
+  );
+
+  const hasAskedBackup = mayLose ? rebase !== undefined : rebase?.kind === "unfit";
+  assert(hasAskedBackup || !tail.mayBeInBackup, "recovery: the backup may have what the tail lacks");
 }
 
 /** Whether a member whose own files are unusable has yet to try a base, and need not wait for that. */

@@ -15,6 +15,11 @@ export interface RepairReport extends Losses {
   readonly hasPeers?: true;
   /** With `hasPeers`: whether the member starts as one that may have lost the end of its WAL. */
   readonly isRecovering?: boolean;
+  /**
+   * Set if the old database was intact, and has been kept: how many readable entries were dropped with the
+   * corrupt tail of the WAL.
+   */
+  readonly droppedEntries?: number;
   /** The revision of the old database. Undefined if it is unreadable. */
   readonly revisionBefore: Revision | undefined;
   readonly revision: Revision;
@@ -22,9 +27,13 @@ export interface RepairReport extends Losses {
   readonly recoveredIndex: RaftIndex;
   /** What is wrong with the WAL, if writes after `recoveredIndex` may have been lost with it. */
   readonly walLoss: string | undefined;
-  /** Where the corrupt database now is. Undefined until the new one is installed. */
+  /** Where the corrupt database or the dropped tail now is. Undefined until the result is installed. */
   readonly quarantine: string | undefined;
 }
+
+/** The text of the problem `data-loss`. */
+export const describeLostWrites = (revision: number): string =>
+  `may have lost acknowledged writes: its WAL was readable only up to revision ${revision}`;
 
 /** What a rebuild could not preserve. */
 export interface Losses {

@@ -3,7 +3,7 @@ import type { Generation } from "../backup/timeline-file.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import type { Shortage } from "../server/datadir/copy-space.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
-import type { Loss, MemberState, OwnResult } from "./facts.ts";
+import type { Failed, Loss, MemberState, OwnResult, TailFacts } from "./facts.ts";
 
 export type Step =
   | OpenStep
@@ -67,6 +67,10 @@ export interface RepairStep {
   readonly isOnlyRepair?: true;
   /** Set if the member can serve without the repair, so that it gives up its history only for a gain. */
   readonly canServe?: true;
+  /** @see Failed.beforeCorruptTail */
+  readonly beforeCorruptTail?: Failed["beforeCorruptTail"];
+  /** Set if the step keeps the database, and drops this corrupt tail of the WAL. */
+  readonly truncates?: TailFacts;
 }
 
 /** Replaces the database with a base that the member's own WAL continues: a recovery point, or a peer's. */
@@ -89,6 +93,8 @@ export interface RebaseStep {
    * gone on without those, with entries that changed no key.
    */
   readonly takesBack?: "with the WAL" | "alone";
+  /** Set if the old database is known to be intact, so that it needs no second check. */
+  readonly isOldIntact?: true;
   /** Set if a repair has a result. Then a base that the WAL does not continue is tried too, as the last. */
   readonly own?: OwnResult;
   /** Set for a member that can serve without a base: how long it waits for the backup's first response. */

@@ -4,7 +4,7 @@ import { silentLogger } from "../../lib/logger.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { repairForOperator } from "../../recovery/rebuild/for-operator.ts";
-import { surveyWalIn, type WithSources } from "../../recovery/rebuild/perform.ts";
+import { surveyWalIn, type Uploads, type WithSources } from "../../recovery/rebuild/perform.ts";
 import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
@@ -44,6 +44,7 @@ async function repairMember(
     return repairForOperator({
       sourcesOf: hasOnlyDirs ? withoutSettings : (hasPeers) => sourcesOf(config, hasPeers),
       hasBackup: config.backupTo !== "",
+      uploads: await uploadsIn(config),
       withSite: (work) => withRepairSite(locked, work),
       surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
       clock: systemClock,
@@ -88,6 +89,17 @@ async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources
   };
 }
 
+async function uploadsIn(config: Config): Promise<Uploads | undefined> {
+  const uploads = (await import("../../member/base-sources.ts")).uploadsOf(config);
+  if (uploads === undefined) return undefined;
+
+  const endIndex = () => {
+    const releaseProcess = holdProcess();
+    return uploads.endIndex().finally(releaseProcess);
+  };
+  return { ...uploads, endIndex };
+}
+
 /** Compares the revisions before and after the repair. */
 function revisionLosses({ revisionBefore, recoveredRevision: recovered, walLoss }: RepairReport): string[] {
   const lines = [];
@@ -109,12 +121,14 @@ const doubtTexts: Record<RepairReport["doubts"][number], string> = {
 };
 
 function textOf(report: RepairReport): string {
-  const outcome =
-    report.quarantine === undefined
-      ? "dry run: nothing was changed"
-      : `the old database is in ${report.quarantine}`;
   const lines = report.hasPeers ? linesInCluster(report) : linesOfSingle(report);
-  return `${[...lines, outcome].join("\n")}\n`;
+  return `${[...lines, outcomeOf(report)].join("\n")}\n`;
+}
+
+function outcomeOf({ quarantine, droppedEntries, walLoss }: RepairReport): string {
+  if (quarantine === undefined) return "dry run: nothing was changed";
+  if (droppedEntries === undefined) return `the old database is in ${quarantine}`;
+  return walLoss === undefined ? "the WAL is unchanged" : `the dropped bytes are in ${quarantine}`;
 }
 
 function linesInCluster({ base, recoveredIndex, walLoss, isRecovering }: RepairReport): string[] {
@@ -150,8 +164,12 @@ function linesOfSingle(report: RepairReport): string[] {
     database: "its intact rows and the WAL",
     base: `${report.base} and the WAL`,
   };
+  const isKept = report.droppedEntries !== undefined;
+  const action = isKept
+    ? "continued the intact database with the WAL"
+    : `rebuilt the database from ${sources[report.source]}`;
   return [
-    `rebuilt the database from ${sources[report.source]}; revision ${report.revision}; before: ${report.revisionBefore ?? "unknown"}, recovered: ${report.recoveredRevision}`,
+    `${action}; revision ${report.revision}; before: ${report.revisionBefore ?? "unknown"}, recovered: ${report.recoveredRevision}`,
     ...(losses.length > 0 ? losses : [withoutLoss]),
   ];
 }

@@ -235,7 +235,13 @@ class FaultFile implements DiskFile {
   readonly #onChange: (change: DiskChange) => void;
   #closed = false;
 
-  constructor(path: string, node: Node, readOnly: boolean, runHook: RunHook, onChange: (change: DiskChange) => void) {
+  constructor(
+    path: string,
+    node: Node,
+    readOnly: boolean,
+    runHook: RunHook,
+    onChange: (change: DiskChange) => void,
+  ) {
     this.#path = path;
     this.#node = node;
     this.#readOnly = readOnly;

@@ -8,6 +8,8 @@ import type { WalSurvey } from "./survey-wal.ts";
 export interface WantedBase {
   readonly files: WalFiles;
   readonly wal: WalSurvey;
+  /** @see RepairSite.rejected */
+  readonly rejected?: readonly number[];
   /** A base that ends before this index is of no use. */
   readonly indexMin: number;
   /** Whether the base would replace rows that a repair can use. */

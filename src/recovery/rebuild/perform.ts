@@ -11,6 +11,7 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import type { PeerView } from "../../replication/raft/auto/resolve-identity.ts";
+import { describeTail } from "../../replication/raft/start/wal-tail.ts";
 import { CopyTooLargeError } from "../../server/datadir/copy-space.ts";
 import { hasEntry, type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
 import { type MemberDirs, names } from "../../server/datadir/layout.ts";
@@ -23,11 +24,12 @@ import {
   mayLoseWrites,
   objectionTo,
   shortfallOf,
+  withCorruptTail,
   withoutLastWrites,
 } from "../decide-copy.ts";
-import type { RebaseFailure, RepairFailure } from "../facts.ts";
+import type { RebaseFailure, RepairFailure, TailFacts } from "../facts.ts";
 import { hasPeers as ofClusterMember } from "../failure.ts";
-import type { Candidate, OldState, RepairReport } from "../report.ts";
+import { type Candidate, describeLostWrites, type OldState, type RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import type { SurveyWal } from "../survey-once.ts";
 import { type BaseSource, UnfitBaseError } from "./base-source.ts";
@@ -44,6 +46,7 @@ import {
 } from "./rebuild-member.ts";
 import { withRepairSite } from "./repair-site.ts";
 import { noWal, surveyWal, type WalSurvey } from "./survey-wal.ts";
+import { findTail, previewTruncation, truncateTail } from "./truncate-tail.ts";
 
 /** The files cannot be changed now, which says nothing about the data. */
 class UnavailableError extends Error {}
@@ -99,11 +102,21 @@ function inventoryOf(dirs: MemberDirs): Promise<Inventory> {
   });
 }
 
+/** How far a member's backup reaches. */
+export interface Uploads {
+  /** The last entry that the member has recorded as uploaded, or 0. */
+  recordedIndex(): Promise<number>;
+  /** The last entry in the target, or 0. Rejects if that does not respond in time. */
+  endIndex(): Promise<number>;
+}
+
 /** What both steps need. */
 export interface Rebuilder {
   readonly withSite: WithSite;
   readonly surveyWal: SurveyWal;
   readonly clock: Clock;
+  /** Undefined without a backup. */
+  readonly uploads?: Uploads | undefined;
   /** @see ReplayOptions.maxLearners */
   readonly maxLearners?: number;
   /**
@@ -116,14 +129,17 @@ export interface Rebuilder {
 }
 
 /**
- * Replaces the database, and keeps the old one beside it. After a failure, the data is unchanged. Never
- * rejects.
+ * Replaces the database, and keeps the old one beside it. An intact one stays, and the WAL loses its corrupt
+ * tail instead. After a failure, the data is unchanged, or the next start completes the change. Never rejects.
  */
 export async function tryRepair(
   step: RepairStep,
   rebuilder: Rebuilder,
 ): Promise<RepairReport | RepairFailure> {
   const { withSite, clock, operator, isDryRun } = rebuilder;
+
+  const withoutCopy = await tryWithoutCopy(step, rebuilder);
+  if (withoutCopy !== undefined) return withoutCopy;
 
   // The stored membership decides. The settings do only if that is lost.
   let hasPeers = !step.isListedAlone;
@@ -151,6 +167,70 @@ export async function tryRepair(
     const kind = isObstacle(error) ? "blocked" : "no result";
     return { kind, reason: messageOf(error), error: toError(error) };
   }
+}
+
+/** Resolves with undefined if the member needs a new database. Never rejects. */
+async function tryWithoutCopy(
+  step: RepairStep,
+  rebuilder: Rebuilder,
+): Promise<RepairReport | RepairFailure | undefined> {
+  const { truncates } = step;
+  const { withSite, operator } = rebuilder;
+
+  if (truncates !== undefined) {
+    return withSite((site) => dropTail(site, truncates, rebuilder)).catch((error: unknown) => ({
+      kind: "blocked" as const,
+      reason: messageOf(error),
+      error: toError(error),
+    }));
+  }
+
+  // An operator has no start that would have shown the state of the WAL.
+  const isOperatorsFirstStep = operator !== undefined && step.lossMax === "nothing";
+  if (step.beforeCorruptTail === undefined && !isOperatorsFirstStep) return undefined;
+
+  // The repair that follows meets the same error, and classifies it.
+  return withSite((site) => inspectTail(site, step, rebuilder)).catch(() => undefined);
+}
+
+async function inspectTail(
+  site: RepairSite,
+  { beforeCorruptTail }: RepairStep,
+  { uploads, isDryRun }: Rebuilder,
+): Promise<RepairReport | RepairFailure | undefined> {
+  const found = await findTail(site);
+  if (found === undefined) return undefined;
+
+  const isIntact = beforeCorruptTail === "intact" || (await site.checkOld()).kind === "intact";
+  if (!isIntact) return undefined;
+
+  // Without a corrupt tail, the database only lacks a bump, which loses nothing.
+  const { last, corrupt } = found.tail;
+  if (corrupt === undefined) return isDryRun ? previewTruncation(found) : truncateTail(site, found);
+
+  const mayBeInBackup = uploads !== undefined && (await mayReachBeyond(uploads, last.index));
+  const facts = { index: last.index, mayBeInBackup, changesAccess: corrupt.changesAccess };
+  return withCorruptTail(facts, describeTail(found.tail, corrupt));
+}
+
+/** The disk may have lost the record too, so the target is asked. But an offline device must boot. */
+async function mayReachBeyond(uploads: Uploads, index: number): Promise<boolean> {
+  if ((await uploads.recordedIndex()) > index) return true;
+  return (await uploads.endIndex().catch(() => 0)) > index;
+}
+
+/** @throws Error if the WAL does not have the tail that the decision was about. */
+async function dropTail(
+  site: RepairSite,
+  decided: TailFacts,
+  { isDryRun }: Rebuilder,
+): Promise<RepairReport> {
+  const found = await findTail(site);
+  const isSameTail =
+    found?.tail.last.index === decided.index && found.tail.corrupt?.changesAccess === decided.changesAccess;
+  if (!isSameTail) throw new Error("the WAL has changed since it was read");
+
+  return isDryRun ? previewTruncation(found) : truncateTail(site, found);
 }
 
 function needsNoConfirmation(error: unknown): boolean {
@@ -195,11 +275,13 @@ export async function tryRebase(
   };
 
   // A restore may follow if no base fits, and must then reach the old database.
-  const rebaseOrInspect = (site: RepairSite) =>
-    rebase(site).catch(async (error: unknown) => {
+  const rebaseOrInspect = (opened: RepairSite) => {
+    const site = step.isOldIntact ? withIntactOld(opened) : opened;
+    return rebase(site).catch(async (error: unknown) => {
       if (isUnfit(error)) old ??= await inspectOld(site, undefined);
       throw error;
     });
+  };
 
   const result = await rebuilder
     .withSite(rebaseOrInspect)
@@ -210,6 +292,11 @@ export async function tryRebase(
   const authIndex = old?.auth.isEnabled ? old.position!.appliedIndex : undefined;
   return { ...result, peers, loadableRevision, authIndex };
 }
+
+const withIntactOld = (site: RepairSite): RepairSite => ({
+  ...site,
+  checkOld: async () => ({ kind: "intact" }),
+});
 
 /** @throws UnfitBaseError if no base can fit. */
 async function baseOptionsOf(
@@ -278,16 +365,31 @@ export interface Announcer {
   readonly logger: Logger;
   /** Called if the new database may lack acknowledged writes. */
   readonly onLoss: (text: string) => void;
+  /** Called instead after any other repair. */
+  readonly onRepair?: (text: string) => void;
 }
 
 /** Announces a new database and returns undefined, or returns the failure of its step. */
 export function announce<Failure extends RepairFailure | RebaseFailure>(
   result: RepairReport | Failure,
-  { logger, onLoss }: Announcer,
+  { logger, onLoss, onRepair }: Announcer,
 ): Failure | undefined {
   if ("kind" in result) return result;
 
-  const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision } = result;
+  const { revision, quarantine, walLoss, base, hasPeers, recoveredRevision, droppedEntries } = result;
+  if (droppedEntries !== undefined) {
+    const fields = { revision, "recovered-revision": recoveredRevision, "dropped-entries": droppedEntries };
+    logger.warn("dropped the corrupt tail of the WAL", {
+      ...fields,
+      "wal-loss": walLoss,
+      "kept-as": quarantine,
+    });
+
+    const dropped = `${droppedEntries} readable ${droppedEntries === 1 ? "entry" : "entries"}`;
+    onLoss(`${describeLostWrites(recoveredRevision)}, and it has dropped ${dropped} after that`);
+    return undefined;
+  }
+
   const reach = hasPeers
     ? { "wal-kept-up-to-entry": result.recoveredIndex }
     : { revision, "recovered-revision": recoveredRevision };
@@ -295,9 +397,7 @@ export function announce<Failure extends RepairFailure | RebaseFailure>(
   logger.warn("repaired the database", { ...reach, base, "old-database": quarantine, ...losses });
 
   // A member of a cluster may still get the entries from its peers.
-  if (lossOf(result) !== "nothing" && !hasPeers)
-    onLoss(
-      `may have lost acknowledged writes: its WAL was readable only up to revision ${recoveredRevision}`,
-    );
+  if (lossOf(result) !== "nothing" && !hasPeers) onLoss(describeLostWrites(recoveredRevision));
+  else onRepair?.(`has repaired its database; the old files are in ${quarantine}`);
   return undefined;
 }

@@ -10,17 +10,22 @@ import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { bumpRevision, type RevisionBump } from "../../replication/raft/revision-bump.ts";
-import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
 import {
-  appliedPosition,
-  deriveMetadata,
+  type BumpOptions,
+  bumpRevision,
+  bumpTo,
+  indexAfterBump,
+  type RevisionBump,
+} from "../../replication/raft/revision-bump.ts";
+import { hasOtherMembers, membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
+import {
   describeLoss,
   recoveringAfter,
   replacementOf,
   termOf,
 } from "../../replication/raft/start/reconcile.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
+import { appliedPosition, deriveMetadata } from "../../replication/raft/start/stored-state.ts";
 import { shortageOf } from "../../server/datadir/copy-space.ts";
 import type { RepairRecord } from "../../server/datadir/repair-records.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
@@ -56,7 +61,7 @@ import {
   rebuildStore,
   stateOf,
 } from "./rebuild-store.ts";
-import { hasOtherMembers, indexAfterBump, type WalSurvey } from "./survey-wal.ts";
+import type { WalSurvey } from "./survey-wal.ts";
 
 /** The files of a stopped member. */
 export interface RepairSite {
@@ -68,6 +73,8 @@ export interface RepairSite {
   openOld(): Promise<OldDatabase>;
   /** Reads all of the old database. */
   checkOld(): Promise<CheckResult>;
+  /** Opens the old database, which must be intact, for `work`. `onBump` records a bump for the backup. */
+  updateOld<T>(work: (backend: Backend, onBump: BumpOptions["onBump"]) => Promise<T>): Promise<T>;
   /** Runs `build`, which closes its backend, and makes the new database durable. */
   stage<T>(build: (staging: Staging) => Promise<T>): Promise<T>;
   /**
@@ -146,7 +153,7 @@ export async function buildFromOwnFiles(
       if (source === "database")
         return replayInto(target, site, { ...common, log: await salvageWal(files, applied!), salvage: old });
 
-      await repeatBumps(target, files, bumps);
+      await repeatBumps(target, site, bumps);
       await applyCommitted(target, site);
 
       const log = await salvageWal(files, appliedPosition(target.position));
@@ -176,26 +183,28 @@ const replayStartOf = ({ bumps }: WalSurvey): LogPosition => bumps.at(-1) ?? log
 
 const startsAtFirstEntry = (wal: WalSurvey): boolean => wal.baseIndexes.includes(replayStartOf(wal).index);
 
-/** Brings an empty database to the last of `bumps`. A bump keeps no WAL that has rejected entries. */
-async function repeatBumps(target: Backend, files: WalFiles, bumps: readonly LogPosition[]): Promise<void> {
+/** Brings an empty database to the last of `bumps`. */
+async function repeatBumps(
+  target: Backend,
+  { files, rejected }: Pick<RepairSite, "files" | "rejected">,
+  bumps: readonly LogPosition[],
+): Promise<void> {
   // This ends the bulk load.
   await target.sync();
 
-  for (const { index, term } of bumps) {
-    await applyCommitted(target, { files, rejected: [] });
+  for (const bump of bumps) {
+    await applyCommitted(target, { files, rejected });
 
     // That ends early if a read fails, which must not cost the entries after the bump.
     const { entries, last } = await salvageWal(files, appliedPosition(target.position));
-    const lastIndex = last.index;
-    if (index !== indexAfterBump(lastIndex)) return;
+    if (bump.index !== indexAfterBump(last.index)) return;
 
     const replay = new Replay({ backend: target, clock: files.clock, logger: silentLogger });
     await replay.run(async () => {
-      for (const entry of entries) await replay.apply(entry);
+      for (const entry of entries.map(emptying(rejected))) await replay.apply(entry);
     });
 
-    await moveBeyond(target, lastIndex, term);
-    await bumpRevision(target, term, { electedTerm: term }, lastIndex);
+    await bumpTo(target, bump);
   }
 }
 
@@ -346,13 +355,13 @@ export interface BaseOptions {
 /** Any WAL that starts at the first entry continues an empty database. */
 const emptyBase: BaseSource = {
   name: "an empty database",
-  async fetch({ files, wal, indexMin }, staging) {
+  async fetch({ files, rejected = [], wal, indexMin }, staging) {
     if (!startsAtFirstEntry(wal)) throw new UnfitBaseError("the WAL does not start at the first entry");
     if (indexMin > replayStartOf(wal).index) throw new UnfitBaseError(`a base must reach entry ${indexMin}`);
 
     const backend = await staging.createBackend();
     try {
-      await repeatBumps(backend, files, wal.bumps);
+      await repeatBumps(backend, { files, rejected }, wal.bumps);
       return backend;
     } catch (error) {
       await backend.close();
@@ -400,7 +409,7 @@ export async function buildFromBase(
   };
 
   const areAllUnfit = () => [...errors.values()].every((error) => error instanceof UnfitBaseError);
-  for (const wanted of wantedBases(site.files, options)) {
+  for (const wanted of wantedBases(site, options)) {
     for (const source of sources) {
       if (source.isLastResort && !areAllUnfit()) continue;
 
@@ -426,7 +435,10 @@ function findingsIn(
 }
 
 /** In order of preference. */
-function wantedBases(files: WalFiles, { wal, indexMin, revisionWithoutWal }: BaseOptions): WantedBase[] {
+function wantedBases(
+  { files, rejected }: RepairSite,
+  { wal, indexMin, revisionWithoutWal }: BaseOptions,
+): WantedBase[] {
   const replacesRows = revisionWithoutWal !== undefined;
 
   // A repair ends at a gap even if that held no entry. A base that ends there reaches further with the WAL.
@@ -434,7 +446,7 @@ function wantedBases(files: WalFiles, { wal, indexMin, revisionWithoutWal }: Bas
   const floorOf = (index: number) => (bridgesEmptyGap(index) ? index : Math.max(index, indexMin));
 
   const floors = new Set(wal.baseIndexes.map(floorOf));
-  const common = { files, wal, replacesRows };
+  const common = { files, rejected, wal, replacesRows };
   const continued = [...floors].map((floor) => ({ ...common, indexMin: floor }));
 
   // The lowest floor may have admitted every base already.
@@ -449,7 +461,7 @@ function whenUsed(staging: Staging, onUse: () => void): Staging {
   };
 }
 
-function openIfReadable(site: RepairSite): Promise<OldDatabase | undefined> {
+export function openIfReadable(site: RepairSite): Promise<OldDatabase | undefined> {
   return site.openOld().catch((error: unknown) => {
     if (error instanceof BackendCorruptError) return undefined;
     throw error;

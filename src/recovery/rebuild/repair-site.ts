@@ -50,6 +50,10 @@ export async function withRepairSite<T>(
       return confirmRead(() => Salvage.open(store));
     },
     checkOld: () => (check ??= checkClosedStore(store)),
+    async updateOld(work) {
+      const backend = await openBackend({ kind: "sqlite", dir: store });
+      return work(backend, (made) => recordBump(found.stores, made)).finally(() => backend.close());
+    },
     stage: (build) => stage(found, dir, build),
 
     async install({ bump, replacement, isAutomatic, lostNothing }) {

@@ -3,7 +3,6 @@
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import {
-  type ConfState,
   type Entry,
   EntryType,
   emptyConfState,
@@ -12,15 +11,9 @@ import {
   type SnapshotMetadata,
 } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import {
-  type ClusterId,
-  jumpRevisions,
-  type MemberId,
-  noMember,
-  type RaftIndex,
-  type Term,
-} from "../../lib/ids.ts";
-import { membersAfter } from "../../replication/raft/start/force-new-cluster.ts";
+import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import { indexAfterBump } from "../../replication/raft/revision-bump.ts";
+import { hasOtherMembers } from "../../replication/raft/start/force-new-cluster.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { type SalvageSink, scanWal, type WalFiles, withoutReadableEntry } from "../../storage/wal/salvage.ts";
 
@@ -66,9 +59,6 @@ export const noWal: WalSurvey = {
   hasReadErrors: false,
 };
 
-/** The position of a repaired database whose revision was bumped after entry `lastIndex`. */
-export const indexAfterBump = (lastIndex: number): number => lastIndex + 1 + jumpRevisions;
-
 /**
  * Resolves with undefined if the WAL is missing, or has no valid frame.
  * @throws as `scanWal`; WalIoError if no page with an entry or the member's ID can be read.
@@ -78,24 +68,6 @@ export async function surveyWal(files: WalFiles): Promise<WalSurvey | undefined>
   const found = sink.result();
   if (readError !== undefined && found === undefined) throw withoutReadableEntry(readError);
   return found && { ...found, hasReadErrors: readError !== undefined };
-}
-
-/**
- * Whether there is another member after `entries`, or after those up to `commit`. A removal that is not
- * committed may never take effect. If `localId` is 0, a single member is taken to be the local one.
- */
-export function hasOtherMembers(
-  localId: MemberId,
-  confState: ConfState,
-  entries: readonly Entry[],
-  commit: number,
-): boolean {
-  const committed = entries.filter(({ index }) => index <= commit);
-  return [committed, entries].some((applied) => {
-    const { voters, learners } = membersAfter(confState, applied);
-    const ids = [...voters, ...learners];
-    return localId === noMember ? ids.length > 1 : ids.some((id) => id !== localId);
-  });
 }
 
 class Surveyor implements SalvageSink {

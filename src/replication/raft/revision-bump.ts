@@ -5,13 +5,13 @@
  */
 
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
-import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type Entry, EntryType, type LogPosition } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { jumpRevisions, termAfterJump } from "../../lib/ids.ts";
 import { lastBumpRow } from "../../state/membership/cluster.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
-import type { Backend } from "../../storage/backend/backend.ts";
+import type { Backend, BackendPosition } from "../../storage/backend/backend.ts";
 
 const { put, deleteRange, txn, leaseRevoke } = requestKinds;
 const writeFields = [put, deleteRange, txn, leaseRevoke].map(({ field }) => field);
@@ -28,7 +28,7 @@ export interface BumpOptions {
   readonly issuedRevision?: number | undefined;
   /**
    * The term that this member has won, which it keeps. With a raised term, it could overwrite what a peer has
-   * committed meanwhile with the vote of a witness. A repair that repeats a bump passes the term of that.
+   * committed meanwhile with the vote of a witness.
    */
   readonly electedTerm?: Term | undefined;
   /** Records the bump durably for the backup, before it happens. */
@@ -64,15 +64,46 @@ export async function bumpRevision(
   const { position } = backend;
   const isOneJump = isFarAbove(position.revision + jumpRevisions, issuedRevision);
   const revision = ((isOneJump ? position.revision : issuedRevision) + jumpRevisions) as Revision;
-  const end = { index: endIndex, revision: position.revision };
-  await onBump?.({ ...end, raisedTo: revision });
-  await backend.write({
+  const bumped = {
     appliedIndex: (position.appliedIndex + jumpRevisions) as RaftIndex,
     appliedTerm: electedTerm ?? termAfterJump(term, jumpRevisions, revision),
     revision,
     // A watcher that has seen a lost revision is recognized only within one jump.
     compactRevision: isOneJump ? position.compactRevision : revision,
-    versions: [bumpedTo(revision)],
+  };
+  await writeBump(backend, bumped, endIndex, onBump);
+}
+
+/** The position of a single member's database whose WAL records a bump after entry `lastIndex`. */
+export const indexAfterBump = (lastIndex: number): number => lastIndex + 1 + jumpRevisions;
+
+/** Makes the bump that a WAL records at `position`. The database must have every entry before it. */
+export function bumpTo(
+  backend: Backend,
+  position: LogPosition,
+  onBump?: BumpOptions["onBump"],
+): Promise<void> {
+  const { appliedIndex, revision, compactRevision } = backend.position;
+  const bumped = {
+    appliedIndex: position.index,
+    appliedTerm: position.term,
+    revision: (revision + jumpRevisions) as Revision,
+    compactRevision,
+  };
+  return writeBump(backend, bumped, appliedIndex, onBump);
+}
+
+async function writeBump(
+  backend: Backend,
+  bumped: Pick<BackendPosition, "appliedIndex" | "appliedTerm" | "revision" | "compactRevision">,
+  endIndex: number,
+  onBump: BumpOptions["onBump"],
+): Promise<void> {
+  const end = { index: endIndex, revision: backend.position.revision };
+  await onBump?.({ ...end, raisedTo: bumped.revision });
+  await backend.write({
+    ...bumped,
+    versions: [bumpedTo(bumped.revision)],
     meta: [lastBumpRow(end)],
     // As an import, the marker may follow one from an earlier jump or a restore.
     isImport: true,

@@ -2,7 +2,7 @@
  * Creates a segment that contains only its header and the current log state. The file is renamed into place
  * once it is durable, so an invalid segment header always indicates corruption rather than a crash.
  */
-import type { Entry } from "../../codec/raftpb/entry.ts";
+import type { Entry, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import { type SegmentHeader, segmentHeaderBytes, writeSegmentHeader } from "./format.ts";
@@ -31,6 +31,8 @@ export interface CreateSegmentOptions {
   readonly sync: boolean;
   readonly metadata: Uint8Array;
   readonly state: LogState;
+  /** Snapshot records that continue the log after the position in `state`. */
+  readonly snapshots?: readonly SnapshotMetadata[];
   /** Entries after `state`, which become durable together with the segment. */
   readonly entries?: readonly Entry[];
   readonly sequence: number;
@@ -77,6 +79,7 @@ function encodeInitialBytes(
   frame.addRecord(metadataRecord(options.metadata));
   frame.addRecord(positionRecord(state.lastIndex, state.lastTerm));
   if (state.snapshot !== undefined) frame.addRecord(snapshotRecord(state.snapshot));
+  for (const snapshot of options.snapshots ?? []) frame.addRecord(snapshotRecord(snapshot));
   if (state.hardState !== undefined) frame.addRecord(hardStateRecord(state.hardState));
   for (const entry of options.entries ?? []) frame.addEntry(entry);
   const location = {

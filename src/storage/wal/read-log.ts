@@ -43,8 +43,22 @@ export interface ReadLogResult {
  */
 export function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
   const { disk, dir, segments, clock } = options;
-  const dropCaches = () => Promise.all(segments.map(({ name }) => disk.dropCache?.(`${dir}/${name}`)));
-  return confirmRead(() => readOnce(options), { clock, dropCaches });
+  const paths = segments.map(({ name }) => `${dir}/${name}`);
+
+  let corruption: WalCorruptError | undefined;
+  const read = () =>
+    readOnce(options).catch((error: unknown) => {
+      corruption = error instanceof WalCorruptError ? error : undefined;
+      throw error;
+    });
+
+  // Checksums have confirmed everything before corrupt data, so only the rest is read from the disk again.
+  const dropCaches = () => {
+    const unconfirmed = paths.filter((path) => corruption === undefined || path >= corruption.file);
+    const offsetIn = (path: string) => (path === corruption?.file ? corruption.offset : 0);
+    return Promise.all(unconfirmed.map((path) => disk.dropCache?.(path, offsetIn(path))));
+  };
+  return confirmRead(read, { clock, dropCaches });
 }
 
 async function readOnce(options: ReadLogOptions): Promise<ReadLogResult> {

@@ -1,11 +1,14 @@
 /** Truncates a torn tail. */
 import type { Disk, DiskFile } from "../../lib/disk.ts";
-import { brokenName } from "./segment-name.ts";
+import { listSegments } from "./segment-list.ts";
+import { brokenName, isReplacedSegment } from "./segment-name.ts";
 import type { TornTail } from "./tail.ts";
 import { withIoContext } from "./wal.ts";
 
-/** Maximum size of the saved copy of a torn tail. This is enough for diagnosis. */
+/** Maximum size of the saved copy of a torn or corrupt tail. This is enough for diagnosis. */
 const savedBytesMax = 1024 * 1024;
+/** A member that loses its power often may never trim its WAL, which would remove the copies too. */
+const savedTailsMax = 16;
 
 export interface RepairOptions {
   readonly disk: Disk;
@@ -32,7 +35,7 @@ export async function repairTail({
   const copy = brokenName(segment, torn.position);
   const fields = { path, offset: torn.position, bytes: torn.end - torn.position, reason: torn.reason };
   try {
-    await saveTail(disk, `${dir}/${copy}`, file, torn);
+    await saveTail({ disk, dir }, copy, [{ path, from: torn.position }]);
     onWarning("repaired a torn write at the end of the WAL", { ...fields, "kept-as": copy });
   } catch (error) {
     onWarning("repaired a torn write at the end of the WAL; failed to save a copy", {
@@ -44,13 +47,35 @@ export async function repairTail({
   await withIoContext("sync", path, file.sync());
 }
 
-async function saveTail(disk: Disk, path: string, file: DiskFile, torn: TornTail): Promise<void> {
-  const tail = new Uint8Array(Math.min(torn.end - torn.position, savedBytesMax));
-  const count = await file.read(tail, torn.position);
-  const copy = await disk.open(path, "create");
-  try {
-    await copy.write(tail.subarray(0, count), 0);
-  } finally {
-    await copy.close();
+/** The rest of a file. */
+export interface DroppedBytes {
+  readonly path: string;
+  readonly from: number;
+}
+
+/**
+ * Saves the first `savedBytesMax` of `parts` as the file `name`, without the zeros that end each part, and
+ * removes the oldest of the other copies. Resolves with its path.
+ */
+export async function saveTail(
+  { disk, dir }: Pick<RepairOptions, "disk" | "dir">,
+  name: string,
+  parts: readonly DroppedBytes[],
+): Promise<string> {
+  const { broken } = await listSegments(disk, dir);
+  const earlier = broken.filter((other) => other !== name && !isReplacedSegment(other));
+  for (const oldest of earlier.slice(0, 1 - savedTailsMax)) await disk.remove(`${dir}/${oldest}`);
+
+  const tail = new Uint8Array(savedBytesMax);
+  let length = 0;
+  for (const { path, from } of parts) {
+    const file = await disk.open(path, "read");
+    const count = await file.read(tail.subarray(length), from).finally(() => file.close());
+    length += tail.subarray(length, length + count).findLastIndex((byte) => byte !== 0) + 1;
   }
+
+  const path = `${dir}/${name}`;
+  const copy = await disk.open(path, "create");
+  await copy.write(tail.subarray(0, length), 0).finally(() => copy.close());
+  return path;
 }

@@ -94,6 +94,16 @@ export function scanWal<Sink extends SalvageSink>(
   return scanConfirmed(files, () => currentPaths(files), createSink);
 }
 
+/** Like `scanWal`, but reads only `segments`. */
+export function scanSegments<Sink extends SalvageSink>(
+  files: WalFiles,
+  segments: readonly SegmentName[],
+  createSink: () => Sink,
+): Promise<Scan<Sink>> {
+  const paths = segments.map(({ name }) => `${files.dir}/${name}`);
+  return scanConfirmed(files, async () => paths, createSink);
+}
+
 async function scanConfirmed<Sink extends SalvageSink>(
   files: WalFiles,
   listPaths: () => Promise<string[]>,
@@ -102,16 +112,22 @@ async function scanConfirmed<Sink extends SalvageSink>(
   const { disk, clock } = files;
   const paths = await confirmRead(listPaths, { clock });
 
+  // Checksums have confirmed the valid start of each segment, so only the rest is read from the disk again.
+  let latest: readonly FrameCounts[] = [];
+  const dropCaches = () =>
+    Promise.all(paths.map((path, at) => disk.dropCache?.(path, latest[at]?.validBytes)));
+
   const readAll = async (skipsPages: boolean) => {
     const sink = createSink();
     const counts: FrameCounts[] = [];
+    latest = counts;
     for (const path of paths) counts.push(await readSegment(files, path, sink, skipsPages));
     return { sink, counts };
   };
   const confirmed = (skipsPages: boolean) =>
     confirmRead(() => readAll(skipsPages), {
       clock,
-      dropCaches: () => Promise.all(paths.map((path) => disk.dropCache?.(path))),
+      dropCaches,
       findingOf: ({ counts }) => JSON.stringify(counts),
     });
 
@@ -213,7 +229,14 @@ export interface SalvageSink extends RecordSink {
   /** Whether the rest of the segment may be skipped. */
   isDone?(): boolean;
   /** Called after the records of each valid frame. The next read waits for it. */
-  endFrame?(): Promise<void>;
+  endFrame?(frame: FrameEnd): Promise<void> | undefined;
+}
+
+/** Where a valid frame ends, and the checksum with which the next one continues the chain. */
+export interface FrameEnd {
+  readonly path: string;
+  readonly end: number;
+  readonly chain: number;
 }
 
 export const ignoringSink: SalvageSink = {
@@ -229,6 +252,8 @@ export const ignoringSink: SalvageSink = {
 interface FrameCounts {
   valid: number;
   gaps: number;
+  /** The length of the part before the first invalid byte. */
+  validBytes: number;
 }
 
 async function readSegment(
@@ -274,7 +299,7 @@ async function currentPaths({ disk, dir }: WalFiles): Promise<string[]> {
 
 /** Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one. */
 async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<FrameCounts> {
-  const counts = { valid: 0, gaps: 0 };
+  const counts = { valid: 0, gaps: 0, validBytes: 0 };
   const unreadable = (offset: number, reason: string) => {
     counts.gaps++;
     sink.unreadable(new WalCorruptError(window.path, offset, reason));
@@ -284,7 +309,11 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
   rejectUnknownFormat(head, window.path);
 
   const start = readSegmentHeader(head);
-  let known = typeof start === "string" ? undefined : { salt: start.header.salt, chain: start.checksum };
+  let known: Pick<FrameLocation, "salt" | "chain"> | undefined;
+  if (typeof start !== "string") {
+    known = { salt: start.header.salt, chain: start.checksum };
+    counts.validBytes = segmentHeaderBytes;
+  }
 
   // Earlier segments may be missing, so every segment starts like the data after a corrupt frame.
   unreadable(0, "missing or corrupt data before the first valid frame");
@@ -301,12 +330,14 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
       if (breaksChain) unreadable(position, "broken frame checksum chain");
 
       readRecords(frame.payload, sink);
-      await sink.endFrame?.();
-      counts.valid++;
-
       known = { salt: location.salt, chain: frame.header.headerChecksum };
       isSearching = false;
-      position += frameHeaderBytes + frame.payload.length;
+
+      const end = position + frameHeaderBytes + frame.payload.length;
+      countFrame(counts, position, end);
+      position = end;
+
+      await sink.endFrame?.({ path: window.path, end, chain: known.chain });
       continue;
     }
 
@@ -318,6 +349,11 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
     position += unitBytes;
   }
   return counts;
+}
+
+function countFrame(counts: FrameCounts, position: number, end: number): void {
+  counts.valid++;
+  if (position === counts.validBytes) counts.validBytes = end;
 }
 
 /**

@@ -58,7 +58,8 @@ export class LyingCard {
     // A database commits atomically, so it keeps its writes up to some point.
     const written = [...member.images.stores[0]!.written];
     const storedWrites = cached[0]?.databaseWrites ?? written.length;
-    const keptWrites = storedWrites + (fault === "ordered" ? 0 : random.below(written.length - storedWrites + 1));
+    const keptWrites =
+      storedWrites + (fault === "ordered" ? 0 : random.below(written.length - storedWrites + 1));
 
     member.reboot();
     member.images.stores[0]!.written.splice(0, Number.POSITIVE_INFINITY, ...written.slice(0, keptWrites));
@@ -83,7 +84,9 @@ export class LyingCard {
 
     const before = this.#contentOf(change.file);
     const sizeBytes =
-      change.kind === "write" ? Math.max(before.length, change.position + change.bytes.length) : change.sizeBytes;
+      change.kind === "write"
+        ? Math.max(before.length, change.position + change.bytes.length)
+        : change.sizeBytes;
 
     const after = new Uint8Array(sizeBytes);
     after.set(before.subarray(0, sizeBytes));

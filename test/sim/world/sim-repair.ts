@@ -7,10 +7,12 @@ import type { Revision } from "../../../src/lib/ids.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import type { DiskFault } from "../../../src/lib/testing/fault-disk.ts";
 import type { Policy } from "../../../src/recovery/facts.ts";
+import type { Uploads } from "../../../src/recovery/rebuild/perform.ts";
 import type { RepairSite } from "../../../src/recovery/rebuild/rebuild-member.ts";
 import type { OldDatabase } from "../../../src/recovery/rebuild/rebuild-store.ts";
 import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-wal.ts";
 import { walExtentOf } from "../../../src/recovery/rebuild/wal-extent.ts";
+import type { RevisionBump } from "../../../src/replication/raft/revision-bump.ts";
 import type { RepairEnvironment } from "../../../src/server/corruption/prospects.ts";
 import { afterBump } from "../../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
@@ -35,6 +37,18 @@ const everything = Number.MAX_SAFE_INTEGER;
 
 const walFilesOf = ({ disk, clock }: SimMember): WalFiles => ({ disk, dir: walDir, clock: clock! });
 
+/** As in member/base-sources.ts. */
+export function uploadsOf(member: SimMember): Uploads | undefined {
+  const { backup } = member;
+  if (backup === undefined) return undefined;
+
+  const endIndex = async () => {
+    if (!backup.isReachable) throw new Error("the target is unreachable");
+    return backup.position.index;
+  };
+  return { recordedIndex: async () => member.backupPosition?.index ?? 0, endIndex };
+}
+
 /** As in member/repair-environment.ts. */
 export function repairEnvironmentOf(
   member: SimMember,
@@ -43,18 +57,13 @@ export function repairEnvironmentOf(
 ): RepairEnvironment | undefined {
   if (!mayRepair) return undefined;
 
-  const { backup } = member;
   const current = () => String(member.boot);
-  const backupEnd = async () => {
-    if (!backup!.isReachable) throw new Error("the target is unreachable");
-    return backup!.position.index;
-  };
   return {
     walExtent: () => walExtentOf({ ...walFilesOf(member), disk }),
     mayLose,
     boot: { current, is: (id) => id === current() },
     requireSpace: async () => {},
-    backupEnd: backup && backupEnd,
+    backupEnd: uploadsOf(member)?.endIndex,
   };
 }
 
@@ -95,6 +104,14 @@ export async function withSimSite<T>(
     openWal: (from) => openWal({ ...files, metadata: noBytes, segmentBytes, random: () => 1 }, from),
     openOld: () => openOld(old, member.startError),
     checkOld: async () => checkImage(old),
+
+    async updateOld(work) {
+      const backend = await openDurableStore(old, delay);
+      const onBump = async (made: RevisionBump) => {
+        member.history = afterBump(member.history, made, newGenerationId());
+      };
+      return work(backend, onBump).finally(() => backend.close());
+    },
 
     async stage(build) {
       const result = await build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) });

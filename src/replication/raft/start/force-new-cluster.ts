@@ -114,6 +114,24 @@ export function membersAfter(confState: ConfState, entries: readonly Entry[]): M
   return membership;
 }
 
+/**
+ * Whether there is another member after `entries`, or after those up to `commit`. A removal that is not
+ * committed may never take effect. If `localId` is 0, a single member is taken to be the local one.
+ */
+export function hasOtherMembers(
+  localId: MemberId,
+  confState: ConfState,
+  entries: readonly Entry[],
+  commit: number,
+): boolean {
+  const committed = entries.filter(({ index }) => index <= commit);
+  return [committed, entries].some((applied) => {
+    const { voters, learners } = membersAfter(confState, applied);
+    const ids = [...voters, ...learners];
+    return localId === noMember ? ids.length > 1 : ids.some((id) => id !== localId);
+  });
+}
+
 function applyChange({ voters, learners }: Membership, { type, nodeId, context }: ConfChange): void {
   if (type === ConfChangeType.removeNode) {
     voters.delete(nodeId);

@@ -3,17 +3,15 @@
  * alike. src/server/datadir/DESIGN.md has the table of cases.
  */
 
-import { decodeLogMetadata, encodeLogMetadata } from "../../../codec/log-metadata.ts";
+import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
 import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { RepairWantedError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
+import { CorruptTailError, RepairWantedError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { whileWorking } from "../../../lib/service-status.ts";
-import { membershipBuckets } from "../../../state/membership/cluster.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
-import { computeClusterId, memberFromRow } from "../../../state/membership/member.ts";
 import type { BackendPair } from "../../../state/snapshot/backend-pair.ts";
-import type { Backend, BackendPosition } from "../../../storage/backend/backend.ts";
+import type { Backend } from "../../../storage/backend/backend.ts";
 import { type OpenedWal, walExists } from "../../../storage/wal/open.ts";
 import {
   isUnreadable,
@@ -24,9 +22,10 @@ import {
   type WalFiles,
 } from "../../../storage/wal/salvage.ts";
 import { type WalContents, WalCorruptError } from "../../../storage/wal/wal.ts";
-import { sha1 } from "../../initial-members.ts";
 import { type BumpOptions, bumpRevision } from "../revision-bump.ts";
 import { membersAfter } from "./force-new-cluster.ts";
+import { appliedPosition, deriveMetadata, type StoredState } from "./stored-state.ts";
+import { applyBumps, type CorruptTail, describeTail, readWalTail, type WalTail } from "./wal-tail.ts";
 
 export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly stores: BackendPair;
@@ -45,8 +44,8 @@ export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly requireLoadable?: () => Promise<unknown>;
   /** Whether a sole voter also checks all rows of that store first, because it could be healed. */
   readonly checksDatabase?: boolean | undefined;
-  /** Called if a sole voter continues from its database. Raft reports the loss of any other member. */
-  readonly onLoss?: () => void;
+  /** Called if a sole voter bumps after `revision`. Raft reports the loss of any other member. */
+  readonly onLoss?: ((revision: number) => void) | undefined;
 }
 
 const otherWaysOut =
@@ -55,19 +54,20 @@ const otherWaysOut =
 const afterCopy =
   "If a copy was unpacked over later data, empty member/snap and the WAL's directory, and unpack it again";
 const lastResort = "--force-new-cluster starts a single-member cluster with what is left";
+const withoutLostWrites = `Run \`etclite utl repair\` with this member's settings to continue without the lost writes, or to take them from the backup if that has them. ${afterCopy}. ${lastResort}`;
 
 /**
  * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A
  * WAL that does not is replaced by what can be salvaged.
- * @throws UnusableFilesError if an operator or the peers must supply the data; RepairWantedError. The WAL is
- * then unchanged.
+ * @throws UnusableFilesError if an operator or the peers must supply the data; CorruptTailError;
+ * RepairWantedError. The WAL is then unchanged.
  */
 export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
   const { stores, walFiles } = options;
   const open = () => options.openWal(new Uint8Array(0), stores.current.position.appliedIndex);
 
   const opened = await openIfReadable(options, open);
-  if (opened !== undefined) {
+  if (typeof opened === "object") {
     const isContinued = await selectStore(options, opened.contents).catch(async (error: unknown) => {
       await opened.wal.close().catch(() => {});
       throw error;
@@ -78,24 +78,54 @@ export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
 
   // The next store is complete and later, and the WAL may have lost its snapshot record.
   if (stores.next !== undefined) await switchStores(options);
+
+  // An operator may still supply a WAL that is unavailable.
+  const tail = opened === "unavailable" ? undefined : await readWalTail(walFiles!, stores.current);
+  if (tail !== undefined && tail.bumps.length > 0) {
+    await completeBumps(options, tail);
+    return reconcile(options);
+  }
+
+  // The recovery decides about a corrupt tail, because the backup may have the missing entries.
+  if (tail?.corrupt !== undefined && !options.forceNewCluster)
+    throw corruptTailError(tail, tail.corrupt, stores.current.checkAtOpen?.kind === "intact");
+
   await salvage(options, walFiles!);
   return open();
 }
 
-/** Resolves with undefined if the WAL is missing, corrupt or unreadable. */
+/** A crash has interrupted a bump that the WAL records, or the disk has lost it from the database. */
+async function completeBumps(options: ReconcileOptions, { bumps, entries }: WalTail): Promise<void> {
+  const { stores, logger, walFiles } = options;
+  const backend = stores.current;
+
+  // A member that has run since the bump has recorded and reported it before.
+  const isNew = entries.length === 0;
+  const onBump = isNew ? options.onBump : undefined;
+  const revision = await applyBumps({ backend, logger, clock: walFiles!.clock, onBump }, bumps);
+
+  const fields = { "revision-before": revision, "revision-after": backend.position.revision };
+  logger.warn("completed a revision bump that the WAL records", fields);
+  if (isNew) options.onLoss?.(revision);
+}
+
+export const corruptTailError = (tail: WalTail, corrupt: CorruptTail, isDatabaseIntact: boolean) =>
+  new CorruptTailError(`${describeTail(tail, corrupt)}. ${withoutLostWrites}`, isDatabaseIntact);
+
+/** "unavailable" means that the WAL is missing, or gives read errors. */
 async function openIfReadable(
   { walFiles, logger }: ReconcileOptions,
   open: () => Promise<OpenedWal>,
-): Promise<OpenedWal | undefined> {
+): Promise<OpenedWal | "corrupt" | "unavailable"> {
   try {
     const isPresent = walFiles === undefined || (await walExists(walFiles.dir, walFiles.disk));
-    return isPresent ? await open() : undefined;
+    return isPresent ? await open() : "unavailable";
   } catch (error) {
     const isSalvageable = error instanceof WalCorruptError || isUnreadable(error);
     if (!isSalvageable) throw error;
 
     logger.warn("the WAL is corrupt or incomplete", { error: error.message });
-    return undefined;
+    return error instanceof WalCorruptError ? "corrupt" : "unavailable";
   }
 }
 
@@ -131,11 +161,6 @@ async function switchStores({ stores, logger }: ReconcileOptions): Promise<void>
   await stores.removeOld();
 }
 
-/** What a salvage reads of a database. */
-export interface StoredState extends Pick<Backend, "meta"> {
-  readonly position: Pick<BackendPosition, "appliedIndex" | "appliedTerm" | "revision">;
-}
-
 /** A database, and what is left of a WAL that may not continue it. */
 export interface Remains {
   readonly database: StoredState;
@@ -169,10 +194,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   // Discarding writes that are known to exist is the operator's decision, unless peers can supply them.
   const isCorruptAtEnd = log.endIndex === appliedIndex && log.corruption !== undefined;
   const lacksKnownWrites = log.endIndex > appliedIndex || isCorruptAtEnd;
-  if (isSoleVoter && lacksKnownWrites && !isForced)
-    throw reject(
-      `Run \`etclite utl repair\` with this member's settings to continue without the lost writes, or to take them from the backup if that has them. ${afterCopy}. ${lastResort}`,
-    );
+  if (isSoleVoter && lacksKnownWrites && !isForced) throw reject(withoutLostWrites);
 
   const lacksSnapshot = log.snapshotIndex > log.last.index;
   if (lacksSnapshot && !isForced)
@@ -214,7 +236,7 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
       "revision-before": revision,
       "revision-after": backend.position.revision,
     });
-    options.onLoss?.();
+    options.onLoss?.(revision);
   } else {
     await replaceWal(files, replacementOf(backend, log, metadata, recoveringAfter(log)));
     const fields = { problem, revision, "last-index": log.last.index };
@@ -231,11 +253,6 @@ async function requireIntact({ stores, logger }: ReconcileOptions, revision: num
   const problem = `${stores.displayName} is corrupt, and so is the WAL or its end; \`etclite utl check\` on its data directory has the details`;
   throw new RepairWantedError(problem, revision);
 }
-
-export const appliedPosition = ({ appliedIndex, appliedTerm }: StoredState["position"]): LogPosition => ({
-  index: appliedIndex,
-  term: appliedTerm,
-});
 
 type Recovering = Pick<HardState, "isRecovering" | "lostEnd">;
 
@@ -283,16 +300,4 @@ export function replacementOf(
     entries: log.entries.filter(({ index }) => index > applied.index),
     hardState: { ...log.hardState, term, vote, commit, ...extra },
   };
-}
-
-/**
- * Returns WAL metadata for the only member in `backend`, or else for the one called `name`. The cluster ID is
- * derived from the members, so it changes if they have changed since the bootstrap.
- */
-export function deriveMetadata(backend: Pick<Backend, "meta">, name?: string): Uint8Array | undefined {
-  const rows = backend.meta(membershipBuckets.members, undefined, Number.MAX_SAFE_INTEGER);
-  const members = rows.map(({ key, value }) => memberFromRow(key, value));
-  const local = members.find((member) => members.length === 1 || member.name === name);
-  const ids = members.map(({ id }) => id);
-  return local && encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, ids) });
 }

@@ -1,0 +1,88 @@
+/** Ends a WAL before its corrupt tail, and keeps its segments up to there. */
+import type { HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
+import { randomU32 } from "../../lib/runtime/random.ts";
+import { createSegment } from "./create-segment.ts";
+import { type DroppedBytes, saveTail } from "./repair.ts";
+import type { FrameEnd, WalFiles } from "./salvage.ts";
+import { listSegments } from "./segment-list.ts";
+import { brokenName, type SegmentName, segmentName } from "./segment-name.ts";
+import { withIoContext } from "./wal.ts";
+
+export interface Truncation {
+  /** The last frame that stays. Undefined if none does. */
+  readonly frame: FrameEnd | undefined;
+  /** Where the log ends after that frame. */
+  readonly position: LogPosition;
+  readonly metadata: Uint8Array;
+  /** The records that continue the log, in order. */
+  readonly snapshots: readonly SnapshotMetadata[];
+  readonly hardState: HardState;
+}
+
+/**
+ * Durably drops everything after a frame of a WAL that is not open. As in a rotation, the header of a new
+ * segment records where the previous one ends. So one rename both drops the tail and adds the new records,
+ * and no crash leaves a WAL that merely looks shorter.
+ *
+ * Resolves with the path of a copy of the first dropped bytes, or with undefined if that could not be saved.
+ * @throws WalIoError
+ */
+export async function truncateWal(files: WalFiles, truncation: Truncation): Promise<string | undefined> {
+  const { disk, dir } = files;
+  const { frame, position, metadata, snapshots, hardState } = truncation;
+  const pathOf = ({ name }: SegmentName) => `${dir}/${name}`;
+
+  const { segments } = await listSegments(disk, dir);
+  const keptCount = segments.findIndex((segment) => pathOf(segment) === frame?.path) + 1;
+  const lastKept = segments[keptCount - 1];
+  const later = segments.slice(keptCount);
+
+  // A gap in the sequence detaches the old segments, which the next start then removes.
+  const sequence = lastKept ? lastKept.sequence + 1 : segments.at(-1)!.sequence + 2;
+  const next = segmentName(sequence, position.index + 1);
+
+  const dropped: DroppedBytes[] = later.map((segment) => ({ path: pathOf(segment), from: 0 }));
+  if (frame) dropped.unshift({ path: frame.path, from: frame.end });
+
+  const copyName = brokenName((lastKept ?? next).name, frame?.end ?? 0);
+  const copy = await saveTail(files, copyName, dropped).catch(() => undefined);
+
+  if (lastKept) await clearPlaceOf(files, pathOf(next), later.map(pathOf));
+
+  const { file } = await createSegment({
+    disk,
+    dir,
+    sync: true,
+    metadata,
+    state: { lastIndex: position.index, lastTerm: position.term, snapshot: undefined, hardState },
+    snapshots,
+    sequence,
+    salt: randomU32(),
+    previousEnd: frame?.end ?? 0,
+    previousChain: frame?.chain ?? 0,
+  });
+  await file.close();
+
+  if (frame) await removeAfter(files, frame);
+  return copy;
+}
+
+/** The first of the `later` segments may be all that shows the loss, so it stays until `path` replaces it. */
+async function clearPlaceOf({ disk }: WalFiles, path: string, later: readonly string[]): Promise<void> {
+  const [first, ...others] = later;
+  for (const other of others.reverse()) await withIoContext("remove", other, disk.remove(other));
+
+  if (first === undefined || first === path) return;
+  await withIoContext("rename", first, disk.rename(first, path));
+}
+
+/** A salvage would otherwise read the dropped entries as a part of the log. */
+async function removeAfter({ disk }: WalFiles, { path, end }: FrameEnd): Promise<void> {
+  const file = await withIoContext("open", path, disk.open(path, "write"));
+  try {
+    await withIoContext("truncate", path, file.truncate(end));
+    await withIoContext("sync", path, file.sync());
+  } finally {
+    await file.close();
+  }
+}
