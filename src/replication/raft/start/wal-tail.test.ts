@@ -1,0 +1,283 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { encodeConfChange } from "../../../codec/conf-change-wire.ts";
+import { encodeLogMetadata } from "../../../codec/log-metadata.ts";
+import { encodeRaftRequest } from "../../../codec/raft-internal.ts";
+import { type ConfState, type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
+import { noBytes } from "../../../lib/bytes.ts";
+import type { ClusterId, MemberId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
+import { Prng } from "../../../lib/prng.ts";
+import { encodeUtf8 } from "../../../lib/utf8.ts";
+import { ConfChangeType } from "../../../state/membership/cluster.ts";
+import { confStateKey, confStateToJson, metaBucket } from "../../../state/membership/conf-state-row.ts";
+import { requestKinds } from "../../../state/requests/all-kinds.ts";
+import { trustKinds } from "../../../state/requests/auth/trust.ts";
+import { frameHeaderBytes } from "../../../storage/wal/format.ts";
+import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import {
+  frameStarts,
+  hardState,
+  logDir,
+  SmallLog,
+  smallSegments,
+} from "../../../storage/wal/testing/small-log.ts";
+import { truncateWal } from "../../../storage/wal/truncate.ts";
+import { indexAfterBump } from "../revision-bump.ts";
+import type { StoredState } from "./stored-state.ts";
+import { readWalTail, type WalTail } from "./wal-tail.ts";
+
+const localId = 7n as MemberId;
+const peerId = 8n as MemberId;
+const alone: ConfState = { ...emptyConfState, voters: [localId] };
+const metadata = encodeLogMetadata({ nodeId: localId, clusterId: 1n as ClusterId });
+
+type Content = Pick<Entry, "type" | "data">;
+
+function request(field: number, bytes = noBytes): Content {
+  const header = { id: 1n, username: "", authRevision: 0 };
+  return { type: EntryType.normal, data: encodeRaftRequest(header, field, bytes) };
+}
+
+const put = request(requestKinds.put.field, new Uint8Array(600).fill(1));
+
+function confChange(type: ConfChangeType): Content {
+  const data = encodeConfChange({ id: 1n, type, nodeId: peerId, context: encodeUtf8("{}") });
+  return { type: EntryType.confChange, data };
+}
+
+function databaseAt(index: number, confState = alone, term = 1): StoredState {
+  const row = { key: confStateKey, value: encodeUtf8(confStateToJson(confState)) };
+  return {
+    position: { appliedIndex: index as RaftIndex, appliedTerm: term as Term, revision: 1 as Revision },
+    meta: (bucket) => (bucket === metaBucket ? [row] : []),
+  };
+}
+
+/** A WAL with one frame for each entry, and five or six entries in a segment. */
+class Wal extends SmallLog {
+  #lastIndex = 0;
+  /** The segment and the offset of each frame that was saved. */
+  readonly #frames: { readonly path: string; readonly offset: number }[] = [];
+
+  static async with(count: number, replaced: Readonly<Record<number, Content>> = {}): Promise<Wal> {
+    const wal = new Wal();
+    await wal.open(0, { ...smallSegments, metadata });
+    for (let index = 1; index <= count; index++) await wal.add(replaced[index] ?? put);
+    return wal;
+  }
+
+  get walFiles(): WalFiles {
+    return { disk: this.disk, dir: logDir, clock: this.clock };
+  }
+
+  get segments(): string[] {
+    return this.disk.paths().filter((path) => path.endsWith(".wal"));
+  }
+
+  /** Without `content`, the frame has only a hard state. */
+  async add(content: Content | undefined, term = 1, vote = localId): Promise<void> {
+    const commit = this.#lastIndex;
+    if (content) this.#lastIndex++;
+
+    const entries = content ? [{ ...content, term: term as Term, index: this.#lastIndex as RaftIndex }] : [];
+    await this.save({ entries, hardState: hardState(term, vote, commit) });
+
+    const path = this.segments.at(-1)!;
+    this.#frames.push({ path, offset: frameStarts(this.disk.contentOf(path)).at(-1)! });
+  }
+
+  /** The first frame that was saved has the number 1. */
+  corrupt(frameNumber: number): void {
+    const { path, offset } = this.#frames[frameNumber - 1]!;
+    const content = this.disk.contentOf(path);
+    content[offset + frameHeaderBytes]! ^= 1;
+    this.disk.put(path, content);
+  }
+
+  tailAfter(database: StoredState): Promise<WalTail | undefined> {
+    return readWalTail(this.walFiles, database);
+  }
+}
+
+const indexesOf = (entries: readonly Entry[]) => entries.map(({ index }) => index);
+
+describe("readWalTail", () => {
+  it("keeps the entries up to the first gap after the database, and counts the later ones", async () => {
+    const wal = await Wal.with(16);
+    for (const frameNumber of [2, 9, 12]) wal.corrupt(frameNumber);
+
+    const { entries, corrupt } = (await wal.tailAfter(databaseAt(4)))!;
+    assert.deepEqual(indexesOf(entries), [5, 6, 7, 8]);
+    assert.deepEqual([corrupt!.droppedCount, corrupt!.endIndex, corrupt!.changesAccess], [6, 16, false]);
+  });
+
+  it("finds no corrupt tail if nothing is lost, or if the database is ahead of the WAL", async () => {
+    const wal = await Wal.with(4);
+    wal.corrupt(2);
+    assert.equal((await wal.tailAfter(databaseAt(2)))!.corrupt, undefined);
+
+    wal.corrupt(4);
+    assert.equal((await wal.tailAfter(databaseAt(5)))!.corrupt, undefined);
+    assert.notEqual((await wal.tailAfter(databaseAt(3)))!.corrupt, undefined);
+  });
+
+  it("keeps the entries after a corrupt frame that held only a vote", async () => {
+    const wal = await Wal.with(2);
+    await wal.add(undefined, 2);
+    await wal.add(put, 2);
+    wal.corrupt(3);
+
+    const { entries, corrupt } = (await wal.tailAfter(databaseAt(1)))!;
+    assert.deepEqual([indexesOf(entries), corrupt!.droppedCount], [[2, 3], 0]);
+  });
+
+  it("does not keep them if a peer could have won that election", async () => {
+    const wal = await Wal.with(2);
+    await wal.add(undefined, 2);
+    for (const content of [confChange(ConfChangeType.removeNode), put]) await wal.add(content, 2);
+    wal.corrupt(3);
+
+    assert.equal(await wal.tailAfter(databaseAt(1, { ...alone, voters: [localId, peerId] })), undefined);
+  });
+
+  const { authEnable, authDisable, authenticate, authUserDelete, authRoleRevokePermission } = requestKinds;
+  const { clusterMemberAttrSet } = requestKinds;
+  for (const [kinds, changesAccess] of [
+    [[authEnable, authUserDelete, authRoleRevokePermission, ...trustKinds], true],
+    [[authDisable, authenticate, clusterMemberAttrSet], false],
+  ] as const) {
+    for (const { name, field } of kinds) {
+      it(`takes a dropped ${name} for ${changesAccess ? "a" : "no"} change of access`, async () => {
+        const wal = await Wal.with(4, { 4: request(field) });
+        wal.corrupt(2);
+        assert.equal((await wal.tailAfter(databaseAt(1)))!.corrupt!.changesAccess, changesAccess);
+      });
+    }
+  }
+
+  it("reports a dropped change of the membership, and any sign of a peer", async () => {
+    const corruptTailWith = async (content: Content, vote = localId) => {
+      const wal = await Wal.with(3);
+      await wal.add(content, 2, vote);
+      wal.corrupt(2);
+
+      const { changesAccess, showsPeers } = (await wal.tailAfter(databaseAt(1)))!.corrupt!;
+      return { changesAccess, showsPeers };
+    };
+
+    const [removal, addition] = [ConfChangeType.removeNode, ConfChangeType.addLearnerNode].map(confChange);
+    assert.deepEqual(await corruptTailWith(removal!), { changesAccess: true, showsPeers: false });
+    assert.deepEqual(await corruptTailWith(addition!), { changesAccess: true, showsPeers: true });
+    assert.deepEqual(await corruptTailWith(put, peerId), { changesAccess: false, showsPeers: true });
+  });
+
+  it("has no result for a member with a learner", async () => {
+    const wal = await Wal.with(5, { 2: confChange(ConfChangeType.addLearnerNode) });
+    wal.corrupt(4);
+
+    assert.equal(await wal.tailAfter(databaseAt(1)), undefined);
+    assert.equal(await wal.tailAfter(databaseAt(3, { ...alone, learners: [peerId] })), undefined);
+  });
+
+  it("has no result if a segment is missing", async () => {
+    for (const at of [0, 1]) {
+      const wal = await Wal.with(16);
+      wal.corrupt(15);
+      await wal.disk.remove(wal.segments[at]!);
+      assert.equal(await wal.tailAfter(databaseAt(2)), undefined);
+    }
+  });
+
+  it("has no result after read errors", async () => {
+    const wal = await Wal.with(16);
+    const last = wal.segments.at(-1);
+    wal.disk.hook = ({ kind, path }) => (kind === "read" && path === last ? { code: "EIO" } : undefined);
+    wal.clock.after = (delayMs, callback) => {
+      wal.clock.nowMs += delayMs;
+      queueMicrotask(callback);
+      return { cancel() {} };
+    };
+    assert.equal(await wal.tailAfter(databaseAt(2)), undefined);
+  });
+
+  it("has no result for the database of another history", async () => {
+    const wal = await Wal.with(5);
+    wal.corrupt(4);
+    assert.equal(await wal.tailAfter(databaseAt(2, alone, 3)), undefined);
+  });
+});
+
+describe("truncateWal", () => {
+  async function truncate(wal: Wal, database: StoredState): Promise<RaftIndex> {
+    const { last, corrupt } = (await wal.tailAfter(database))!;
+    const index = indexAfterBump(last.index) as RaftIndex;
+    const snapshots = [{ index, term: 5 as Term, confState: alone }];
+    await truncateWal(wal.walFiles, { ...corrupt!, metadata, snapshots, hardState: hardState(5, 0n, index) });
+    return index;
+  }
+
+  /** Leaves no sign of a loss in the first segment, which ends with entry 3. */
+  function loseEndOfFirstSegment(wal: Wal): void {
+    const path = wal.segments[0]!;
+    const content = wal.disk.contentOf(path);
+    wal.disk.put(path, content.subarray(0, frameStarts(content)[4]));
+  }
+
+  for (const [fault, inject] of [
+    ["a corrupt frame", (wal: Wal) => wal.corrupt(4)],
+    ["the lost end of an earlier segment", loseEndOfFirstSegment],
+  ] as const) {
+    it(`leaves either ${fault} or the bump, whenever the power fails`, async () => {
+      const wal = await Wal.with(16);
+      inject(wal);
+
+      const random = new Prng(1);
+      const disks = [wal.disk.afterKill()];
+      wal.disk.hook = () => void disks.push(wal.disk.afterKill(), wal.disk.afterPowerLoss(random));
+      const index = await truncate(wal, databaseAt(1));
+      wal.disk.hook = undefined;
+
+      for (const disk of [...disks, wal.disk]) {
+        const { bumps, entries, corrupt } = (await readWalTail({ ...wal.walFiles, disk }, databaseAt(1)))!;
+        assert.deepEqual(indexesOf(bumps[0]?.entries ?? entries), [2, 3]);
+        assert.equal(bumps.length + Number(corrupt !== undefined), 1);
+      }
+
+      // A replay from the first entry finds no corrupt data any more.
+      const { lastIndex } = await wal.open(0, { metadata });
+      assert.equal(lastIndex, index);
+    });
+  }
+
+  it("starts the WAL again if no frame can stay", async () => {
+    const wal = await Wal.with(4);
+    const path = wal.segments[0]!;
+    const content = wal.disk.contentOf(path);
+    wal.disk.put(path, content.fill(0xee, 0, frameStarts(content)[3]));
+
+    const member = { key: "7", value: encodeUtf8('{"id":7,"peerURLs":["http://a"]}') };
+    const { position, meta } = databaseAt(1);
+    const database: StoredState = {
+      position,
+      meta: (bucket, ...rest) => (bucket === "members" ? [member] : meta(bucket, ...rest)),
+    };
+
+    const index = await truncate(wal, database);
+    assert.equal((await wal.open(index, { metadata })).lastIndex, index);
+    assert.deepEqual(
+      wal.files().map((name) => name.replace(/.*\.wal/, "")),
+      ["", ".0.broken"],
+    );
+  });
+
+  it("keeps copies of only the latest tails", async () => {
+    const wal = await Wal.with(4);
+    const [segment] = wal.segments;
+    for (let offset = 0x100; offset < 0x120; offset++)
+      wal.disk.put(`${segment}.${offset.toString(16)}.broken`, noBytes);
+
+    wal.corrupt(3);
+    await truncate(wal, databaseAt(1));
+    assert.equal(wal.files().filter((name) => name.endsWith(".broken")).length, 16);
+  });
+});
