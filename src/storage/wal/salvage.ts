@@ -288,7 +288,7 @@ function withoutBadPages(file: DiskFile): ReadableFile {
   return { size: () => file.size(), read };
 }
 
-async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
+export async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
   const { detached, segments } = await listSegments(disk, dir);
   return [...detached, ...segments];
 }

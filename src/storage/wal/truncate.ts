@@ -3,8 +3,7 @@ import type { HardState, LogPosition, SnapshotMetadata } from "../../codec/raftp
 import { randomU32 } from "../../lib/runtime/random.ts";
 import { createSegment } from "./create-segment.ts";
 import { type DroppedBytes, saveTail } from "./repair.ts";
-import type { FrameEnd, WalFiles } from "./salvage.ts";
-import { listSegments } from "./segment-list.ts";
+import { allSegments, type FrameEnd, type WalFiles } from "./salvage.ts";
 import { brokenName, type SegmentName, segmentName } from "./segment-name.ts";
 import { withIoContext } from "./wal.ts";
 
@@ -32,7 +31,7 @@ export async function truncateWal(files: WalFiles, truncation: Truncation): Prom
   const { frame, position, metadata, snapshots, hardState } = truncation;
   const pathOf = ({ name }: SegmentName) => `${dir}/${name}`;
 
-  const { segments } = await listSegments(disk, dir);
+  const segments = await allSegments(disk, dir);
   const keptCount = segments.findIndex((segment) => pathOf(segment) === frame?.path) + 1;
   const lastKept = segments[keptCount - 1];
   const later = segments.slice(keptCount);

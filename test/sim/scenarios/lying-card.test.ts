@@ -88,13 +88,13 @@ class Site {
     return at < 0 ? this.writes.length : at;
   }
 
-  /** Whether a later write shows that one is missing. An end that is lost without a trace repeats revisions. */
-  get showsLoss(): boolean {
-    return this.writes.slice(this.intactCount).some((write) => isOnDisk(write, this.member.disk));
+  /** The writes up to the last one that the card has kept, which shows that the earlier ones have existed. */
+  get shownCount(): number {
+    return this.writes.findLastIndex((write) => isOnDisk(write, this.member.disk)) + 1;
   }
 
   /** Starts the member, and checks that it serves a state of its history that has every intact write. */
-  async assertServes(showsLoss: boolean): Promise<void> {
+  async assertServes(shownCount: number): Promise<void> {
     const { client, member, writes, intactCount } = this;
     await this.start();
 
@@ -105,6 +105,8 @@ class Site {
       writes.slice(0, kvs.length).map(({ key, revision }) => [bytesOf(key), revision]),
     );
 
+    // An end that is lost without a trace repeats revisions.
+    const showsLoss = kvs.length < shownCount;
     const { header } = await client.put(member, "next", "");
     const repeatsRevision = header!.revision <= writes.at(-1)!.revision;
     assert.ok(!(showsLoss && repeatsRevision), `issues revision ${header!.revision} again`);
@@ -135,15 +137,15 @@ describe("a single member on a card that lies", { timeout: 600_000 }, () => {
     it(`serves every intact write after a power failure: ${fault}`, () =>
       forEachSeed(async (seed) => {
         const site = await afterCut(seed, fault);
-        await site.assertServes(site.showsLoss);
+        await site.assertServes(site.shownCount);
       }));
 
     it(`does so after another one during its recovery: ${fault}`, () =>
       forEachSeed(async (seed) => {
         const site = await afterCut(seed, cardFaults[1 + (seed % 3)]!);
-        const { showsLoss } = site;
+        const { shownCount } = site;
         await site.startAndCutPower(fault);
-        await site.assertServes(showsLoss);
+        await site.assertServes(shownCount);
       }));
   }
 });

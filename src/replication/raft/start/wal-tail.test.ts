@@ -14,6 +14,7 @@ import { requestKinds } from "../../../state/requests/all-kinds.ts";
 import { trustKinds } from "../../../state/requests/auth/trust.ts";
 import { frameHeaderBytes } from "../../../storage/wal/format.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import { segmentName } from "../../../storage/wal/segment-name.ts";
 import {
   frameStarts,
   hardState,
@@ -138,6 +139,14 @@ describe("readWalTail", () => {
     wal.corrupt(3);
 
     assert.equal(await wal.tailAfter(databaseAt(1, { ...alone, voters: [localId, peerId] })), undefined);
+  });
+
+  it("returns to the old segments if the disk has lost the content of their replacement", async () => {
+    const wal = await Wal.with(4);
+    wal.disk.put(`${logDir}/${segmentName(2, 3).name}`, noBytes);
+
+    const { entries, corrupt } = (await wal.tailAfter(databaseAt(2)))!;
+    assert.deepEqual([indexesOf(entries), corrupt!.frame!.path], [[3, 4], wal.segments[0]]);
   });
 
   const { authEnable, authDisable, authenticate, authUserDelete, authRoleRevokePermission } = requestKinds;

@@ -76,7 +76,7 @@ export async function readWalTail(files: WalFiles, database: StoredState): Promi
   const applied = appliedPosition(database.position);
   const confState = storedConfState(database) ?? emptyConfState;
 
-  const { segments } = await listSegments(files.disk, files.dir);
+  const { detached, segments } = await listSegments(files.disk, files.dir);
   const needed = segmentsFrom(segments, applied.index);
   const lacksSegment = needed[0] === undefined || needed[0].firstIndex > applied.index + 1;
   if (lacksSegment) return undefined;
@@ -84,9 +84,10 @@ export async function readWalTail(files: WalFiles, database: StoredState): Promi
   const createSink = () => new TailReader(applied, confState);
 
   // The earlier segments can be larger than the database, and matter only if these start with corrupt data.
+  // They are detached if the corrupt segment was about to replace them.
+  const all = [...detached, ...segments];
   let scan = await scanSegments(files, needed, createSink);
-  if (!scan.sink.hasStart && needed.length < segments.length)
-    scan = await scanSegments(files, segments, createSink);
+  if (!scan.sink.hasStart && needed.length < all.length) scan = await scanSegments(files, all, createSink);
 
   return scan.readError === undefined ? scan.sink.result(database) : undefined;
 }
