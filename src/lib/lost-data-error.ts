@@ -6,17 +6,6 @@ export class LostDataError extends BootstrapError {}
 /** The member's own files show the loss. Its identity is still valid, so a repair may help. */
 export class UnusableFilesError extends LostDataError {}
 
-/** A single member's WAL continues its database up to corrupt data, after which it may have had more. */
-export class CorruptTailError extends UnusableFilesError {
-  /** Whether this start has checked the database, and found it intact. */
-  readonly isDatabaseIntact: boolean;
-
-  constructor(message: string, isDatabaseIntact: boolean) {
-    super(message);
-    this.isDatabaseIntact = isDatabaseIntact;
-  }
-}
-
 /** The database is corrupt, but the member can serve its intact rows. It stops only to try a repair. */
 export class RepairWantedError extends UnusableFilesError {
   /** What the member can serve without the repair. */

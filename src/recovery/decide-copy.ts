@@ -15,7 +15,7 @@ import type { RebaseStep, RepairStep, RestoreOverStep } from "./steps.ts";
 export type CopyStep = RepairStep | RebaseStep | RestoreOverStep;
 
 /** The results of the steps so far, and what the member could serve without any of them. */
-export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevision" | "beforeCorruptTail">;
+export type Tried = Pick<Failed, "repair" | "rebase" | "restore" | "servedRevision" | "corruptTail">;
 
 export interface Terms {
   /** The most that the last resort may lose. Only an operator gives up a key. */
@@ -29,7 +29,7 @@ export interface Terms {
 
 /** Returns the next copy to try for a single member, or undefined if there is none. */
 export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
-  const { repair, rebase, beforeCorruptTail } = tried;
+  const { repair, rebase, corruptTail } = tried;
   const mayLose = terms.lossMax !== "nothing";
 
   // 1. Its own files, if they lose nothing.
@@ -37,12 +37,12 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
     action: "repair",
     lossMax: "nothing",
     isListedAlone: terms.isListedAlone,
-    ...(beforeCorruptTail && { beforeCorruptTail }),
+    ...(corruptTail && { corruptTail }),
   };
   const canServe = tried.servedRevision !== undefined && { canServe: true as const };
   if (repair === undefined) return mayLose ? first : { ...first, isOnlyRepair: true, ...canServe };
   if (repair.kind === "blocked" || repair.kind === "has peers") return undefined;
-  if ("tail" in repair && repair.tail) return stepBeforeTail(repair, repair.tail, rebase, terms);
+  if ("tail" in repair && repair.tail) return stepBeforeTail({ ...tried, repair }, repair.tail, terms);
 
   // 2. A base, with as much of the WAL as continues it.
   if (!mayLose)
@@ -55,9 +55,8 @@ export function nextCopy(tried: Tried, terms: Terms): CopyStep | undefined {
 
 /** Steps 2 and 3 for an intact database. No copy of it could apply an entry after the corrupt data. */
 function stepBeforeTail(
-  repair: RepairFailure,
+  { repair, rebase, corruptTail }: Tried & { repair: RepairFailure },
   tail: TailFacts,
-  rebase: RebaseFailure | undefined,
   { lossMax, isListedAlone }: Terms,
 ): CopyStep | undefined {
   const mayLose = lossMax !== "nothing";
@@ -72,7 +71,7 @@ function stepBeforeTail(
 
   const awaitsBackup = !mayLose && rebase?.kind === "blocked";
   if (awaitsBackup || !mayDropTail) return undefined;
-  return { action: "repair", lossMax: "last writes", isListedAlone, truncates: tail };
+  return { action: "repair", lossMax: "last writes", isListedAlone, corruptTail, truncates: tail };
 }
 
 /** Returns what the failure of a base adds to the results. If it has shown peers, the order starts again. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../lib/assert.ts";
-import { CorruptTailError } from "../lib/lost-data-error.ts";
+import { CorruptTailError, type WalTail } from "../replication/raft/start/wal-tail.ts";
 import { decide } from "./decide.ts";
 import { withCorruptTail } from "./decide-copy.ts";
 import type { Facts, Policy, RebaseFailure, TailFacts } from "./facts.ts";
@@ -13,7 +13,8 @@ import { factsOf } from "./testing/examples.ts";
 
 const byDefault = { mayRepair: true };
 const automatic = { mayRepair: true, mayLose: true };
-const member = failedWith(new CorruptTailError("the WAL is corrupt", true), false);
+const corruptTail = new CorruptTailError("the WAL is corrupt", {} as WalTail, true);
+const member = failedWith(corruptTail, false);
 
 const tailOf = (changes: Partial<TailFacts>): TailFacts => ({
   index: 9,
@@ -42,6 +43,7 @@ const truncation = (tail: Partial<TailFacts>): RepairStep => ({
   action: "repair",
   lossMax: "last writes",
   isListedAlone: true,
+  corruptTail,
   truncates: tailOf(tail),
 });
 
@@ -49,9 +51,9 @@ describe("a corrupt tail", () => {
   const uploaded = { mayBeInBackup: true };
   const withAccess = { changesAccess: true };
 
-  it("is inspected with the result of the start's check", () => {
+  it("is inspected with what the start has found", () => {
     const step = stepOf(factsOf(member, { policy: byDefault })) as RepairStep;
-    assert.deepEqual([step.lossMax, step.beforeCorruptTail], ["nothing", "intact"]);
+    assert.deepEqual([step.lossMax, step.corruptTail], ["nothing", corruptTail]);
   });
 
   it("is dropped at once if the backup has nothing later", () => {

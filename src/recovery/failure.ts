@@ -1,13 +1,9 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
-import {
-  CorruptTailError,
-  LostDataError,
-  RepairWantedError,
-  UnusableFilesError,
-} from "../lib/lost-data-error.ts";
+import { LostDataError, RepairWantedError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
+import { CorruptTailError } from "../replication/raft/start/wal-tail.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
 import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
@@ -35,8 +31,7 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
   const hasUnusableFiles = error instanceof UnusableFilesError || isCorruption(error);
   const failed: Failed = { state: "failed", error, kind: kindOf(error), hasUnusableFiles, wasServing };
   if (error instanceof CopyTooLargeError) return { ...failed, shortage: error.shortage };
-  if (error instanceof CorruptTailError)
-    return { ...failed, beforeCorruptTail: error.isDatabaseIntact ? "intact" : "unchecked" };
+  if (error instanceof CorruptTailError) return { ...failed, corruptTail: error };
   if (!(error instanceof RepairWantedError)) return failed;
 
   return { ...failed, servedRevision: error.revision, repair: error.hasPeers ? hasPeers : undefined };

@@ -67,8 +67,8 @@ export interface RepairStep {
   readonly isOnlyRepair?: true;
   /** Set if the member can serve without the repair, so that it gives up its history only for a gain. */
   readonly canServe?: true;
-  /** @see Failed.beforeCorruptTail */
-  readonly beforeCorruptTail?: Failed["beforeCorruptTail"];
+  /** What the start has read of the WAL, so that the step need not read it again. */
+  readonly corruptTail?: Failed["corruptTail"];
   /** Set if the step keeps the database, and drops this corrupt tail of the WAL. */
   readonly truncates?: TailFacts;
 }

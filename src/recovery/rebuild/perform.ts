@@ -27,7 +27,7 @@ import {
   withCorruptTail,
   withoutLastWrites,
 } from "../decide-copy.ts";
-import type { RebaseFailure, RepairFailure, TailFacts } from "../facts.ts";
+import type { RebaseFailure, RepairFailure } from "../facts.ts";
 import { hasPeers as ofClusterMember } from "../failure.ts";
 import { type Candidate, describeLostWrites, type OldState, type RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
@@ -174,11 +174,11 @@ async function tryWithoutCopy(
   step: RepairStep,
   rebuilder: Rebuilder,
 ): Promise<RepairReport | RepairFailure | undefined> {
-  const { truncates } = step;
+  const { truncates, corruptTail } = step;
   const { withSite, operator } = rebuilder;
 
   if (truncates !== undefined) {
-    return withSite((site) => dropTail(site, truncates, rebuilder)).catch((error: unknown) => ({
+    return withSite((site) => dropTail(site, step, rebuilder)).catch((error: unknown) => ({
       kind: "blocked" as const,
       reason: messageOf(error),
       error: toError(error),
@@ -187,7 +187,7 @@ async function tryWithoutCopy(
 
   // An operator has no start that would have shown the state of the WAL.
   const isOperatorsFirstStep = operator !== undefined && step.lossMax === "nothing";
-  if (step.beforeCorruptTail === undefined && !isOperatorsFirstStep) return undefined;
+  if (corruptTail === undefined && !isOperatorsFirstStep) return undefined;
 
   // The repair that follows meets the same error, and classifies it.
   return withSite((site) => inspectTail(site, step, rebuilder)).catch(() => undefined);
@@ -195,22 +195,22 @@ async function tryWithoutCopy(
 
 async function inspectTail(
   site: RepairSite,
-  { beforeCorruptTail }: RepairStep,
+  { corruptTail }: RepairStep,
   { uploads, isDryRun }: Rebuilder,
 ): Promise<RepairReport | RepairFailure | undefined> {
-  const found = await findTail(site);
-  if (found === undefined) return undefined;
+  const tail = await findTail(site, corruptTail?.tail);
+  if (tail === undefined) return undefined;
 
-  const isIntact = beforeCorruptTail === "intact" || (await site.checkOld()).kind === "intact";
+  const isIntact = corruptTail?.isDatabaseIntact || (await site.checkOld()).kind === "intact";
   if (!isIntact) return undefined;
 
   // Without a corrupt tail, the database only lacks a bump, which loses nothing.
-  const { last, corrupt } = found.tail;
-  if (corrupt === undefined) return isDryRun ? previewTruncation(found) : truncateTail(site, found);
+  const { last, corrupt } = tail;
+  if (corrupt === undefined) return isDryRun ? previewTruncation(tail) : truncateTail(site, tail);
 
   const mayBeInBackup = uploads !== undefined && (await mayReachBeyond(uploads, last.index));
   const facts = { index: last.index, mayBeInBackup, changesAccess: corrupt.changesAccess };
-  return withCorruptTail(facts, describeTail(found.tail, corrupt));
+  return withCorruptTail(facts, describeTail(tail, corrupt));
 }
 
 /** The disk may have lost the record too, so the target is asked. But an offline device must boot. */
@@ -222,15 +222,15 @@ async function mayReachBeyond(uploads: Uploads, index: number): Promise<boolean>
 /** @throws Error if the WAL does not have the tail that the decision was about. */
 async function dropTail(
   site: RepairSite,
-  decided: TailFacts,
+  { truncates, corruptTail }: RepairStep,
   { isDryRun }: Rebuilder,
 ): Promise<RepairReport> {
-  const found = await findTail(site);
+  const tail = await findTail(site, corruptTail?.tail);
   const isSameTail =
-    found?.tail.last.index === decided.index && found.tail.corrupt?.changesAccess === decided.changesAccess;
+    tail?.last.index === truncates!.index && tail.corrupt?.changesAccess === truncates!.changesAccess;
   if (!isSameTail) throw new Error("the WAL has changed since it was read");
 
-  return isDryRun ? previewTruncation(found) : truncateTail(site, found);
+  return isDryRun ? previewTruncation(tail) : truncateTail(site, tail);
 }
 
 function needsNoConfirmation(error: unknown): boolean {

@@ -7,7 +7,7 @@ import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
 import { emptyConfState, type HardState, isNewer, type LogPosition } from "../../../codec/raftpb/entry.ts";
 import { noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { CorruptTailError, RepairWantedError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
+import { RepairWantedError, UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { whileWorking } from "../../../lib/service-status.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import type { BackendPair } from "../../../state/snapshot/backend-pair.ts";
@@ -25,7 +25,14 @@ import { type WalContents, WalCorruptError } from "../../../storage/wal/wal.ts";
 import { type BumpOptions, bumpRevision } from "../revision-bump.ts";
 import { membersAfter } from "./force-new-cluster.ts";
 import { appliedPosition, deriveMetadata, type StoredState } from "./stored-state.ts";
-import { applyBumps, type CorruptTail, describeTail, readWalTail, type WalTail } from "./wal-tail.ts";
+import {
+  applyBumps,
+  type CorruptTail,
+  CorruptTailError,
+  describeTail,
+  readWalTail,
+  type WalTail,
+} from "./wal-tail.ts";
 
 export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly stores: BackendPair;
@@ -110,7 +117,7 @@ async function completeBumps(options: ReconcileOptions, { bumps, entries }: WalT
 }
 
 export const corruptTailError = (tail: WalTail, corrupt: CorruptTail, isDatabaseIntact: boolean) =>
-  new CorruptTailError(`${describeTail(tail, corrupt)}. ${withoutLostWrites}`, isDatabaseIntact);
+  new CorruptTailError(`${describeTail(tail, corrupt)}. ${withoutLostWrites}`, tail, isDatabaseIntact);
 
 /** "unavailable" means that the WAL is missing, or gives read errors. */
 async function openIfReadable(

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { ConfChange } from "../../../codec/conf-change.ts";
 import { encodeConfChange } from "../../../codec/conf-change-wire.ts";
 import { encodeLogMetadata } from "../../../codec/log-metadata.ts";
 import { encodeRaftRequest } from "../../../codec/raft-internal.ts";
@@ -41,7 +42,7 @@ function request(field: number, bytes = noBytes): Content {
 
 const put = request(requestKinds.put.field, new Uint8Array(600).fill(1));
 
-function confChange(type: ConfChangeType): Content {
+function confChange(type: ConfChange["type"]): Content {
   const data = encodeConfChange({ id: 1n, type, nodeId: peerId, context: encodeUtf8("{}") });
   return { type: EntryType.confChange, data };
 }

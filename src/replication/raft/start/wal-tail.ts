@@ -16,7 +16,8 @@ import {
   type SnapshotMetadata,
 } from "../../../codec/raftpb/entry.ts";
 import { sameBytes } from "../../../lib/bytes.ts";
-import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
+import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
+import { UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { kindOf } from "../../../state/requests/all-kinds.ts";
 import { isAuthChange } from "../../../state/requests/auth/auth-kinds.ts";
@@ -40,6 +41,8 @@ export interface LoggedBump extends LogPosition {
 }
 
 export interface WalTail {
+  /** The position of the database. */
+  readonly after: StoredState["position"];
   readonly metadata: Uint8Array;
   /** The bumps that the database lacks, oldest first. */
   readonly bumps: readonly LoggedBump[];
@@ -65,6 +68,24 @@ export interface CorruptTail {
   readonly changesAccess: boolean;
   /** Whether the records after it show that the member has had a peer. */
   readonly showsPeers: boolean;
+}
+
+/** A single member's WAL continues its database up to corrupt data, after which it may have had more. */
+export class CorruptTailError extends UnusableFilesError {
+  readonly #tail: WalTail;
+  /** Whether the start has checked the database, and found it intact. */
+  readonly isDatabaseIntact: boolean;
+
+  constructor(message: string, tail: WalTail, isDatabaseIntact: boolean) {
+    super(message);
+    this.#tail = tail;
+    this.isDatabaseIntact = isDatabaseIntact;
+  }
+
+  /** It has keys and values, which must not appear where an application prints the error. */
+  get tail(): WalTail {
+    return this.#tail;
+  }
 }
 
 /**
@@ -107,7 +128,7 @@ export function describeTail({ last }: WalTail, { error, droppedCount, changesAc
 export async function applyBumps(
   options: ReplayOptions & Pick<BumpOptions, "onBump">,
   bumps: readonly LoggedBump[],
-): Promise<number> {
+): Promise<Revision> {
   const { backend, onBump } = options;
   let { revision } = backend.position;
 
@@ -198,7 +219,8 @@ class TailReader implements SalvageSink {
     if (!isVoter || this.#hasPeersOf(localId)) return undefined;
 
     const corrupt = this.#corruptTailOf(localId);
-    return { metadata, bumps: this.#bumps, entries: this.#entries, last: this.#last, corrupt };
+    const after = database.position;
+    return { after, metadata, bumps: this.#bumps, entries: this.#entries, last: this.#last, corrupt };
   }
 
   #hasPeersOf(localId: MemberId): boolean {
