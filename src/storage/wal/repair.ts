@@ -55,17 +55,13 @@ export interface DroppedBytes {
 
 /**
  * Saves the first `savedBytesMax` of `parts` as the file `name`, without the zeros that end each part, and
- * removes the oldest of the other copies. Resolves with its path.
+ * removes the oldest of the other copies. Resolves with its path, or with undefined if there are only zeros.
  */
 export async function saveTail(
   { disk, dir }: Pick<RepairOptions, "disk" | "dir">,
   name: string,
   parts: readonly DroppedBytes[],
-): Promise<string> {
-  const { broken } = await listSegments(disk, dir);
-  const earlier = broken.filter((other) => other !== name && !isReplacedSegment(other));
-  for (const oldest of earlier.slice(0, 1 - savedTailsMax)) await disk.remove(`${dir}/${oldest}`);
-
+): Promise<string | undefined> {
   const tail = new Uint8Array(savedBytesMax);
   let length = 0;
   for (const { path, from } of parts) {
@@ -73,6 +69,12 @@ export async function saveTail(
     const count = await file.read(tail.subarray(length), from).finally(() => file.close());
     length += tail.subarray(length, length + count).findLastIndex((byte) => byte !== 0) + 1;
   }
+
+  if (length === 0) return undefined;
+
+  const { broken } = await listSegments(disk, dir);
+  const earlier = broken.filter((other) => other !== name && !isReplacedSegment(other));
+  for (const oldest of earlier.slice(0, 1 - savedTailsMax)) await disk.remove(`${dir}/${oldest}`);
 
   const path = `${dir}/${name}`;
   const copy = await disk.open(path, "create");

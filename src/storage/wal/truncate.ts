@@ -23,7 +23,7 @@ export interface Truncation {
  * segment records where the previous one ends. So one rename both drops the tail and adds the new records,
  * and no crash leaves a WAL that merely looks shorter.
  *
- * Resolves with the path of a copy of the first dropped bytes, or with undefined if that could not be saved.
+ * Resolves with the path of a copy of the first dropped bytes, or with undefined if none was saved.
  * @throws WalIoError
  */
 export async function truncateWal(files: WalFiles, truncation: Truncation): Promise<string | undefined> {

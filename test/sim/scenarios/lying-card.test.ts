@@ -123,6 +123,14 @@ async function afterCut(seed: number, fault: CardFault): Promise<Site> {
   return site;
 }
 
+/** The first failure leaves a trace, which an ordered loss would not. */
+async function cutTwice(seed: number, secondFault: CardFault): Promise<void> {
+  const site = await afterCut(seed, cardFaults[1 + (seed % 3)]!);
+  const { shownCount } = site;
+  await site.startAndCutPower(secondFault);
+  await site.assertServes(shownCount);
+}
+
 async function forEachSeed(trial: (seed: number) => Promise<void>): Promise<void> {
   const firstSeed = randomSeed();
   for (let seed = firstSeed; seed < firstSeed + trialCount; seed++) {
@@ -141,11 +149,13 @@ describe("a single member on a card that lies", { timeout: 600_000 }, () => {
       }));
 
     it(`does so after another one during its recovery: ${fault}`, () =>
-      forEachSeed(async (seed) => {
-        const site = await afterCut(seed, cardFaults[1 + (seed % 3)]!);
-        const { shownCount } = site;
-        await site.startAndCutPower(fault);
-        await site.assertServes(shownCount);
-      }));
+      forEachSeed((seed) => cutTwice(seed, fault)));
   }
+
+  for (const [situation, seed, fault] of [
+    ["a bump after a short WAL", 1611, "subset"],
+    ["the segment that replaces its WAL", 1169, "shorn"],
+    ["the only frame with its ID", 1183, "shorn"],
+  ] as const)
+    it(`serves if the second failure hits ${situation}`, () => cutTwice(seed, fault));
 });

@@ -24,15 +24,9 @@ import {
 import { type WalContents, WalCorruptError } from "../../../storage/wal/wal.ts";
 import { type BumpOptions, bumpRevision } from "../revision-bump.ts";
 import { membersAfter } from "./force-new-cluster.ts";
+import { applyBumps, bumpAfter } from "./logged-bump.ts";
 import { appliedPosition, deriveMetadata, type StoredState } from "./stored-state.ts";
-import {
-  applyBumps,
-  type CorruptTail,
-  CorruptTailError,
-  describeTail,
-  readWalTail,
-  type WalTail,
-} from "./wal-tail.ts";
+import { type CorruptTail, CorruptTailError, describeTail, readWalTail, type WalTail } from "./wal-tail.ts";
 
 export interface ReconcileOptions extends Pick<BumpOptions, "onBump"> {
   readonly stores: BackendPair;
@@ -97,7 +91,7 @@ export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
   if (tail?.corrupt !== undefined && !options.forceNewCluster)
     throw corruptTailError(tail, tail.corrupt, stores.current.checkAtOpen?.kind === "intact");
 
-  await salvage(options, walFiles!);
+  await salvage(options, walFiles!, tail);
   return open();
 }
 
@@ -212,7 +206,7 @@ export function planSalvage({ database, databaseName, walDir, log, isForced, mem
   return plan(hasOnlyDatabase ? "break" : "recover");
 }
 
-async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void> {
+async function salvage(options: ReconcileOptions, files: WalFiles, tail: WalTail | undefined): Promise<void> {
   const { stores, logger, forceNewCluster: isForced } = options;
   const { position } = stores.current;
   const { revision } = position;
@@ -236,8 +230,7 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     await replaceWal(files, replacementOf(backend, log, metadata));
     logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
   } else if (action === "break") {
-    await bumpRevision(backend, termOf(log), options);
-    await replaceWal(files, replacementOf(backend, log, metadata));
+    await bumpAtDatabase(options, files, { log, metadata, tail });
     logger.warn(`continuing from the database; any writes after revision ${revision} are lost`, {
       problem,
       "revision-before": revision,
@@ -249,6 +242,24 @@ async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void
     const fields = { problem, revision, "last-index": log.last.index };
     logger.warn("this member has lost the end of its log, and continues with what is left", fields);
   }
+}
+
+async function bumpAtDatabase(
+  options: ReconcileOptions,
+  files: WalFiles,
+  { log, metadata, tail }: { log: SalvagedLog; metadata: Uint8Array; tail: WalTail | undefined },
+): Promise<void> {
+  const { stores, logger, onBump, forceNewCluster: isForced } = options;
+  const backend = stores.current;
+
+  // If the disk lost the bump from the database, a WAL that had been replaced would not continue it any more.
+  if (tail !== undefined && tail.entries.length === 0 && !isForced) {
+    await bumpAfter(tail, files, { backend, logger, clock: files.clock, onBump });
+    return;
+  }
+
+  await bumpRevision(backend, termOf(log), options);
+  await replaceWal(files, replacementOf(backend, log, metadata));
 }
 
 /** @throws RepairWantedError */

@@ -108,9 +108,9 @@ describe("readWalTail", () => {
     const wal = await Wal.with(16);
     for (const frameNumber of [2, 9, 12]) wal.corrupt(frameNumber);
 
-    const { entries, corrupt } = (await wal.tailAfter(databaseAt(4)))!;
+    const { entries, endIndex, corrupt } = (await wal.tailAfter(databaseAt(4)))!;
     assert.deepEqual(indexesOf(entries), [5, 6, 7, 8]);
-    assert.deepEqual([corrupt!.droppedCount, corrupt!.endIndex, corrupt!.changesAccess], [6, 16, false]);
+    assert.deepEqual([corrupt!.droppedCount, endIndex, corrupt!.changesAccess], [6, 16, false]);
   });
 
   it("finds no corrupt tail if nothing is lost, or if the database is ahead of the WAL", async () => {
@@ -146,8 +146,9 @@ describe("readWalTail", () => {
     const wal = await Wal.with(4);
     wal.disk.put(`${logDir}/${segmentName(2, 3).name}`, noBytes);
 
-    const { entries, corrupt } = (await wal.tailAfter(databaseAt(2)))!;
-    assert.deepEqual([indexesOf(entries), corrupt!.frame!.path], [[3, 4], wal.segments[0]]);
+    const { entries, frame, corrupt } = (await wal.tailAfter(databaseAt(2)))!;
+    assert.deepEqual([indexesOf(entries), frame!.path], [[3, 4], wal.segments[0]]);
+    assert.notEqual(corrupt, undefined);
   });
 
   const { authEnable, authDisable, authenticate, authUserDelete, authRoleRevokePermission } = requestKinds;
@@ -219,10 +220,16 @@ describe("readWalTail", () => {
 
 describe("truncateWal", () => {
   async function truncate(wal: Wal, database: StoredState): Promise<RaftIndex> {
-    const { last, corrupt } = (await wal.tailAfter(database))!;
+    const { last, frame, position } = (await wal.tailAfter(database))!;
     const index = indexAfterBump(last.index) as RaftIndex;
     const snapshots = [{ index, term: 5 as Term, confState: alone }];
-    await truncateWal(wal.walFiles, { ...corrupt!, metadata, snapshots, hardState: hardState(5, 0n, index) });
+    await truncateWal(wal.walFiles, {
+      frame,
+      position,
+      metadata,
+      snapshots,
+      hardState: hardState(5, 0n, index),
+    });
     return index;
   }
 

@@ -16,7 +16,7 @@ import {
   type SnapshotMetadata,
 } from "../../../codec/raftpb/entry.ts";
 import { sameBytes } from "../../../lib/bytes.ts";
-import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../../lib/ids.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import { UnusableFilesError } from "../../../lib/lost-data-error.ts";
 import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { kindOf } from "../../../state/requests/all-kinds.ts";
@@ -30,9 +30,8 @@ import {
 } from "../../../storage/wal/salvage.ts";
 import { listSegments, segmentsFrom } from "../../../storage/wal/segment-list.ts";
 import type { WalCorruptError } from "../../../storage/wal/wal.ts";
-import { type BumpOptions, bumpTo, indexAfterBump } from "../revision-bump.ts";
+import { indexAfterBump } from "../revision-bump.ts";
 import { hasOtherMembers, membersAfter } from "./force-new-cluster.ts";
-import { type ReplayOptions, replayAll } from "./replay.ts";
 import { appliedPosition, deriveMetadata, type StoredState } from "./stored-state.ts";
 
 /** A revision bump that the WAL records, and the entries before it that the database lacks. */
@@ -50,20 +49,20 @@ export interface WalTail {
   readonly entries: readonly Entry[];
   /** Where the database ends with all of that. */
   readonly last: LogPosition;
+  /** The last frame that can stay, and the end of the log there. That can be before the database's position. */
+  readonly frame: FrameEnd | undefined;
+  readonly position: LogPosition;
+  /** The highest index and term in any readable record, or in the database. */
+  readonly endIndex: number;
+  readonly endTerm: Term;
   /** Undefined unless unreadable data may have held later entries, or a later hard state. */
   readonly corrupt: CorruptTail | undefined;
 }
 
 export interface CorruptTail {
   readonly error: WalCorruptError;
-  /** The last frame before it, and the end of the log there. That can be before the database's position. */
-  readonly frame: FrameEnd | undefined;
-  readonly position: LogPosition;
   /** How many entries after it are readable. */
   readonly droppedCount: number;
-  /** The highest index and term in any readable record. */
-  readonly endIndex: number;
-  readonly endTerm: Term;
   /** Whether one of those entries enables authentication, or changes users, roles, secrets or members. */
   readonly changesAccess: boolean;
   /** Whether the records after it show that the member has had a peer. */
@@ -121,25 +120,6 @@ export function describeTail({ last }: WalTail, { error, droppedCount, changesAc
   return `${extent}, and ${later}${change}`;
 }
 
-/**
- * Brings a database to the last of `bumps`, and resolves with its revision before that one.
- * @throws as `replayAll`.
- */
-export async function applyBumps(
-  options: ReplayOptions & Pick<BumpOptions, "onBump">,
-  bumps: readonly LoggedBump[],
-): Promise<Revision> {
-  const { backend, onBump } = options;
-  let { revision } = backend.position;
-
-  for (const bump of bumps) {
-    await replayAll(options, bump.entries);
-    revision = backend.position.revision;
-    await bumpTo(backend, bump, onBump);
-  }
-  return revision;
-}
-
 /** What was readable after the last record that stays. */
 class Dropped {
   count = 0;
@@ -195,6 +175,7 @@ class TailReader implements SalvageSink {
   #hidesEntries: WalCorruptError | undefined;
   #hidesHardState: WalCorruptError | undefined;
   #hidesElection: WalCorruptError | undefined;
+  #firstUnreadable: WalCorruptError | undefined;
   /** Set by a record that a single member with this database cannot have written. */
   #isForeign = false;
 
@@ -218,9 +199,18 @@ class TailReader implements SalvageSink {
     const isVoter = membersAfter(this.#confState, this.#confChanges).voters.has(localId);
     if (!isVoter || this.#hasPeersOf(localId)) return undefined;
 
-    const corrupt = this.#corruptTailOf(localId);
-    const after = database.position;
-    return { after, metadata, bumps: this.#bumps, entries: this.#entries, last: this.#last, corrupt };
+    return {
+      after: database.position,
+      metadata,
+      bumps: this.#bumps,
+      entries: this.#entries,
+      last: this.#last,
+      frame: this.#frame,
+      position: this.#position,
+      endIndex: Math.max(this.#endIndex, this.#last.index),
+      endTerm: Math.max(this.#endTerm, this.#last.term) as Term,
+      corrupt: this.#corruptTailOf(localId),
+    };
   }
 
   #hasPeersOf(localId: MemberId): boolean {
@@ -228,24 +218,24 @@ class TailReader implements SalvageSink {
   }
 
   #corruptTailOf(localId: MemberId): CorruptTail | undefined {
-    const error = this.#hidesEntries ?? this.#hidesHardState ?? this.#hidesElection;
+    // Without the member's ID, no start can replay the entries that the database lacks.
+    const needsMetadata = this.#metadata === undefined && this.#entries.length > 0;
+    const hidesMetadata = needsMetadata ? this.#firstUnreadable : undefined;
+    const error = this.#hidesEntries ?? this.#hidesHardState ?? this.#hidesElection ?? hidesMetadata;
 
     // A database that is ahead of every record has all that is known to have existed.
     if (error === undefined || this.#endIndex < this.#applied.index) return undefined;
 
     return {
       error,
-      frame: this.#frame,
-      position: this.#position,
       droppedCount: this.#dropped.count,
-      endIndex: this.#endIndex,
-      endTerm: Math.max(this.#endTerm, this.#last.term) as Term,
       changesAccess: this.#dropped.changesAccess,
       showsPeers: this.#dropped.showsPeersOf(localId),
     };
   }
 
   unreadable(error: WalCorruptError): void {
+    this.#firstUnreadable ??= error;
     this.#hidesEntries ??= error;
     this.#hidesHardState ??= error;
   }
