@@ -12,7 +12,7 @@ import { hasPeers } from "../src/recovery/failure.ts";
 import { initialFacts } from "../src/recovery/loop.ts";
 import { policyOf } from "../src/recovery/policy.ts";
 import { preview } from "../src/recovery/preview.ts";
-import type { RebaseStep } from "../src/recovery/steps.ts";
+import type { RebaseStep, RepairStep } from "../src/recovery/steps.ts";
 import {
   ahead,
   behind,
@@ -67,7 +67,8 @@ const single: readonly Situation[] = [
   ["A late response has such writes; the member has accepted none", comparedLate(100)],
   ["The same, but it has accepted writes", comparedLate(101)],
   ["The database cannot be opened", factsOf(failed())],
-  ["The WAL does not continue the database", factsOf(failed({ kind: "lost data" }))],
+  ["The WAL has a corrupt tail", factsOf(failures.corruptTail)],
+  ["The WAL does not continue the database for another reason", factsOf(failed({ kind: "lost data" }))],
   ["A row is corrupt, and a repair can succeed", factsOf(failed({ wasServing: true, servedRevision: 100 }))],
 ];
 
@@ -95,11 +96,32 @@ const afterRepair: readonly Case[] = [
   ["None of these works", () => true],
 ];
 
+const tailOf = ({ repair }: Failed) => (repair && "tail" in repair ? repair.tail : undefined);
+
+const beforeTail: readonly Case[] = [
+  [
+    "The backup or the member's record of its uploads has entries after the corrupt data",
+    (member) =>
+      tailOf(member)!.mayBeInBackup && member.rebase === undefined && !tailOf(member)!.changesAccess,
+  ],
+  [
+    "The same, and a readable entry after it enables authentication, or changes users, roles, secrets or members",
+    (member) => tailOf(member)!.mayBeInBackup && member.rebase === undefined,
+  ],
+  [
+    "That backup does not respond, is empty, or has a corrupt file",
+    ({ rebase }) => rebase?.kind === "blocked",
+  ],
+  ["The backup is of no use, and there is such an entry", (member) => tailOf(member)!.changesAccess],
+  ["The backup is of no use, and there is none", () => true],
+];
+
 const withoutCopy: readonly Case[] = [
   ["A row is corrupt, but the member can serve", (_, failure) => failure === failures.corruptRow],
   ["The database cannot be opened", (_, failure) => failure === failures.corruptDatabase],
+  ["The WAL has a corrupt tail", (_, failure) => failure === failures.corruptTail],
   [
-    "A frame of the WAL is corrupt, or the WAL does not continue the database",
+    "The WAL does not continue the database for another reason",
     ({ rebase }, failure) => failure === failures.corruptWal && !rebase?.hasCopied,
   ],
   [
@@ -156,6 +178,12 @@ function describeBase({ takesBack, isSingle, mustBeLossless }: RebaseStep): stri
   return `Takes a recovery point and the WAL after it${condition}`;
 }
 
+function describeRepair({ truncates, corruptTail, lossMax }: RepairStep): string {
+  if (truncates) return "Drops the tail";
+  if (corruptTail) return "Continues before it, as below";
+  return lossMax === "nothing" ? "Repairs, if that loses nothing" : "Repairs without the last writes";
+}
+
 const configWith = (settings: Partial<Config>): Config => ({
   ...configFromObject({}),
   backupTo: "backups",
@@ -190,9 +218,7 @@ function outcomeOf(situation: Facts, settings: Partial<Config>): string {
     case "rebase":
       return describeBase(step);
     case "repair":
-      return step.lossMax === "nothing"
-        ? "Repairs, if that loses nothing"
-        : "Repairs without the last writes";
+      return describeRepair(step);
     case "rejoin":
       return listsOneMember(config) ? "**Waits**" : "Rejoins";
     case "halt":
@@ -220,11 +246,11 @@ function tableOf(situations: readonly Situation[], columns: readonly Column[]): 
 
 /** Returns every path on which a single member finds no copy, with `initial-cluster-state` new and auto. */
 function pathsOfSingle(settings: Partial<Config>): Path[] {
-  const { corruptRow, corruptDatabase, corruptWal, lostData } = failures;
+  const { corruptRow, corruptDatabase, corruptTail, corruptWal, lostData } = failures;
 
   const paths = (["new", "auto"] as const).flatMap((initialClusterState) => {
     const policy = policyOf(configWith({ ...settings, initialClusterState }));
-    return [corruptRow, corruptDatabase, corruptWal, lostData].flatMap((member) =>
+    return [corruptRow, corruptDatabase, corruptTail, corruptWal, lostData].flatMap((member) =>
       pathsFrom({ ...initialFacts(policy), member }),
     );
   });
@@ -238,9 +264,17 @@ interface Summary {
   readonly describe: (decision: Decision, settings: Partial<Config>) => string;
 }
 
+const isBeforeTail = ({ facts }: Decision): boolean => tailOf(facts.member) !== undefined;
+
+const tails: Summary = {
+  cases: beforeTail,
+  decisionsOf: (path) => path.filter(isBeforeTail),
+  describe: ({ facts }, settings) => outcomeOf(facts, settings),
+};
+
 const nextCopies: Summary = {
   cases: afterRepair,
-  decisionsOf: (path) => path.slice(1),
+  decisionsOf: (path) => path.slice(1).filter((decision) => !isBeforeTail(decision)),
   describe: ({ facts, step }, settings) =>
     isCopyStep(step) ? outcomeOf(facts, settings) : "No copy is left",
 };
@@ -297,7 +331,7 @@ These tables show what a member with \`--backup-to\` does for each value of \`re
 [Disaster recovery](../operations/disaster-recovery.md). \`etclite utl check --config-file FILE\` prints the decision for a stopped member.
 Its \`heal\` means an attempt, which may fail.
 
-By default, a member recovers as far as that loses nothing. \`automatic\` also permits a restore and the loss of a single member's last writes.
+By default, a member gives up no write that it can still apply or fetch. \`automatic\` also permits a restore, and any loss of a single member's last writes.
 With \`initial-cluster-state: auto\`, the default permits a restore into an empty directory, and a rejoin.
 
 ## A single or forced member
@@ -312,7 +346,11 @@ ${tableOf(single, [
   ["`off`", { ...one, recovery: "off" }],
 ])}
 
-If a repair fails, the first row that applies decides:
+If the WAL has [a corrupt tail](data-loss.md#a-corrupt-tail-of-the-wal), the database is intact and the member has no peer, the first row that applies decides:
+
+${tableOfPaths(tails, [["Default", one], heals])}
+
+If any other repair fails, the first row that applies decides:
 
 ${tableOfPaths(nextCopies, [["Default", one], heals])}
 

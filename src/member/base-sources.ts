@@ -69,10 +69,8 @@ async function backupSources(
   return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle, isInSync })];
 }
 
-/** Undefined without a backup. */
-export function uploadsOf(config: Config): Uploads | undefined {
-  if (config.backupTo === "") return undefined;
-
+/** The member must have a backup. */
+export function uploadsOf(config: Config): Uploads {
   const recordedIndex = async () => (await readPosition(config)).written?.index ?? 0;
   return { recordedIndex, endIndex: () => backupEndOf(config) };
 }

@@ -16,6 +16,7 @@ import { ownWrites, type SimBackup } from "./world/sim-backup.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { SimRecoveryHost } from "./world/sim-recovery-host.ts";
+import { uploadsOf } from "./world/sim-repair.ts";
 
 export interface OperatorOptions {
   readonly cluster: SimCluster;
@@ -98,7 +99,7 @@ export class HealingOperator {
       surveyWal: () => host.surveyWal(),
       clock: host.clock,
       sourcesOf: async (hasPeers) => host.sourcesOf(hasPeers),
-      hasBackup: backup !== undefined,
+      uploads: uploadsOf(member),
       onWarning() {},
     };
     const mayRetry = ({ message }: Error) => backup?.isEmpty === false && message.includes("unreachable");
@@ -108,7 +109,7 @@ export class HealingOperator {
       if (mayRetry(error) || !error.message.includes("repair without the backup")) throw error;
 
       const sourcesOf: RepairOptions["sourcesOf"] = async () => (_wal, use) => use(singleSources([]));
-      return repairForOperator({ ...options, sourcesOf, hasBackup: false });
+      return repairForOperator({ ...options, sourcesOf, uploads: undefined });
     };
 
     await repairForOperator(options)

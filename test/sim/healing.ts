@@ -283,14 +283,20 @@ export class HealingSimulation {
     if (!(await this.check.hasBaseFor(member))) this.#attempts.onFault();
   }
 
-  /** Checks a database that a single member has installed by itself. */
-  async #onRepair(member: SimMember, takesBack: boolean): Promise<void> {
+  /**
+   * Checks what a single member has done to its data by itself.
+   * @param mayDropTail As of the time before that step.
+   */
+  async #onRepair(member: SimMember, takesBack: boolean, mayDropTail: boolean): Promise<void> {
     const { name, recovery } = member;
     const { foreignEnd } = this.faults;
     const isForeign = foreignEnd !== undefined && isSameUpload(foreignEnd, this.#backup!.position);
     if (takesBack && isForeign)
       throw new Violation("stale data", `the old image of ${name} has taken the backup's writes`);
     if (recovery === "automatic" || this.#kind === "cluster") return;
+
+    // The check of durability still demands every write that it could have applied or fetched.
+    if (mayDropTail) this.check.knownLosses = new Set();
 
     const lost = await this.check.knownLossOf(member);
     if (lost !== undefined) throw new Violation("lossless", `${name} has given up write ${lost} by itself`);
@@ -365,12 +371,14 @@ export class HealingSimulation {
     };
 
     const [repair, rebase] = [host.repair.bind(host), host.rebase.bind(host)];
-    const checked = <Failure>(failure: Failure, takesBack: boolean) => {
-      if (failure === undefined) this.#guard(() => this.#onRepair(member, takesBack));
+    const checked = async <Failure>(perform: () => Promise<Failure>, takesBack: boolean) => {
+      const mayDropTail = await this.check.mayDropTail();
+      const failure = await perform();
+      if (failure === undefined) this.#guard(() => this.#onRepair(member, takesBack, mayDropTail));
       return failure;
     };
-    host.repair = async (...args) => checked(await repair(...args), false);
-    host.rebase = async (step, survey) => checked(await rebase(step, survey), step.takesBack !== undefined);
+    host.repair = (...args) => checked(() => repair(...args), false);
+    host.rebase = (step, survey) => checked(() => rebase(step, survey), step.takesBack !== undefined);
 
     if (this.#kind === "single") checkAuthKept(host, member, (violation) => this.#runner.fail(violation));
 

@@ -43,7 +43,6 @@ async function repairMember(
     requireOwnWal(locked);
     return repairForOperator({
       sourcesOf: hasOnlyDirs ? withoutSettings : (hasPeers) => sourcesOf(config, hasPeers),
-      hasBackup: config.backupTo !== "",
       uploads: await uploadsIn(config),
       withSite: (work) => withRepairSite(locked, work),
       surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
@@ -90,9 +89,10 @@ async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources
 }
 
 async function uploadsIn(config: Config): Promise<Uploads | undefined> {
-  const uploads = (await import("../../member/base-sources.ts")).uploadsOf(config);
-  if (uploads === undefined) return undefined;
+  if (config.backupTo === "") return undefined;
 
+  const { uploadsOf } = await import("../../member/base-sources.ts");
+  const uploads = uploadsOf(config);
   const endIndex = () => {
     const releaseProcess = holdProcess();
     return uploads.endIndex().finally(releaseProcess);

@@ -7,7 +7,6 @@ import { type Rebuilder, tryRebase, tryRepair, type WithSources } from "./perfor
 export interface OperatorOptions extends Omit<Rebuilder, "operator"> {
   /** @throws if the member cannot get a base with these settings. */
   readonly sourcesOf: (hasPeers: boolean) => Promise<WithSources>;
-  readonly hasBackup: boolean;
   readonly onWarning: (text: string) => void;
 }
 
@@ -20,7 +19,7 @@ type Outcome = { readonly report: RepairReport } | Tried;
  */
 export async function repairForOperator(given: OperatorOptions): Promise<RepairReport> {
   const options = { ...given, surveyWal: surveyOnce(given.surveyWal), operator: given };
-  const { hasBackup } = options;
+  const hasBackup = options.uploads !== undefined;
 
   let tried: Tried = {};
   for (;;) {
@@ -59,7 +58,7 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
         "If that start fails too, restore a backup",
     );
   }
-  if (!options.hasBackup || result.hasPeers) return afterBase(result);
+  if (options.uploads === undefined || result.hasPeers) return afterBase(result);
 
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked") {

@@ -5,10 +5,11 @@
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { LostDataError, RepairWantedError, UnusableFilesError } from "../../lib/lost-data-error.ts";
+import { CorruptTailError, type WalTail } from "../../replication/raft/start/wal-tail.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { attemptsAfter } from "../attempts.ts";
 import { decide } from "../decide.ts";
-import { afterBase, type CopyStep, type Tried } from "../decide-copy.ts";
+import { afterBase, type CopyStep, type Tried, withCorruptTail } from "../decide-copy.ts";
 import type { Facts, Failed, Policy, RebaseFailure, RepairFailure } from "../facts.ts";
 import { failedWith, hasPeers } from "../failure.ts";
 import { policyOf } from "../policy.ts";
@@ -61,6 +62,8 @@ const withLostUploads = failed({ kind: "lost data", indexInBackup: 20 });
 export const failures = {
   corruptDatabase: failedWith(new BackendCorruptError("store.db", "header", "not a database"), false),
   corruptWal: failedWith(new UnusableFilesError("a frame of the WAL is corrupt"), false),
+  /** Of a single member. The paths do not depend on the content of that tail. */
+  corruptTail: failedWith(new CorruptTailError("the WAL has a corrupt tail", {} as WalTail, true), false),
   /** A missing WAL, or a verdict of the peers. */
   lostData: failedWith(new LostDataError("the data is lost"), false),
   lostDataWhileServing: failedWith(new LostDataError("the data differs from the peers'"), true),
@@ -84,7 +87,13 @@ export function failuresUnder({ mayRepair }: Policy): Failed[] {
 
 const reason = "";
 
-function repairFailures({ lossMax }: RepairStep): RepairFailure[] {
+const besideIntactDatabase = [false, true].flatMap((mayBeInBackup) =>
+  [false, true].map((changesAccess) => withCorruptTail({ index: 9, mayBeInBackup, changesAccess }, reason)),
+);
+
+function repairFailures({ lossMax, corruptTail, truncates }: RepairStep): RepairFailure[] {
+  if (truncates !== undefined) return [{ kind: "blocked", reason }];
+
   const always: RepairFailure[] = [
     hasPeers,
     { kind: "blocked", reason },
@@ -93,7 +102,8 @@ function repairFailures({ lossMax }: RepairStep): RepairFailure[] {
   ];
   if (lossMax !== "nothing") return always;
 
-  return [...always, { kind: "loses last writes", reason, result: ownResult }];
+  const withTail = corruptTail ? besideIntactDatabase : [];
+  return [...always, { kind: "loses last writes", reason, result: ownResult }, ...withTail];
 }
 
 function rebaseFailures({ isSingle }: RebaseStep): RebaseFailure[] {

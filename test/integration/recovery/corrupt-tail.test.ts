@@ -16,7 +16,7 @@ const root = mkdtempSync(join(tmpdir(), "etclite-corrupt-tail-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const slow = { timeout: 120_000 };
 
-const withBackup = { recovery: "default", onLog() {} } as const;
+const withBackup = { recovery: "default" } as const;
 const defaults = { ...withBackup, backupTo: "" } as const;
 
 async function run<T>(
@@ -108,7 +108,7 @@ describe("a corrupt tail", () => {
     console.error = (text: string) => printed.push(text);
     t.after(() => Object.assign(console, { error }));
 
-    const withoutLog = { recovery: "default", backupTo: "" } as const;
+    const withoutLog = { ...defaults, onLog: undefined as never };
     const status = await run(
       site,
       (etcd) => fetch(`${etcd.endpoint}/metrics`).then((got) => got.text()),

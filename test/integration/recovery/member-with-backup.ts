@@ -48,6 +48,8 @@ export class MemberWithBackup {
       recovery: "automatic",
       backupDelayMs: 10,
       unsafeNoFsync: true,
+      // Each repair would otherwise print a warning.
+      onLog() {},
       ...options,
     });
   }

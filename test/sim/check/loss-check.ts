@@ -281,6 +281,7 @@ export class LossCheck implements Excuses {
    */
   async excuseOperator(hasSpentAttempt: boolean): Promise<Exception | "lost writes" | undefined> {
     const copies = await this.#copies();
+    if (this.#mustDropTail(copies)) return undefined;
     if (this.hasLostWrites || !this.#isComplete(copies)) return "lost writes";
 
     const exception = hasSpentAttempt ? "spent attempt" : this.#exceptionFor(copies);
@@ -288,6 +289,18 @@ export class LossCheck implements Excuses {
 
     this.hasLookedStale ||= exception === "stale data";
     return exception;
+  }
+
+  /** Whether a single member may give up the entries after the corrupt tail of its WAL by itself. */
+  async mayDropTail(): Promise<boolean> {
+    return hasOnlyCorruptTail(await this.#copies());
+  }
+
+  /** It may still wait for a backup that should have the lost entries, and cannot supply them. */
+  #mustDropTail(copies: readonly Copy[]): boolean {
+    const backup = this.#backup;
+    const hasCorruptFile = backup?.points.some(({ isCorrupt }) => isCorrupt) === true;
+    return hasOnlyCorruptTail(copies) && !hasCorruptFile && !this.#looksLikeOldImage(copies[0]!);
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
@@ -457,6 +470,23 @@ export class LossCheck implements Excuses {
 }
 
 const unionOf = (reaches: readonly Reach[]): Set<string> => new Set(reaches.flatMap(({ keys }) => [...keys]));
+
+/**
+ * Whether a single member has an intact database, which its WAL continues up to an unreadable frame, and no
+ * readable entry after that frame changes who has access.
+ */
+function hasOnlyCorruptTail(copies: readonly Copy[]): boolean {
+  const [copy, peer] = copies;
+  const { databases, log, endsWithMark, endIndex } = copy!;
+  const [database, second] = databases;
+  if (peer !== undefined || second !== undefined || database === undefined || !isIntact(database))
+    return false;
+
+  const { index } = reachOf(database, copy);
+  const isStoppedByMark = index < endIndex ? log.has(index + 1) : endsWithMark;
+  const dropped = [...log.values()].filter((entry) => entry.index > index && entry.isReadable);
+  return isStoppedByMark && !dropped.some(({ changesAccess }) => changesAccess);
+}
 
 /** Whether the member has lost entries, and neither its WAL nor its database shows that. */
 function isUnaware(copy: Copy): boolean {

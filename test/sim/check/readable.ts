@@ -15,6 +15,7 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import type { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { digestOf } from "../../../src/replication/raft/base/entry-digests.ts";
+import { kindOf } from "../../../src/state/requests/all-kinds.ts";
 import { authEnable } from "../../../src/state/requests/auth/enable.ts";
 import { put } from "../../../src/state/requests/kv/put.ts";
 import { FileWindow } from "../../../src/storage/wal/file-window.ts";
@@ -53,6 +54,8 @@ interface LogEntry {
   readonly key: string | undefined;
   /** Whether it makes a learner a voter. */
   readonly isPromotion: boolean;
+  /** Whether it enables authentication, or changes users, roles or members. */
+  readonly changesAccess: boolean;
   /** An empty entry starts a term, and is the same in every history. */
   readonly isEmpty: boolean;
   /** Identifies its request, as in a backup. */
@@ -97,12 +100,9 @@ interface Frame {
   readonly bytes: number;
   /** The checksum of its header, which identifies it. */
   readonly checksum: number;
-  readonly entries: readonly Pick<
-    LogEntry,
-    "index" | "term" | "key" | "isPromotion" | "isEmpty" | "checksum"
-  >[];
-  /** The index of its snapshot record, or 0. */
-  readonly snapshotIndex: number;
+  readonly entries: readonly Omit<LogEntry, "isReadable" | "followsGap">[];
+  /** The indexes of its snapshot records. */
+  readonly snapshotIndexes: readonly number[];
   readonly hasMetadata: boolean;
   readonly hardState: HardState | undefined;
   /** The checksum of the header before it. */
@@ -207,7 +207,7 @@ export class Marks {
   }
 
   async copyOf(member: SimMember): Promise<Copy> {
-    const databases = member.images.stores.map((image) => {
+    let databases: Base[] = member.images.stores.map((image) => {
       return { ...baseOf(image, member), isTorn: isUnloadable(member, image) };
     });
 
@@ -217,16 +217,17 @@ export class Marks {
     let followsMark = false;
     let replayed: Base | undefined = emptyDatabase;
     for (const frame of frames) {
-      const { entries, snapshotIndex } = frame;
+      const { entries, snapshotIndexes } = frame;
       const isReadable = this.#isReadable(frame);
       followsMark ||= !isReadable;
 
       // A leader's snapshot or a bump replaces the log.
-      if (snapshotIndex > endIndex) {
-        replayed = followsMark ? undefined : bumpedFrom(replayed, log, snapshotIndex);
+      for (const index of snapshotIndexes.filter((later) => later > endIndex)) {
+        replayed = followsMark ? undefined : bumpedFrom(replayed, log, index);
+        databases = databases.map((database) => withBump(database, log, index, isReadable));
         log.clear();
+        endIndex = index;
       }
-      endIndex = Math.max(endIndex, snapshotIndex);
 
       for (const entry of entries) {
         for (; endIndex >= entry.index && log.size > 0; endIndex--) log.delete(endIndex);
@@ -255,7 +256,8 @@ export class Marks {
     const hidesHardState = after(withHardState).some((frame) => !this.#isReadable(frame));
 
     const tail = after(readable.at(-1));
-    const lastIndexIn = ({ entries, snapshotIndex }: Frame) => entries.at(-1)?.index ?? snapshotIndex;
+    const lastIndexIn = ({ entries, snapshotIndexes }: Frame) =>
+      entries.at(-1)?.index ?? snapshotIndexes.at(-1) ?? 0;
     return {
       endsWithMark: hidesEntries || hidesHardState,
       looksShorter: tail.length > 0 && tail.every(({ isReplacedBy }) => isReplacedBy === "zeros"),
@@ -300,20 +302,21 @@ export class Marks {
     if (!("payload" in read)) return this.#frames.get(checksum);
 
     const entries: Frame["entries"][number][] = [];
-    let snapshotIndex = 0;
+    const snapshotIndexes: number[] = [];
     let hasMetadata = false;
     let hardState: HardState | undefined;
     readRecords(read.payload, {
       ...ignoringSink,
       metadata: () => (hasMetadata = true),
       hardState: (state) => (hardState = state),
-      snapshot: ({ index }) => (snapshotIndex = index),
+      snapshot: ({ index }) => snapshotIndexes.push(index),
       entry: (type, term, index, payload, from, to) =>
         entries.push({
           index,
           term,
           key: type === EntryType.normal ? keyIn(payload.subarray(from, to)) : undefined,
           isPromotion: type === EntryType.confChange && isPromotion(payload.subarray(from, to)),
+          changesAccess: type !== EntryType.normal || changesAuth(payload.subarray(from, to)),
           isEmpty: from === to,
           checksum: digestOf({ type, term, index, data: payload.subarray(from, to) }).checksum,
         }),
@@ -326,7 +329,7 @@ export class Marks {
       checksum,
       chain: location.chain,
       entries,
-      snapshotIndex,
+      snapshotIndexes,
       hasMetadata,
       hardState,
     };
@@ -352,6 +355,11 @@ function bumpedFrom(start: Base | undefined, log: Copy["log"], index: number): B
   return isBump ? { ...start, index, keys: reach.keys } : undefined;
 }
 
+/** A WAL can record a bump before the database has it. That database then stands for the state after it. */
+function withBump(database: Base, log: Copy["log"], index: number, isReadable: boolean): Base {
+  return database.isTorn || !isReadable ? database : (bumpedFrom(database, log, index) ?? database);
+}
+
 /** A database with a stale page, or without its members or users, is as useless as one without a header. */
 export const isUnloadable = ({ startError }: SimMember, { corruptBucket, staleKey }: StoreImage): boolean =>
   startError !== undefined || corruptBucket !== undefined || staleKey !== undefined;
@@ -366,6 +374,15 @@ function keyIn(data: Uint8Array): string | undefined {
 
   const { key, ignoreValue } = put.decode(body.bytes);
   return isMarker(toBinaryKey(key)) && !ignoreValue ? toBinaryKey(key) : undefined;
+}
+
+function changesAuth(data: Uint8Array): boolean {
+  if (data.length === 0) return false;
+
+  const { body } = decodeRaftRequest(data);
+  return (
+    body.kind === "request" && /^auth.*(Enable|Add|Delete|Change|Grant|Revoke)/.test(kindOf(body.field).name)
+  );
 }
 
 const isPromotion = (data: Uint8Array): boolean => textOf(data).includes('"isPromote":true');
