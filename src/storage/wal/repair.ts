@@ -6,7 +6,7 @@ import type { TornTail } from "./tail.ts";
 import { withIoContext } from "./wal.ts";
 
 /** Maximum size of the saved copy of a torn or corrupt tail. This is enough for diagnosis. */
-const savedBytesMax = 1024 * 1024;
+export const savedBytesMax = 1024 * 1024;
 /** A member that loses its power often may never trim its WAL, which would remove the copies too. */
 const savedTailsMax = 16;
 

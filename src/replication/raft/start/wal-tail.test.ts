@@ -199,6 +199,20 @@ describe("readWalTail", () => {
     }
   });
 
+  it("has no result for an empty database if a copy could not hold the dropped entries", async () => {
+    const large = request(requestKinds.put.field, new Uint8Array(1024 * 1024).fill(1));
+    for (const [content, hasResult] of [
+      [put, true],
+      [large, false],
+    ] as const) {
+      const wal = await Wal.with(4, { 4: content });
+      wal.corrupt(2);
+
+      assert.equal((await wal.tailAfter(databaseAt(0, alone, 0))) !== undefined, hasResult);
+      assert.notEqual(await wal.tailAfter(databaseAt(1)), undefined);
+    }
+  });
+
   it("has no result after read errors", async () => {
     const wal = await Wal.with(16);
     const last = wal.segments.at(-1);

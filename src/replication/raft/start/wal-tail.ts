@@ -22,6 +22,7 @@ import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { kindOf } from "../../../state/requests/all-kinds.ts";
 import { isAuthChange } from "../../../state/requests/auth/auth-kinds.ts";
 import { authDisable } from "../../../state/requests/auth/disable.ts";
+import { savedBytesMax } from "../../../storage/wal/repair.ts";
 import {
   type FrameEnd,
   type SalvageSink,
@@ -123,6 +124,7 @@ export function describeTail({ last }: WalTail, { error, droppedCount, changesAc
 /** What was readable after the last record that stays. */
 class Dropped {
   count = 0;
+  bytes = 0;
   changesAccess = false;
   readonly confChanges: Entry[] = [];
   readonly confStates: ConfState[] = [];
@@ -130,6 +132,7 @@ class Dropped {
 
   add(entry: Entry): void {
     this.count++;
+    this.bytes += entry.data.length;
     this.changesAccess ||= changesAccess(entry);
     if (entry.type !== EntryType.normal) this.confChanges.push({ ...entry, data: entry.data.slice() });
   }
@@ -198,6 +201,10 @@ class TailReader implements SalvageSink {
     const localId = decodeLogMetadata(metadata).nodeId;
     const isVoter = membersAfter(this.#confState, this.#confChanges).voters.has(localId);
     if (!isVoter || this.#hasPeersOf(localId)) return undefined;
+
+    // A start creates an empty database in the place of a missing one, which an operator may still supply.
+    const mayLackDatabase = this.#applied.index === 0;
+    if (mayLackDatabase && this.#dropped.bytes > savedBytesMax) return undefined;
 
     return {
       after: database.position,
