@@ -123,7 +123,7 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# For lost or corrupt data: default repairs without loss, automatic also restores, manual waits for an operator, off
+# For lost or corrupt data: default gives up no reachable write, automatic also restores, manual waits for an operator, off
 # acts as etcd. (etclite only)
 recovery: 'default'
 

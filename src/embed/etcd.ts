@@ -33,8 +33,8 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
    */
   readonly listenPeerUrls?: string | readonly string[];
   /**
-   * Receives each server log line as JSON. Without it, nothing is logged. A guest does not get the holder's
-   * lines.
+   * Receives each server log line as JSON. Without it, only the first loss of writes or repair is printed, to
+   * stderr. A guest does not get the holder's lines.
    */
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
