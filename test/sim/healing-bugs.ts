@@ -180,6 +180,33 @@ export const healingBugs: readonly HealingBug[] = [
     },
   },
   {
+    name: "a corrupt tail needs an operator",
+    recovery: "default",
+    size: 1,
+    found: /liveness/,
+    firstSeed: 1,
+    patchHost(host) {
+      const repair = host.repair.bind(host);
+      host.repair = async (step, surveyWal) =>
+        step.truncates ? { kind: "blocked", reason: "the tail stays" } : repair(step, surveyWal);
+    },
+  },
+  {
+    name: "the default drops a change of access with a corrupt tail",
+    recovery: "default",
+    size: 1,
+    found: /lossless: /,
+    firstSeed: 1,
+    patchHost(host) {
+      const repair = host.repair.bind(host);
+      host.repair = (step, surveyWal) => {
+        const corrupt = step.corruptTail?.tail.corrupt;
+        if (corrupt !== undefined) Object.assign(corrupt, { changesAccess: false });
+        return repair(step, surveyWal);
+      };
+    },
+  },
+  {
     name: "a repair drops its last write",
     recovery: "default",
     size: 1,

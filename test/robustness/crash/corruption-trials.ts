@@ -40,7 +40,7 @@ interface Prepared {
 /** How the server handled corrupt data. */
 export type Outcome =
   | { readonly kind: "right" }
-  | { readonly kind: "older"; readonly revision: number }
+  | { readonly kind: "older"; readonly revision: number; readonly hasDroppedTail?: boolean }
   | { readonly kind: "rejected"; readonly log: string }
   | { readonly kind: "wrong"; readonly why: string };
 
@@ -131,6 +131,8 @@ function hasWholeWal(copy: string, { file }: Corruption): boolean {
 }
 
 function corruptionViolation(outcome: Outcome, corruption: Corruption): string | undefined {
+  const isInWal = corruption.file.endsWith(".wal");
+  if (outcome.kind === "older" && outcome.hasDroppedTail && isInWal) return undefined;
   if (outcome.kind === "older") return `silently rolled back to revision ${outcome.revision}`;
   return outcome.kind === "rejected" ? checkLogNamesFile(outcome.log, corruption) : undefined;
 }
@@ -190,6 +192,7 @@ async function runOnCopy(
     }
 
     if (outcome.kind === "failed") return { kind: "wrong", why: outcome.why };
+    if (outcome.kind === "older") return { ...outcome, hasDroppedTail: server.log().includes(tailMessage) };
     if (outcome.kind !== "rejected" || !mustRepair) return outcome;
     return { kind: "wrong", why: `not repaired, although the WAL has every entry:\n${outcome.log}` };
   } finally {
@@ -198,6 +201,7 @@ async function runOnCopy(
 }
 
 const attemptMessage = "tries to repair or restore it";
+const tailMessage = "dropped the corrupt tail of the WAL";
 const attemptEnd = /repaired the database|the repair has failed|member halted by corruption/;
 
 /** "failed" is a failure without a report of corruption. */

@@ -27,10 +27,11 @@ import {
 /**
  * The way out, and the keys that a single member has afterwards. `continue`: it starts with a warning.
  * `repair`: it repairs itself, unless `recovery` is `manual`. `repair, loss`: the repair must report a loss.
+ * `truncate`: the same with `manual`, and otherwise it drops the corrupt tail by itself.
  * `restore`: start and repair both fail, and name the backup.
  */
 type SingleOutcome = readonly [
-  way: "start" | "continue" | "repair" | "repair, loss" | "restore",
+  way: "start" | "continue" | "repair" | "repair, loss" | "truncate" | "restore",
   keys: number,
 ];
 type Table<Cell> = Readonly<Record<WalState, Readonly<Record<DatabaseState, Cell>>>>;
@@ -54,9 +55,9 @@ const single: Table<SingleOutcome> = {
   },
   corrupt: {
     intact: ["start", all],
-    behind: ["repair, loss", corrupt],
+    behind: ["truncate", corrupt],
     corrupt: ["repair", all],
-    missing: ["repair, loss", corrupt],
+    missing: ["truncate", corrupt],
   },
   missing: {
     intact: ["continue", all],
@@ -162,7 +163,8 @@ const manual = { recovery: "manual" };
 async function singleCells(check: Check, table: Table<SingleOutcome>): Promise<void> {
   for (const [wal, database, [way, keys]] of cellsOf(table)) {
     const cell = `WAL ${wal}, database ${database}`;
-    const settings = way === "repair" ? manual : {};
+    const healsItself = way === "repair" || way === "truncate";
+    const settings = healsItself ? manual : {};
     await check(`${cell}: ${way}, ${keys} keys`, async (copies, member) => {
       applyFaults(member, wal, database);
       const found = await tryStart(copies, member, settings);
@@ -177,7 +179,7 @@ async function singleCells(check: Check, table: Table<SingleOutcome>): Promise<v
       }
       await checkIntact(copies, member, keys);
     });
-    if (way !== "repair") continue;
+    if (!healsItself) continue;
 
     await check(`${cell}: repairs itself, ${keys} keys`, async (copies, member) => {
       applyFaults(member, wal, database);
