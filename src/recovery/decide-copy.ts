@@ -60,7 +60,7 @@ function stepBeforeTail(
   { lossMax, isListedAlone }: Terms,
 ): CopyStep | undefined {
   const mayLose = lossMax !== "nothing";
-  // Without such a change, the member could admit a client that it has been told to reject.
+  // Without such a change, the member could admit a client that it should reject.
   const mayDropTail = mayLose || !tail.changesAccess;
 
   if (tail.mayBeInBackup && rebase === undefined) {

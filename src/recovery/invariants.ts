@@ -87,8 +87,8 @@ function assertMayTruncate(facts: Facts): void {
     "recovery: the settings forbid the member to undo a change of access",
   );
 
-  const hasAskedBackup = mayLose ? rebase !== undefined : rebase?.kind === "unfit";
-  assert(hasAskedBackup || !tail.mayBeInBackup, "recovery: the backup may have what the tail lacks");
+  const hasTriedBackup = mayLose ? rebase !== undefined : rebase?.kind === "unfit";
+  assert(hasTriedBackup || !tail.mayBeInBackup, "recovery: the backup may have what the tail lacks");
 }
 
 /** Whether a member whose own files are unusable has yet to try a base, and need not wait for that. */

@@ -213,7 +213,7 @@ async function inspectTail(
   return withCorruptTail(facts, describeTail(tail, corrupt));
 }
 
-/** The disk may have lost the record too, so the target is asked. But an offline device must boot. */
+/** The disk may have lost the record too, so the target is queried. But an offline device must boot. */
 async function mayReachBeyond(uploads: Uploads, index: number): Promise<boolean> {
   if ((await uploads.recordedIndex()) > index) return true;
   return (await uploads.endIndex().catch(() => 0)) > index;

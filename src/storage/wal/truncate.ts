@@ -46,7 +46,7 @@ export async function truncateWal(files: WalFiles, truncation: Truncation): Prom
   const copyName = brokenName((lastKept ?? next).name, frame?.end ?? 0);
   const copy = await saveTail(files, copyName, dropped).catch(() => undefined);
 
-  if (lastKept) await clearPlaceOf(files, pathOf(next), later.map(pathOf));
+  if (lastKept) await makeWayFor(files, pathOf(next), later.map(pathOf));
 
   const { file } = await createSegment({
     disk,
@@ -67,7 +67,7 @@ export async function truncateWal(files: WalFiles, truncation: Truncation): Prom
 }
 
 /** The first of the `later` segments may be all that shows the loss, so it stays until `path` replaces it. */
-async function clearPlaceOf({ disk }: WalFiles, path: string, later: readonly string[]): Promise<void> {
+async function makeWayFor({ disk }: WalFiles, path: string, later: readonly string[]): Promise<void> {
   const [first, ...others] = later;
   for (const other of others.reverse()) await withIoContext("remove", other, disk.remove(other));
 

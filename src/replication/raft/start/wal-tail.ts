@@ -144,7 +144,7 @@ class Dropped {
   }
 }
 
-/** Without the entry that disables authentication, the member admits nobody whom it should reject. */
+/** Without the entry that disables authentication, the member admits no client that it should reject. */
 function changesAccess({ type, data }: Entry): boolean {
   if (type !== EntryType.normal) return true;
   if (data.length === 0) return false;
@@ -202,7 +202,7 @@ class TailReader implements SalvageSink {
     const isVoter = membersAfter(this.#confState, this.#confChanges).voters.has(localId);
     if (!isVoter || this.#hasPeersOf(localId)) return undefined;
 
-    // A start creates an empty database in the place of a missing one, which an operator may still supply.
+    // A start creates an empty database for a missing one, which an operator may still supply.
     const mayLackDatabase = this.#applied.index === 0;
     if (mayLackDatabase && this.#dropped.bytes > savedBytesMax) return undefined;
 
