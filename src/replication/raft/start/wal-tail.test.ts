@@ -17,11 +17,13 @@ import { frameHeaderBytes } from "../../../storage/wal/format.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
 import { segmentName } from "../../../storage/wal/segment-name.ts";
 import {
+  entry,
   frameStarts,
   hardState,
   logDir,
   SmallLog,
   smallSegments,
+  snapshotAt,
 } from "../../../storage/wal/testing/small-log.ts";
 import { truncateWal } from "../../../storage/wal/truncate.ts";
 import { indexAfterBump } from "../revision-bump.ts";
@@ -227,8 +229,17 @@ describe("readWalTail", () => {
 
   it("has no result for the database of another history", async () => {
     const wal = await Wal.with(5);
-    wal.corrupt(4);
+    wal.corrupt(3);
     assert.equal(await wal.tailAfter(databaseAt(2, alone, 3)), undefined);
+  });
+
+  it("has no result if a leader has overwritten entries, or has sent a snapshot", async () => {
+    const batches = [{ entries: [entry(1, 2)] }, { entries: [entry(3, 2)] }, { snapshot: snapshotAt(9, 2) }];
+    for (const batch of batches) {
+      const wal = await Wal.with(4);
+      await wal.save(batch);
+      assert.equal(await wal.tailAfter(databaseAt(2)), undefined);
+    }
   });
 });
 

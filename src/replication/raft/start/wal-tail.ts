@@ -268,7 +268,6 @@ class TailReader implements SalvageSink {
   position(index: RaftIndex, term: Term): void {
     this.#note(index, term);
     if (index <= this.#last.index) this.#keep({ index, term });
-    else this.#requireGap();
   }
 
   snapshot({ index, term, confState }: SnapshotMetadata): void {
@@ -301,10 +300,7 @@ class TailReader implements SalvageSink {
     const continuesLog = index === last.index + 1 && term >= last.term;
     if (continuesLog) this.#append({ type, term, index, data: payload.slice(from, to) });
     else if (index <= last.index + 1) this.#isForeign = true;
-    else {
-      this.#requireGap();
-      this.#dropped.add({ type, term, index, data: payload.subarray(from, to) });
-    }
+    else this.#dropped.add({ type, term, index, data: payload.subarray(from, to) });
   }
 
   #append(entry: Entry): void {
@@ -336,11 +332,6 @@ class TailReader implements SalvageSink {
 
     this.#hidesEntries = undefined;
     this.#dropped = new Dropped();
-  }
-
-  /** Only unreadable data explains a record beyond the end of the log. */
-  #requireGap(): void {
-    this.#isForeign ||= this.#hidesEntries === undefined;
   }
 
   #note(index: number, term: number): void {
