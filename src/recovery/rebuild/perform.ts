@@ -130,7 +130,8 @@ export interface Rebuilder {
 
 /**
  * Replaces the database, and keeps the old one beside it. An intact one stays, and the WAL loses its corrupt
- * tail instead. After a failure, the data is unchanged, or the next start completes the change. Never rejects.
+ * tail instead. After a failure, the data is unchanged, or the next start completes the change.
+ * Never rejects.
  */
 export async function tryRepair(
   step: RepairStep,

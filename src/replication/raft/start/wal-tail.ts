@@ -50,7 +50,7 @@ export interface WalTail {
   readonly entries: readonly Entry[];
   /** Where the database ends with all of that. */
   readonly last: LogPosition;
-  /** The last frame that can stay, and the end of the log there. That can be before the database's position. */
+  /** The last frame that can stay, and where the log ends there, which can be before `after`. */
   readonly frame: FrameEnd | undefined;
   readonly position: LogPosition;
   /** The highest index and term in any readable record, or in the database. */
@@ -154,8 +154,8 @@ function changesAccess({ type, data }: Entry): boolean {
 }
 
 /**
- * No leader overwrites the entries of a single member. So unlike in `salvageWal`, an entry with the next index
- * always continues the log, whatever is unreadable before it.
+ * No leader overwrites the entries of a single member. So unlike in `salvageWal`, an entry with the next
+ * index always continues the log, whatever is unreadable before it.
  */
 class TailReader implements SalvageSink {
   readonly #applied: LogPosition;
