@@ -123,8 +123,8 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# For lost or corrupt data: default gives up no reachable write, automatic also restores, manual waits for an operator, off
-# acts as etcd. (etclite only)
+# For lost or corrupt data: default keeps every reachable write, automatic also restores, manual needs an operator,
+# off acts as etcd. (etclite only)
 recovery: 'default'
 
 # Maximum backup lag (RPO) while the target is reachable. (etclite only)
