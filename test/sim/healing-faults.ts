@@ -7,7 +7,7 @@ import { metaBucket } from "../../src/state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
 import type { AttemptsCheck } from "./check/attempts-check.ts";
 import type { LossCheck } from "./check/loss-check.ts";
-import { authentication, type EndDamage, isUnloadable, type Marks } from "./check/readable.ts";
+import { authentication, isUnloadable, type Marks, type TailFault } from "./check/readable.ts";
 import type { VoteCheck } from "./check/vote-check.ts";
 import { type HealingClient, itemKeys } from "./healing-client.ts";
 import { type HealingOperator, isSegment } from "./healing-operator.ts";
@@ -49,9 +49,9 @@ const commonFaults = [...faultsOfOneDisk, "target outage", "slow uploads", "corr
 const singleFaults = [...commonFaults, "disk image", "rollback"] as const;
 export type FaultKind = (typeof singleFaults)[number];
 
-/** One kind of damage to the files of a member. */
-type Damage =
-  | EndDamage
+/** What a fault does to one of the files of a member. */
+type FileFault =
+  | TailFault
   | "database"
   | "meta"
   | "row"
@@ -62,9 +62,9 @@ type Damage =
   | "lost disk";
 
 /** What a power failure does to a member. */
-type Effect = readonly Damage[];
+type Effect = readonly FileFault[];
 
-/** Four of five cuts damage the end of the WAL, and few damage anything else. */
+/** Four of five cuts hit the end of the WAL, and few hit anything else. */
 const effectsOfLyingCard: readonly Effect[] = [
   ...times(4, []),
   ...times(7, ["lost end"]),
@@ -121,8 +121,8 @@ const isLearner = ({ server }: SimMember): boolean =>
   server?.cluster.member(server.cluster.localId)?.isLearner === true;
 
 export class HealingFaults {
-  /** The kinds of faults and of damage so far. */
-  readonly injected = new Set<FaultKind | Damage>();
+  /** The faults so far. */
+  readonly injected = new Set<FaultKind | FileFault>();
   /** The members that have lost the end of their WAL and must suspect that, and have not started since. */
   readonly withLostEnd = new Set<SimMember>();
   /** A repair may have deleted these. */
@@ -273,7 +273,7 @@ export class HealingFaults {
       for (const member of hasOneFault ? [random.pick(victims)] : victims) {
         const effect = random.pick(effects);
         const isSecondFault = hasOneFault && (await this.#isNeeded(member, effect, victims));
-        if (!isSecondFault) await this.#damage(member, effect);
+        if (!isSecondFault) await this.#corruptFiles(member, effect);
       }
     });
   }
@@ -293,20 +293,20 @@ export class HealingFaults {
     return copies.some(({ endIndex }) => endIndex < own.endIndex);
   }
 
-  async #damage(member: SimMember, effect: Effect): Promise<void> {
+  async #corruptFiles(member: SimMember, effect: Effect): Promise<void> {
     const { marks, votes, random, hasOneFault, log } = this.#options;
-    log(`${member.name}: ${effect.join(" and ") || "no damage"}`);
+    log(`${member.name}: ${effect.join(" and ") || "none"}`);
 
     // What has survived the power failure is on the disk.
     for (const image of member.images.stores) image.durableCount = image.written.length;
 
-    for (const damage of effect) {
-      this.injected.add(damage);
-      await this.#damageFile(member, damage);
+    for (const fault of effect) {
+      this.injected.add(fault);
+      await this.#corruptFile(member, fault);
     }
 
     const { hardState, endsWithMark, databases, readableIndex } = await marks.copyOf(member);
-    votes.onDamage(member, hardState);
+    votes.onCorruption(member, hardState);
 
     const mustSuspectLoss = confirmsNothing(member) || databases.some(({ index }) => index > readableIndex);
     if (endsWithMark && mustSuspectLoss) this.withLostEnd.add(member);
@@ -314,7 +314,7 @@ export class HealingFaults {
     if (!hasOneFault && member.disk.paths().length > 0 && random.chance(0.4)) this.#planBurst(member);
   }
 
-  async #damageFile(member: SimMember, damage: Damage): Promise<unknown> {
+  async #corruptFile(member: SimMember, fault: FileFault): Promise<unknown> {
     const { cluster, marks, random } = this.#options;
     const [image, second] = member.images.stores;
     const hasOneDatabase = image !== undefined && second === undefined && member.disk.paths().some(isSegment);
@@ -322,7 +322,7 @@ export class HealingFaults {
     // A voter that forgets a vote and cannot notice that may elect two leaders, whatever the recovery does.
     const mayHideVote = cluster.members.length === 1 || confirmsNothing(member);
 
-    switch (damage) {
+    switch (fault) {
       case "database":
         if (hasOneDatabase) member.startError = new BackendCorruptError("store", "page", "corrupt");
         return;
@@ -343,17 +343,17 @@ export class HealingFaults {
       case "lost disk":
         return this.#loseDisk(member);
       default:
-        return this.#loseHeldWrites(member, damage, mayHideVote);
+        return this.#loseHeldWrites(member, fault, mayHideVote);
     }
   }
 
-  async #loseHeldWrites(member: SimMember, damage: EndDamage, mayHideVote: boolean): Promise<void> {
+  async #loseHeldWrites(member: SimMember, fault: TailFault, mayHideVote: boolean): Promise<void> {
     const { marks, random } = this.#options;
     const count = Math.min(this.#writes.get(member) ?? 0, 1 + random.below(heldWritesMax));
     if (count === 0) return;
 
-    await marks.damageEnd(member, random, { damage, count, mayHideVote });
-    if (damage === "lost end" && random.chance(0.7)) await this.#loseLaterRows(member);
+    await marks.corruptTail(member, random, { fault, count, mayHideVote });
+    if (fault === "lost end" && random.chance(0.7)) await this.#loseLaterRows(member);
   }
 
   /** A card that loses writes in order also loses those to the database, which then shows no loss. */

@@ -42,7 +42,7 @@ export interface HealingOptions {
   readonly recovery?: Config["recovery"];
   /** By default, this depends on the seed too. A pair always has `auto`. */
   readonly isAuto?: boolean | undefined;
-  /** Whether each fault damages one disk, and only after the site has healed from the one before. */
+  /** Whether each fault hits one disk, and only after the site has healed from the one before. */
   readonly hasOneFault?: boolean | undefined;
   /** By default, all that suit the size. */
   readonly faults?: readonly FaultKind[] | undefined;
@@ -325,7 +325,7 @@ export class HealingSimulation {
   /** Tells the check which copies a member could not reach, before it acts on that. */
   #patchHost(host: SimRecoveryHost, member: SimMember): void {
     // An operator has given it another disk.
-    if (member.id === undefined) this.#votes.onDamage(member, undefined);
+    if (member.id === undefined) this.#votes.onCorruption(member, undefined);
 
     const unreachable = new Set<Base["owner"]>();
     const ownerOf = ({ name }: BaseSource) =>

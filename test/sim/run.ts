@@ -41,7 +41,7 @@ if (values.help) {
   --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --witness       two members and a witness whose requests are late or lost; with --auto, also removals and lost disks
   --healing       one to three members and a backup, whose databases, rows, WAL frames and files become unreadable
-  --one-fault     with --healing: each fault damages one disk after the site has healed, and a cluster may lose nothing
+  --one-fault     with --healing: each fault hits one disk after the site has healed, and a cluster may lose nothing
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --operator      random commands on hosts with a cluster secret: rotate, evict, revoke, replace, back up, restore, rebuild, force
   --keep-going    continue after a failing seed

@@ -112,7 +112,7 @@ interface Frame {
 }
 
 /** What a card that lies does to the last frames. In a hole, later frames survive. */
-export type EndDamage = "lost end" | "hole" | "garbage";
+export type TailFault = "lost end" | "hole" | "garbage";
 
 const blockBytes = 4096;
 const placeOf = ({ path, position, chain }: Pick<Frame, "path" | "position" | "chain">) =>
@@ -176,30 +176,30 @@ export class Marks {
   }
 
   /**
-   * Damages some of the last `count` frames of a member that is down, within its latest segment.
+   * Corrupts some of the last `count` frames of a member that is down, within its latest segment.
    * @param mayHideVote As for `revertBlock`.
    */
-  async damageEnd(
+  async corruptTail(
     { disk }: SimMember,
     random: Prng,
-    { damage, count, mayHideVote }: { damage: EndDamage; count: number; mayHideVote: boolean },
+    { fault, count, mayHideVote }: { fault: TailFault; count: number; mayHideVote: boolean },
   ): Promise<void> {
     const frames = await this.#framesOf(disk);
-    const reachable = mayHideVote || damage === "garbage" ? frames : framesSinceVote(frames);
+    const reachable = mayHideVote || fault === "garbage" ? frames : framesSinceVote(frames);
 
     // A segment is synced and renamed with its first frame.
     const isAppended = ({ path, hasMetadata }: Frame) => path === frames.at(-1)!.path && !hasMetadata;
     const recent = reachable.filter(isAppended).slice(-count);
     if (recent.length === 0) return;
 
-    const lost = damage === "lost end" ? recent : recent.slice(0, 1 + random.below(recent.length));
+    const lost = fault === "lost end" ? recent : recent.slice(0, 1 + random.below(recent.length));
     const { path, position } = lost[0]!;
     const end = lost.at(-1)!.position + lost.at(-1)!.bytes;
 
     const content = disk.contentOf(path);
-    for (let at = position; at < end; at++) content[at] = damage === "garbage" ? 1 + random.below(255) : 0;
+    for (let at = position; at < end; at++) content[at] = fault === "garbage" ? 1 + random.below(255) : 0;
     disk.put(path, content);
-    this.#replace(lost, damage === "garbage" ? "garbage" : "zeros");
+    this.#replace(lost, fault === "garbage" ? "garbage" : "zeros");
   }
 
   #replace(frames: readonly Frame[], isReplacedBy: NonNullable<Frame["isReplacedBy"]>): void {

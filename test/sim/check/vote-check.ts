@@ -15,7 +15,7 @@ export class VoteCheck {
   }
 
   /** @param readable The last hard state that a fault has left in the member's WAL. */
-  onDamage(member: SimMember, readable: Vote | undefined): void {
+  onCorruption(member: SimMember, readable: Vote | undefined): void {
     const synced = this.#synced.get(member);
     if (synced === undefined) return;
 
