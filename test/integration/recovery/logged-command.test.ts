@@ -97,6 +97,8 @@ describe("the logged repair command", () => {
 
   it("is in the error of a member that exits", options, async () => {
     await withSingle(["--recovery=manual"], async (cluster, member) => {
+      // With less after the corrupt frame, the member would halt, although its database is missing.
+      await member.postPut("large", "x".repeat(1_100_000));
       await member.stop();
       rmSync(join(databaseOf(member.dataDir), ".."), { recursive: true });
       corruptText(segmentsOf(member.dataDir), "value of b");
