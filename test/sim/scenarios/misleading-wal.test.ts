@@ -11,6 +11,7 @@ import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { SimBackup } from "../world/sim-backup.ts";
 import type { MemberHooks, SimMember } from "../world/sim-member.ts";
 import type { SimRecoveryHost } from "../world/sim-recovery-host.ts";
+import { uploadsOf } from "../world/sim-repair.ts";
 import { startedCluster } from "./cluster-client.ts";
 
 /** Starts a single member that may repair itself at a loss. */
@@ -127,7 +128,7 @@ describe("a member whose WAL was cut back to the time when it was alone", { time
         surveyWal: () => host.surveyWal(),
         clock: host.clock,
         sourcesOf: async (hasPeers) => host.sourcesOf(hasPeers),
-        hasBackup: true,
+        uploads: uploadsOf(member),
         onWarning() {},
       });
     };
