@@ -4,6 +4,7 @@
  * exceptions.ts.
  */
 
+import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { quorumOf } from "../../../src/lib/quorum.ts";
 import { isSameUpload, type SimBackup } from "../world/sim-backup.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -61,7 +62,9 @@ export class LossCheck implements Excuses {
   #issued = 0;
   /** Whether a member of a cluster has lost entries without a trace since it was last intact. */
   #hasUnawareMember = false;
-  /** Whether a quorum with such a member may have continued without entries that another one has. */
+  /** Whether the members' own files have ended before the backup since then. A bump hides that. */
+  #dependsOnUpload = false;
+  /** Whether a quorum with an unaware member may have continued without entries that another one has. */
   #mayLeaveMemberOut = false;
 
   constructor({ members, backup, marks, hasOneFault }: LossOptions) {
@@ -167,6 +170,7 @@ export class LossCheck implements Excuses {
     this.hasLookedStale = false;
     this.hasLostPromotion = false;
     this.#hasUnawareMember = false;
+    this.#dependsOnUpload = false;
     this.#mayLeaveMemberOut = false;
   }
 
@@ -264,12 +268,19 @@ export class LossCheck implements Excuses {
     const wasWiped = copies.some(isWiped);
     const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
     const isRestored = copies.every(isWiped) && basesOf(this.#backup).length > 0;
-    const isSeen = isRestored || copies.some(shows) || (copies.length === 1 && showsLoss(copies[0]!));
+    const isShown = copies.some(shows) && !mayHideLossAfter(reached, copies);
+    const isSeen = isRestored || isShown || (copies.length === 1 && showsLoss(copies[0]!));
     if (hasLoss && !isSeen) this.allowRepeats("unseen loss");
     this.knownLosses = copies.some(shows) ? lost : new Set();
 
     const latestPoint = this.#backup?.points.at(-1);
-    if (latestPoint?.isCorrupt && latestPoint.position.appliedIndex > reached) this.hasLostUpload = true;
+    const uploadedIndex = latestPoint?.position.appliedIndex ?? 0;
+    const ofMembers = reaches.filter(({ base }) => base.owner === undefined || base.owner !== this.#backup);
+    this.#dependsOnUpload ||= ofMembers.every(({ index }) => index < uploadedIndex);
+
+    const isBumped = reached > uploadedIndex + jumpRevisions / 2;
+    const lacksUpload = uploadedIndex > reached || (isBumped && this.#dependsOnUpload);
+    if (latestPoint?.isCorrupt && lacksUpload) this.hasLostUpload = true;
 
     const mayFailToBump = copies.length > 1 && copies.some(hasCorruptRow);
     if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
@@ -486,6 +497,18 @@ function hasOnlyCorruptTail(copies: readonly Copy[]): boolean {
   const isStoppedByMark = index < endIndex ? log.has(index + 1) : endsWithMark;
   const dropped = [...log.values()].filter((entry) => entry.index > index && entry.isReadable);
   return isStoppedByMark && !dropped.some(({ changesAccess }) => changesAccess);
+}
+
+/**
+ * Whether the members of a cluster may keep every readable entry after `reached`, and lose later ones. The
+ * repaired database of one can be the base of another.
+ */
+function mayHideLossAfter(reached: number, copies: readonly Copy[]): boolean {
+  let index = reached;
+  while (copies.some(({ log }) => log.get(index + 1)?.isReadable)) index++;
+
+  const keepsReadable = copies.every(({ readableIndex }) => readableIndex <= index);
+  return copies.length > 1 && keepsReadable && copies.some(({ endIndex }) => endIndex > index);
 }
 
 /** Whether the member has lost entries, and neither its WAL nor its database shows that. */
