@@ -260,30 +260,34 @@ export class LossCheck implements Excuses {
     this.acknowledgedIndex = Math.min(this.acknowledgedIndex, reached);
     this.#limitObserved(reached);
 
-    // The loss is known if a readable entry follows the last one that can be reached.
-    const shows = ({ log }: Copy) =>
-      [...log.values()].some(({ index, isReadable }) => isReadable && index > reached);
-    const isHidden = ({ endIndex, databases }: Copy) =>
-      endIndex > reached || databases.some(({ index }) => index > reached);
-    const wasWiped = copies.some(isWiped);
-    const hasLoss = wasWiped || losesToOutage || copies.some(isHidden);
-    const isRestored = copies.every(isWiped) && basesOf(this.#backup).length > 0;
-    const isShown = copies.some(shows) && !mayHideLossAfter(reached, copies);
-    const isSeen = isRestored || isShown || (copies.length === 1 && showsLoss(copies[0]!));
-    if (hasLoss && !isSeen) this.allowRepeats("unseen loss");
-    this.knownLosses = copies.some(shows) ? lost : new Set();
+    this.knownLosses = hasEntryAfter(reached, copies) ? lost : new Set();
+    const hasLoss = losesToOutage || copies.some((copy) => isWiped(copy) || hasHadMore(copy, reached));
+    if (hasLoss && !this.#isLossSeen(copies, reached)) this.allowRepeats("unseen loss");
 
+    this.#noteLostUpload(reaches, reached);
+
+    const mayFailToBump = copies.length > 1 && copies.some(hasCorruptRow);
+    if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
+  }
+
+  /** Whether the members have reason to bump before they continue from entry `reached`. */
+  #isLossSeen(copies: readonly Copy[], reached: number): boolean {
+    const isRestored = copies.every(isWiped) && basesOf(this.#backup).length > 0;
+    const isShown = hasEntryAfter(reached, copies) && !mayHideLossAfter(reached, copies);
+    return isRestored || isShown || (copies.length === 1 && showsLoss(copies[0]!));
+  }
+
+  #noteLostUpload(reaches: readonly Reach[], reached: number): void {
     const latestPoint = this.#backup?.points.at(-1);
-    const uploadedIndex = latestPoint?.position.appliedIndex ?? 0;
-    const ofMembers = reaches.filter(({ base }) => base.owner === undefined || base.owner !== this.#backup);
+    if (latestPoint === undefined) return;
+
+    const uploadedIndex = latestPoint.position.appliedIndex;
+    const ofMembers = reaches.filter(({ base }) => base.owner !== this.#backup);
     this.#dependsOnUpload ||= ofMembers.every(({ index }) => index < uploadedIndex);
 
     const isBumped = reached > uploadedIndex + jumpRevisions / 2;
     const lacksUpload = uploadedIndex > reached || (isBumped && this.#dependsOnUpload);
-    if (latestPoint?.isCorrupt && lacksUpload) this.hasLostUpload = true;
-
-    const mayFailToBump = copies.length > 1 && copies.some(hasCorruptRow);
-    if (this.hasLostWrites && mayFailToBump) this.allowRepeats("corrupt rows");
+    this.hasLostUpload ||= latestPoint.isCorrupt && lacksUpload;
   }
 
   /**
@@ -498,6 +502,12 @@ function hasOnlyCorruptTail(copies: readonly Copy[]): boolean {
   const dropped = [...log.values()].filter((entry) => entry.index > index && entry.isReadable);
   return isStoppedByMark && !dropped.some(({ changesAccess }) => changesAccess);
 }
+
+const hasEntryAfter = (reached: number, copies: readonly Copy[]): boolean =>
+  copies.some(({ log }) => [...log.values()].some(({ index, isReadable }) => isReadable && index > reached));
+
+const hasHadMore = ({ endIndex, databases }: Copy, reached: number): boolean =>
+  endIndex > reached || databases.some(({ index }) => index > reached);
 
 /**
  * Whether the members of a cluster may keep every readable entry after `reached`, and lose later ones. The
