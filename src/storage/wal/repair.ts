@@ -78,6 +78,12 @@ export async function saveTail(
 
   const path = `${dir}/${name}`;
   const copy = await disk.open(path, "create");
-  await copy.write(tail.subarray(0, length), 0).finally(() => copy.close());
+  try {
+    await copy.write(tail.subarray(0, length), 0).finally(() => copy.close());
+  } catch (error) {
+    // On a full disk, the part that was written has taken the space which the member needs to continue.
+    await disk.remove(path);
+    throw error;
+  }
   return path;
 }

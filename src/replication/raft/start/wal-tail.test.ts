@@ -312,6 +312,17 @@ describe("truncateWal", () => {
     );
   });
 
+  it("leaves the last free space to the new segment, if the copy does not fit", async () => {
+    const wal = await Wal.with(4);
+    wal.corrupt(3);
+
+    const hasCopy = () => wal.files().some((name) => name.endsWith(".broken"));
+    wal.disk.hook = ({ kind }) => (kind === "write" && hasCopy() ? { code: "ENOSPC" } : undefined);
+
+    const index = await truncate(wal, databaseAt(1));
+    assert.equal((await wal.open(0, { metadata })).lastIndex, index);
+  });
+
   it("keeps copies of only the latest tails", async () => {
     const wal = await Wal.with(4);
     const [segment] = wal.segments;
