@@ -14,6 +14,7 @@ import { confStateKey, confStateToJson, metaBucket } from "../../../state/member
 import { requestKinds } from "../../../state/requests/all-kinds.ts";
 import { trustKinds } from "../../../state/requests/auth/trust.ts";
 import { frameHeaderBytes } from "../../../storage/wal/format.ts";
+import { savedBytesMax } from "../../../storage/wal/repair.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
 import { segmentName } from "../../../storage/wal/segment-name.ts";
 import {
@@ -213,6 +214,22 @@ describe("readWalTail", () => {
       assert.equal((await wal.tailAfter(databaseAt(0, alone, 0))) !== undefined, hasResult);
       assert.notEqual(await wal.tailAfter(databaseAt(1)), undefined);
     }
+  });
+
+  it("measures those entries with their frames, as the copy has them", async () => {
+    const wal = new Wal();
+    await wal.open(0, { metadata });
+    for (let count = 0; count < 2; count++) await wal.add(put);
+
+    // Their data fits exactly.
+    const count = 64;
+    const content = { type: EntryType.normal, data: new Uint8Array(savedBytesMax / count) };
+    const overheadBytes = request(requestKinds.put.field, content.data).data.length - content.data.length;
+    for (let added = 0; added < count; added++)
+      await wal.add(request(requestKinds.put.field, content.data.subarray(overheadBytes)));
+
+    wal.corrupt(2);
+    assert.ok((await wal.tailAfter(databaseAt(0, alone, 0))) === undefined);
   });
 
   it("has no result after read errors", async () => {

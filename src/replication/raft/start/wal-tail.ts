@@ -124,17 +124,24 @@ export function describeTail({ last }: WalTail, { error, droppedCount, changesAc
 /** What was readable after the last record that stays. */
 class Dropped {
   count = 0;
-  bytes = 0;
   changesAccess = false;
+  /** Where the last readable frame ends, by the path of its segment. */
+  readonly ends = new Map<string, number>();
   readonly confChanges: Entry[] = [];
   readonly confStates: ConfState[] = [];
   readonly votes = new Set<MemberId>();
 
   add(entry: Entry): void {
     this.count++;
-    this.bytes += entry.data.length;
     this.changesAccess ||= changesAccess(entry);
     if (entry.type !== EntryType.normal) this.confChanges.push({ ...entry, data: entry.data.slice() });
+  }
+
+  /** Returns the size on the disk, from the end of `kept`. */
+  bytesAfter(kept: FrameEnd | undefined): number {
+    let bytes = 0;
+    for (const [path, end] of this.ends) bytes += path === kept?.path ? end - kept.end : end;
+    return bytes;
   }
 
   showsPeersOf(localId: MemberId): boolean {
@@ -204,7 +211,7 @@ class TailReader implements SalvageSink {
 
     // A start creates an empty database for a missing one, which an operator may still supply.
     const mayLackDatabase = this.#applied.index === 0;
-    if (mayLackDatabase && this.#dropped.bytes > savedBytesMax) return undefined;
+    if (mayLackDatabase && this.#dropped.bytesAfter(this.#frame) > savedBytesMax) return undefined;
 
     return {
       after: database.position,
@@ -249,6 +256,7 @@ class TailReader implements SalvageSink {
 
   endFrame(frame: FrameEnd): undefined {
     if (this.#hidesEntries === undefined) this.#frame = frame;
+    else this.#dropped.ends.set(frame.path, frame.end);
   }
 
   metadata(metadata: Uint8Array): void {
