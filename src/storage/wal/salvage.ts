@@ -121,7 +121,8 @@ async function scanConfirmed<Sink extends SalvageSink>(
     const sink = createSink();
     const counts: FrameCounts[] = [];
     latest = counts;
-    for (const path of paths) counts.push(await readSegment(files, path, sink, skipsPages));
+    for (const [at, path] of paths.entries())
+      counts.push(await readSegment(files, { path, nextPath: paths[at + 1] }, sink, skipsPages));
     return { sink, counts };
   };
   const confirmed = (skipsPages: boolean) =>
@@ -178,7 +179,10 @@ export async function scanCommitted(
     for (const entry of salvager.takeCommitted()) await onEntry(entry);
   };
   const sink = Object.assign(salvager, { endFrame });
-  for (const path of await currentPaths(files)) await readSegment(files, path, sink, true);
+
+  const paths = await currentPaths(files);
+  for (const [at, path] of paths.entries())
+    await readSegment(files, { path, nextPath: paths[at + 1] }, sink, true);
 }
 
 /**
@@ -220,7 +224,7 @@ export async function firstIndexIn(files: WalFiles, segment: SegmentName): Promi
     isDone: () => first !== undefined,
   };
 
-  await readSegment(files, `${files.dir}/${segment.name}`, sink, true);
+  await readSegment(files, { path: `${files.dir}/${segment.name}` }, sink, true);
   return first;
 }
 
@@ -256,16 +260,33 @@ interface FrameCounts {
   validBytes: number;
 }
 
-async function readSegment(
+function readSegment(
   { disk, clock }: Omit<WalFiles, "dir">,
-  path: string,
+  { path, nextPath }: { readonly path: string; readonly nextPath?: string | undefined },
   sink: SalvageSink,
   skipsPages: boolean,
 ): Promise<FrameCounts> {
+  const isContinuedAt = async (end: number, chain: number | undefined) => {
+    if (nextPath === undefined) return false;
+
+    const next = await withWindow(disk, nextPath, skipsPages, async (window) =>
+      readSegmentHeader(viewOf(await window.bytes(0, segmentHeaderBytes))),
+    );
+    return typeof next !== "string" && next.header.previousEnd === end && next.header.previousChain === chain;
+  };
+
+  return withWindow(disk, path, skipsPages, (window) => readFrames(window, sink, clock, isContinuedAt));
+}
+
+async function withWindow<T>(
+  disk: Disk,
+  path: string,
+  skipsPages: boolean,
+  use: (window: FileWindow) => Promise<T>,
+): Promise<T> {
   const file = await withIoContext("open", path, disk.open(path, "read"));
   try {
-    const window = await FileWindow.create(skipsPages ? withoutBadPages(file) : file, path);
-    return await readFrames(window, sink, clock);
+    return await use(await FileWindow.create(skipsPages ? withoutBadPages(file) : file, path));
   } finally {
     await file.close();
   }
@@ -297,13 +318,24 @@ async function currentPaths({ disk, dir }: WalFiles): Promise<string[]> {
   return (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
 }
 
-/** Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one. */
-async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<FrameCounts> {
+/**
+ * Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one.
+ * @param isContinuedAt Whether the next segment continues the frame that ends there. A truncation has then
+ * dropped the rest, which a crash may have left in the file.
+ */
+async function readFrames(
+  window: FileWindow,
+  sink: SalvageSink,
+  clock: Clock,
+  isContinuedAt: (end: number, chain: number | undefined) => Promise<boolean>,
+): Promise<FrameCounts> {
   const counts = { valid: 0, gaps: 0, validBytes: 0 };
   const unreadable = (offset: number, reason: string) => {
     counts.gaps++;
     sink.unreadable(new WalCorruptError(window.path, offset, reason));
   };
+  const endsSegment = (frame: BadFrame, chain: number | undefined) =>
+    endsLog(window, frame, clock).then((isEnd) => isEnd || isContinuedAt(frame.position, chain));
 
   const head = viewOf(await window.bytes(0, segmentHeaderBytes));
   rejectUnknownFormat(head, window.path);
@@ -342,7 +374,7 @@ async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): 
     }
 
     if (!isSearching) {
-      if (await endsLog(window, frame, clock)) break;
+      if (await endsSegment(frame, known?.chain)) break;
       unreadable(position, frame.reason);
       isSearching = true;
     }

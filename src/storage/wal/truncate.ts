@@ -75,7 +75,7 @@ async function makeWayFor({ disk }: WalFiles, path: string, later: readonly stri
   await withIoContext("rename", first, disk.rename(first, path));
 }
 
-/** A salvage would otherwise read the dropped entries as a part of the log. */
+/** Frees the space. Readers already stop where the next segment continues. */
 async function removeAfter({ disk }: WalFiles, { path, end }: FrameEnd): Promise<void> {
   const file = await withIoContext("open", path, disk.open(path, "write"));
   try {

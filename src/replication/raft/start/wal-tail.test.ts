@@ -15,7 +15,7 @@ import { requestKinds } from "../../../state/requests/all-kinds.ts";
 import { trustKinds } from "../../../state/requests/auth/trust.ts";
 import { frameHeaderBytes } from "../../../storage/wal/format.ts";
 import { savedBytesMax } from "../../../storage/wal/repair.ts";
-import type { WalFiles } from "../../../storage/wal/salvage.ts";
+import { ignoringSink, type SalvageSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
 import { segmentName } from "../../../storage/wal/segment-name.ts";
 import {
   entry,
@@ -307,6 +307,26 @@ describe("truncateWal", () => {
       assert.equal(lastIndex, index);
     });
   }
+
+  it("hides the dropped frames from a repair, even if the disk keeps them", async () => {
+    const wal = await Wal.with(5);
+    wal.corrupt(3);
+    const path = wal.segments[0]!;
+    const content = wal.disk.contentOf(path);
+
+    await truncate(wal, databaseAt(1));
+    wal.disk.put(path, content);
+
+    const indexes: number[] = [];
+    await scanWal(wal.walFiles, () => {
+      indexes.length = 0;
+      return {
+        ...ignoringSink,
+        entry: (_type, _term, index) => void indexes.push(index),
+      } satisfies SalvageSink;
+    });
+    assert.deepEqual(indexes, [1, 2]);
+  });
 
   it("starts the WAL again if no frame can stay", async () => {
     const wal = await Wal.with(4);
