@@ -15,7 +15,7 @@ import { LiveReader } from "./live-reader.ts";
 import { type LogState, sameHardState, snapshotReplacesLog } from "./log-state.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 import { hardStateRecord, snapshotRecord } from "./records.ts";
-import { removableSegments, removableWithHold } from "./release.ts";
+import { removableSegments, removableWithHold, retainedCount } from "./release.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { TermRuns } from "./term-runs.ts";
 import type { LogHold, Wal, WalBatch } from "./wal.ts";
@@ -101,9 +101,9 @@ export class GroupCommit implements Wal {
 
   release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void {
     if (this.#failure !== undefined) return;
-    const { segments } = this.#writer;
+    const { segments, segmentBytes } = this.#writer;
     const names = segments.map((segment) => segment.name);
-    const removable = removableSegments(names, index, maxWals);
+    const removable = removableSegments(names, index, retainedCount(segments, maxWals, segmentBytes));
     this.#writer.removeOldest(
       Math.min(removable, ...holds.map((hold) => removableWithHold(segments, removable, hold))),
     );

@@ -17,6 +17,31 @@ export function removableSegments(segments: readonly SegmentName[], index: numbe
 }
 
 /**
+ * Returns how many of the latest segments `maxWals` retains. Each truncation ends a segment early, which must
+ * not shorten the log that a repair needs. So finished segments count as one if they would fit into one.
+ */
+export function retainedCount(
+  segments: readonly SegmentFile[],
+  maxWals: number,
+  segmentBytes: number,
+): number {
+  if (maxWals === 0) return 0;
+
+  let counted = 1;
+  let freeBytes = 0;
+  for (let i = segments.length - 2; i >= 0; i--) {
+    const { sizeBytes } = segments[i]!;
+    if (sizeBytes > freeBytes) {
+      if (counted === maxWals) return segments.length - 1 - i;
+      counted++;
+      freeBytes = segmentBytes;
+    }
+    freeBytes -= sizeBytes;
+  }
+  return segments.length;
+}
+
+/**
  * Returns how many of the `removable` oldest segments can be removed despite `hold`: those that its reader
  * has finished reading, and those beyond the hold's size limit.
  */

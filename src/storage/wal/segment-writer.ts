@@ -77,6 +77,11 @@ export class SegmentWriter {
     return this.#olderBytes + this.segments.at(-1)!.sizeBytes;
   }
 
+  /** The size at which a segment is rotated. */
+  get segmentBytes(): number {
+    return this.#segmentBytes;
+  }
+
   /** Resolves when old segments have been closed and removed. Never rejects. */
   get background(): Promise<void> {
     return this.#background;

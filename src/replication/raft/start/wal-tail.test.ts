@@ -360,6 +360,20 @@ describe("truncateWal", () => {
     assert.equal((await wal.open(0, { metadata })).lastIndex, index);
   });
 
+  it("makes the WAL release no entry earlier, however many segments it adds", async () => {
+    const wal = await Wal.with(2);
+    await wal.close();
+
+    let index = 2 as RaftIndex;
+    for (let count = 0; count < 6; count++) index = await truncate(wal, databaseAt(1));
+
+    const [first] = wal.segments;
+    await wal.open(index, { metadata });
+    wal.wal.release(index, 5);
+    await wal.close();
+    assert.equal(wal.segments[0], first);
+  });
+
   it("keeps copies of only the latest tails", async () => {
     const wal = await Wal.with(4);
     const [segment] = wal.segments;
