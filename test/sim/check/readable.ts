@@ -77,7 +77,7 @@ export interface Copy {
   readonly replayed: Base | undefined;
   /** The last entry in the WAL, readable or not. */
   readonly endIndex: number;
-  /** The last readable entry or snapshot record. */
+  /** The last entry that a readable record has or names. */
   readonly readableIndex: number;
   /** Whether an unreadable frame follows the last readable entry, or the last readable hard state. */
   readonly endsWithMark: boolean;
@@ -103,6 +103,8 @@ interface Frame {
   readonly entries: readonly Omit<LogEntry, "isReadable" | "followsGap">[];
   /** The indexes of its snapshot records. */
   readonly snapshotIndexes: readonly number[];
+  /** Where the log ended when its segment was created, or 0 if it is not the first frame. */
+  readonly startIndex: number;
   readonly hasMetadata: boolean;
   readonly hardState: HardState | undefined;
   /** The checksum of the header before it. */
@@ -256,8 +258,8 @@ export class Marks {
     const hidesHardState = after(withHardState).some((frame) => !this.#isReadable(frame));
 
     const tail = after(readable.at(-1));
-    const lastIndexIn = ({ entries, snapshotIndexes }: Frame) =>
-      entries.at(-1)?.index ?? snapshotIndexes.at(-1) ?? 0;
+    const lastIndexIn = ({ entries, snapshotIndexes, startIndex }: Frame) =>
+      entries.at(-1)?.index ?? Math.max(startIndex, ...snapshotIndexes);
     return {
       endsWithMark: hidesEntries || hidesHardState,
       looksShorter: tail.length > 0 && tail.every(({ isReplacedBy }) => isReplacedBy === "zeros"),
@@ -303,6 +305,7 @@ export class Marks {
 
     const entries: Frame["entries"][number][] = [];
     const snapshotIndexes: number[] = [];
+    let startIndex = 0;
     let hasMetadata = false;
     let hardState: HardState | undefined;
     readRecords(read.payload, {
@@ -310,6 +313,7 @@ export class Marks {
       metadata: () => (hasMetadata = true),
       hardState: (state) => (hardState = state),
       snapshot: ({ index }) => snapshotIndexes.push(index),
+      position: (index) => (startIndex = index),
       entry: (type, term, index, payload, from, to) =>
         entries.push({
           index,
@@ -330,6 +334,7 @@ export class Marks {
       chain: location.chain,
       entries,
       snapshotIndexes,
+      startIndex,
       hasMetadata,
       hardState,
     };
