@@ -86,6 +86,7 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
       entries: entries(101, 110),
     });
     assert.equal(await obstacleOf(environmentWith(withWal(walFiles)), 2), undefined);
+    assert.equal(await obstacleAfterCheck(environmentWith(withWal(walFiles)), 2), undefined);
   });
 
   it("counts on a backup that the WAL does not continue only if it may lose writes", async () => {
@@ -99,6 +100,36 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
     for (const modRevision of [2, undefined])
       await assert.rejects(obstacleOf(environmentWith(silentBackup), modRevision), /may need the backup/);
     assert.equal(await obstacleOf(environmentWith(silentBackup), 41), undefined);
+  });
+
+  /** The check has found several problems. The oldest lost value is that of `modRevision`. */
+  function obstacleAfterCheck(
+    environment: RepairEnvironment,
+    modRevision: number,
+    latestRevision = modRevision,
+  ) {
+    const backend = {
+      checkAtOpen: { kind: "unreadable", oldestLost: { key: "k", modRevision } },
+      position: { appliedIndex: 110, revision: 50 },
+      latestMetadata: () => ({ modRevision: latestRevision }),
+      sizes: () => ({ inUseBytes: 100 }),
+    };
+    return obstacleToRepair(environment, backend as unknown as Backend, new Error("a page is malformed"));
+  }
+
+  it("stops for any row only if the WAL or the backup may have the oldest lost value", async () => {
+    assert.match((await obstacleAfterCheck(environmentWith({}), 40))!, hopeless);
+    assert.match((await obstacleAfterCheck(environmentWith({ mayLose: true }), 40))!, hopeless);
+    assert.equal(await obstacleAfterCheck(environmentWith({}), 41), undefined);
+    assert.equal(await obstacleAfterCheck(environmentWith(backupUpTo(100)), 40), undefined);
+  });
+
+  it("stops once that key has been written again", async () => {
+    assert.equal(await obstacleAfterCheck(environmentWith({}), 40, 50), undefined);
+  });
+
+  it("waits for a silent backup although the WAL has that value, because of the other problems", async () => {
+    await assert.rejects(obstacleAfterCheck(environmentWith(silentBackup), 41), /may need the backup/);
   });
 
   it("does not stop without disk space for a copy, and for the deletion of its keys", async () => {

@@ -64,13 +64,14 @@ type Finding = Error & { readonly version?: VersionId | undefined };
 /** Resolves with the reason why a single member cannot repair `error` now, or with undefined if it may. */
 export async function obstacleToRepair(
   environment: RepairEnvironment,
-  backend: Pick<Backend, "position" | "latestMetadata" | "sizes">,
+  backend: Pick<Backend, "position" | "latestMetadata" | "sizes" | "checkAtOpen">,
   error: Finding,
 ): Promise<string | undefined> {
   await environment.requireSpace(bytesForRepair(backend));
 
   const extent = await environment.walExtent();
-  const outlook = outlookOf(error, backend, extent, environment.mayLose);
+  const { mayLose } = environment;
+  const outlook = lacksLatestValue(backend, extent) ? "none" : outlookOf(error, backend, extent, mayLose);
   if (extent.afterIndex === 0 || outlook === "good") return undefined;
 
   // There is only one attempt, and the rows may not suffice for it.
@@ -78,7 +79,7 @@ export async function obstacleToRepair(
     throw new Error(`the repair may need the backup, which does not respond: ${messageOf(cause)}`);
   });
 
-  const indexMin = environment.mayLose ? 1 : extent.afterIndex;
+  const indexMin = mayLose ? 1 : extent.afterIndex;
   const hasBase = (backupEnd ?? 0) >= indexMin;
   if (hasBase || outlook === "unknown") return undefined;
   return (
@@ -87,22 +88,42 @@ export async function obstacleToRepair(
   );
 }
 
+/** Whether the check has found a lost value that is still needed, and that the member's own files lack. */
+function lacksLatestValue(
+  backend: Pick<Backend, "position" | "latestMetadata" | "checkAtOpen">,
+  extent: WalExtent,
+): boolean {
+  const check = backend.checkAtOpen;
+  const version = check?.kind === "unreadable" ? check.oldestLost : undefined;
+  if (version === undefined || extent.hasReplacedSegments) return false;
+
+  return !mayBeInWal(version, backend, extent) && isLatest(version, backend);
+}
+
+const isLatest = ({ key, modRevision }: VersionId, backend: Pick<Backend, "latestMetadata">): boolean =>
+  backend.latestMetadata(key)?.modRevision === modRevision;
+
+/** Each entry adds at most one revision. */
+function mayBeInWal(
+  { modRevision }: VersionId,
+  { position }: Pick<Backend, "position">,
+  { afterIndex }: WalExtent,
+): boolean {
+  return position.revision - modRevision < position.appliedIndex - afterIndex;
+}
+
 /** Whether the member's own files can replace the row that `error` names. */
 function outlookOf(
   { version }: Finding,
   backend: Pick<Backend, "position" | "latestMetadata">,
-  { afterIndex, hasReplacedSegments }: WalExtent,
+  extent: WalExtent,
   mayDropHistory: boolean,
 ): "good" | "unknown" | "none" {
   if (version === undefined) return "unknown";
 
   // Without an earlier version, a repair must discard all history.
-  const isLatest = backend.latestMetadata(version.key)?.modRevision === version.modRevision;
-  if (!isLatest && mayDropHistory) return "good";
+  if (!isLatest(version, backend) && mayDropHistory) return "good";
 
-  // Each entry adds at most one revision.
-  const { appliedIndex, revision } = backend.position;
-  const mayBeInWal = revision - version.modRevision < appliedIndex - afterIndex;
-  if (mayBeInWal) return "good";
-  return hasReplacedSegments ? "unknown" : "none";
+  if (mayBeInWal(version, backend, extent)) return "good";
+  return extent.hasReplacedSegments ? "unknown" : "none";
 }

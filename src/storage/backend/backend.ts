@@ -319,9 +319,15 @@ export type CheckResult =
   | { readonly kind: "intact" }
   /**
    * Rows or pages fail their checksums. A read detects that by itself, so the other rows can be served.
-   * `version` is set if its value is the only problem.
+   * `version` is set if its value is the only problem. `oldestLost` is the oldest version that is its key's
+   * latest, and whose value the database certainly lacks.
    */
-  | { readonly kind: "unreadable"; readonly problem: string; readonly version?: VersionId }
+  | {
+      readonly kind: "unreadable";
+      readonly problem: string;
+      readonly version?: VersionId;
+      readonly oldestLost?: VersionId;
+    }
   /** Intact rows contradict each other or the seal, so a read could return old data without an error. */
   | { readonly kind: "inconsistent"; readonly problem: string }
   /** The check could not be completed, for example on a full disk. That says nothing about the data. */

@@ -27,7 +27,7 @@ import type {
   VersionReference,
   VersionSize,
 } from "../../../src/storage/backend/backend.ts";
-import { BackendCorruptError, BackendIoError } from "../../../src/storage/backend/errors.ts";
+import { BackendCorruptError, BackendIoError, type VersionId } from "../../../src/storage/backend/errors.ts";
 import { MemoryBackend } from "../../../src/storage/backend/memory/memory-backend.ts";
 
 /** The least that a transaction writes. */
@@ -81,11 +81,23 @@ export function hasAuth({ written }: StoreImage): boolean {
 }
 
 /** As `checkStore`. */
-export function checkImage({ corruptKeys, corruptBucket, staleKey }: StoreImage): CheckResult {
+export function checkImage(image: StoreImage): CheckResult {
+  const { corruptKeys, corruptBucket, staleKey } = image;
   if (staleKey !== undefined) return { kind: "inconsistent", problem: "log: a row is absent" };
 
   const isUnreadable = corruptKeys.size > 0 || corruptBucket !== undefined;
-  return isUnreadable ? { kind: "unreadable", problem: "a row is corrupt" } : { kind: "intact" };
+  if (!isUnreadable) return { kind: "intact" };
+
+  const oldestLost = oldestLostIn(image);
+  return { kind: "unreadable", problem: "a row is corrupt", ...(oldestLost && { oldestLost }) };
+}
+
+function oldestLostIn({ written, corruptKeys }: StoreImage): VersionId | undefined {
+  const versions = written.flatMap((step) => ("memtable" in step ? step.memtable.versions : []));
+  const latest = [...corruptKeys].flatMap((key) => versions.findLast((row) => row.key === key) ?? []);
+
+  const [oldest] = latest.filter(({ value }) => value?.length).sort((a, b) => a.modRevision - b.modRevision);
+  return oldest && { key: oldest.key, modRevision: oldest.modRevision };
 }
 
 /** The image's writes as a reader finds them: a stale page lacks the last version of its key. */

@@ -77,12 +77,15 @@ export class KeyCheck {
       findings.contradict(describe("tombstone", row, "the key is also live"));
 
     facts.selectKeyOf(row);
-    if (this.#log.seqs.has(row.seq)) facts.latest(-1, row);
-    else
+    if (this.#log.seqs.has(row.seq)) {
+      facts.latest(-1, row);
+    } else {
+      findings.lostValues.addMissing(row);
       this.#log.reportMissing(
         row.seq,
         describe(table, row, `points to log row ${row.seq}, which is missing`),
       );
+    }
 
     if (row.leaseEnd > row.leaseAt) {
       this.#leasedKeys++;

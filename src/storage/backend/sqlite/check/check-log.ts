@@ -13,7 +13,7 @@ type Position = Pick<Row, "seq" | "modRevision" | "sub">;
 
 /** Receives every intact row, to verify its value if that is in the value file. */
 interface ValueSink {
-  add(row: Row): void;
+  add(row: Row, isLatest: boolean): void;
 }
 
 /** What the parts of one check share. */
@@ -70,8 +70,10 @@ export class LogCheck implements RowVisitor {
       return;
     }
 
+    const isLatest = latestSeqs.has(seq);
     if (row.hasCorruptValue) findings.corruptValue(row);
-    this.#values.add(row);
+    if (row.hasCorruptValue && isLatest) findings.lostValues.addCorrupt(row);
+    this.#values.add(row, isLatest);
     this.#checkFields(row);
     this.#checkLink(row);
     this.#checkOrder(this.#last, row);
@@ -80,7 +82,7 @@ export class LogCheck implements RowVisitor {
 
     facts.selectKeyOf(row);
     facts.version(1, seq, row.chain, row.link);
-    if (latestSeqs.has(seq)) facts.latest(1, row);
+    if (isLatest) facts.latest(1, row);
   }
 
   skip(lower: number, upper: number): void {

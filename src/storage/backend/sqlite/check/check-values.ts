@@ -15,7 +15,7 @@ import {
   type ValueReference,
   valueFileOf,
 } from "../format/value-file.ts";
-import { describeVersion, type Findings } from "./findings.ts";
+import type { Findings } from "./findings.ts";
 import { IntegerSet } from "./integer-set.ts";
 
 /** Limits the memory for values that are yet to be read to about 8 MiB. More take several sweeps. */
@@ -23,6 +23,7 @@ const queuedValuesMax = 32_768;
 
 interface QueuedValue {
   readonly seq: number;
+  readonly isLatest: boolean;
   readonly reference: ValueReference;
 }
 
@@ -50,12 +51,12 @@ export class ValueFileCheck {
   }
 
   /** If the value of this row of `log` is in the value file, it is verified by `readQueue` at the latest. */
-  add(row: Row): void {
+  add(row: Row, isLatest: boolean): void {
     const reference = referenceOf(row);
     if (reference === undefined) return;
 
     for (const extent of reference.extents) this.#claim(extent);
-    this.#queue.push({ seq: row.seq, reference });
+    this.#queue.push({ seq: row.seq, isLatest, reference });
     if (this.#queue.length >= queuedValuesMax) this.readQueue();
   }
 
@@ -64,14 +65,16 @@ export class ValueFileCheck {
     const values = this.#queue.sort((a, b) => a.reference.extents[0]!.start - b.reference.extents[0]!.start);
     this.#queue = [];
 
-    for (const { seq, reference } of values) {
+    for (const { seq, isLatest, reference } of values) {
       this.#onRead();
       if (this.#isIntact(reference)) continue;
 
-      // Not counted as a corrupt row: files that were copied at different times fail in the same way.
       const problem = `log row ${seq}: the value fails its checksum in ${valueFileOf(this.#file)}`;
       const row = unlessUnreadable(() => new LogTable(this.#db, this.#file).get(seq));
-      this.#findings.report(row === undefined ? problem : `${problem}, ${describeVersion(row)}`);
+      if (row === undefined) this.#findings.report(problem);
+      else this.#findings.corruptLargeValue(row, problem);
+
+      if (row !== undefined && isLatest) this.#findings.lostValues.addCorrupt(row);
     }
   }
 

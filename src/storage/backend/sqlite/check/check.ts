@@ -139,11 +139,11 @@ export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer:
 }
 
 function resultOf(
-  { contradiction, onlyVersion: version, problems: [problem] }: Findings,
+  { contradiction, onlyVersion: version, oldestLost, problems: [problem] }: Findings,
   obstacle: string | undefined,
 ): CheckResult {
   if (contradiction !== undefined) return { kind: "inconsistent", problem: contradiction };
   if (obstacle !== undefined) return { kind: "not run", problem: obstacle };
   if (problem === undefined) return { kind: "intact" };
-  return { kind: "unreadable", problem, ...(version && { version }) };
+  return { kind: "unreadable", problem, ...(version && { version }), ...(oldestLost && { oldestLost }) };
 }

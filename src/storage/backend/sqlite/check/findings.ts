@@ -2,6 +2,7 @@
 import type { VersionId } from "../../errors.ts";
 import type { Row } from "../format/record.ts";
 import { keyName } from "../format/verify-row.ts";
+import { LostValues } from "./lost-values.ts";
 import type { TreeFindings } from "./pages/table-reader.ts";
 import type { TableName } from "./pages/tables.ts";
 
@@ -19,6 +20,9 @@ export class Findings implements TreeFindings {
   readonly problems: string[] = [];
   /** The first problem that no unreadable row or page explains. */
   contradiction: string | undefined;
+  readonly lostValues = new LostValues();
+  /** The result of `lostValues`, once the check is complete. */
+  oldestLost: VersionId | undefined;
   #count = 0;
   #hasCorruptPages = false;
   #corruptValues = 0;
@@ -93,6 +97,12 @@ export class Findings implements TreeFindings {
     this.#corruptValues++;
     this.#corruptVersion = { key: row.key, modRevision: row.modRevision };
     this.report(`log row ${row.seq}: the value fails its checksum, ${describeVersion(row)}`);
+  }
+
+  /** Not counted as a corrupt row: files that were copied at different times fail in the same way. */
+  corruptLargeValue(row: Row, problem: string): void {
+    this.#corruptVersion = { key: row.key, modRevision: row.modRevision };
+    this.report(`${problem}, ${describeVersion(row)}`);
   }
 
   /** `name` identifies a row of `table`, which is not `log`. */

@@ -109,6 +109,7 @@ export class StoreCheck {
     if (findings.contradiction !== undefined) return;
 
     for (const problem of this.#sealProblems(state, isMetaIntact)) findings.contradict(problem);
+    findings.oldestLost = findings.lostValues.findOldest(this.#db);
   }
 
   #explainImbalance(context: CheckContext): void {
