@@ -65,7 +65,10 @@ export interface RepairStep {
   readonly isListedAlone: boolean;
   /** Set if no repair with a loss can follow. A WAL that lacks its end then fails the step without a copy. */
   readonly isOnlyRepair?: true;
-  /** Set if the member can serve without the repair, so that it gives up its history only for a gain. */
+  /**
+   * Set if the member can serve without the repair, and no step with a loss follows. It gives up its history
+   * only for a gain.
+   */
   readonly canServe?: true;
   /** What the start has read of the WAL, so that the step need not read it again. */
   readonly corruptTail?: Failed["corruptTail"];

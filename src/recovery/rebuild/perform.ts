@@ -45,6 +45,7 @@ import {
   type RepairSite,
 } from "./rebuild-member.ts";
 import { withRepairSite } from "./repair-site.ts";
+import { reportingReadErrors } from "./site-views.ts";
 import { noWal, surveyWal, type WalSurvey } from "./survey-wal.ts";
 import { findTail, previewTruncation, truncateTail } from "./truncate-tail.ts";
 
@@ -145,20 +146,27 @@ export async function tryRepair(
   // The stored membership decides. The settings do only if that is lost.
   let hasPeers = !step.isListedAlone;
   let wal: WalSurvey | undefined;
+  let hasReadErrors = false;
 
   const repair = async (site: RepairSite) => {
     wal ??= await rebuilder.surveyWal();
     hasPeers = wal?.hasPeers ?? hasPeers;
     if (hasPeers) throw new ClusterMemberError();
 
-    const rebuilt = await buildFromOwnFiles(site, wal, step.isOnlyRepair);
+    hasReadErrors ||= wal?.hasReadErrors === true;
+    const observed = reportingReadErrors(site, () => (hasReadErrors = true));
+    const rebuilt = await buildFromOwnFiles(observed, wal, step.isOnlyRepair);
     const shortfall = shortfallOf(step, rebuilt);
     if (shortfall !== undefined) return shortfall;
     return isDryRun ? rebuilt.report : install(site, rebuilt, operator === undefined);
   };
 
   // A loss leads to another copy, which may lack the last writes. One failed call must not cause that.
-  const findingOf = (result: RepairReport | RepairFailure) => ("kind" in result ? result.reason : undefined);
+  // A member that can serve gives up nothing after this step, and a second copy would double its outage.
+  const findingOf = (result: RepairReport | RepairFailure) => {
+    const isFinal = step.canServe && !hasReadErrors;
+    return "kind" in result && !isFinal ? result.reason : undefined;
+  };
   try {
     return await confirmRead(() => withSite(repair), { clock, findingOf, isFinal: needsNoConfirmation });
   } catch (error) {

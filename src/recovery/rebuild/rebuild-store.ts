@@ -8,6 +8,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { overriding } from "../../lib/overriding.ts";
 import { finish } from "../../lib/steps.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
@@ -228,12 +229,7 @@ function withoutPlaceholders(backend: Backend, placeholders: readonly Version[])
       return part;
     },
   };
-  return new Proxy(backend, {
-    get(_, name: keyof Backend) {
-      const member = overrides[name] ?? backend[name];
-      return typeof member === "function" ? member.bind(backend) : member;
-    },
-  });
+  return overriding(backend, overrides);
 }
 
 /** Applies the entries, and describes those that needed a lost value. */

@@ -1,6 +1,6 @@
 /** With the default settings, a single member makes every repair that loses nothing, and no other. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -8,17 +8,19 @@ import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { names } from "../../../src/server/datadir/layout.ts";
 import { frameHeaderBytes } from "../../../src/storage/wal/format.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
 import {
   corruptText,
+  overwriteBytes,
   revertLeaf,
   segmentsOf,
   simulateReboot,
   truncateWalAt,
 } from "../../framework/corrupt-files.ts";
 import { corruptRow, quarantinesOf } from "../../framework/corrupt-rows.ts";
-import { SkippingClock } from "./injected-host.ts";
+import { ReadErrorBurst, SkippingClock, StagedCopies } from "./injected-host.ts";
 import { attemptMessage, keysOf, MemberWithBackup, stayMessage, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-defaults-"));
@@ -259,6 +261,18 @@ describe("a serving member with a corrupt value that is older than its WAL", () 
     assert.equal(log.count(attemptMessage), 0);
   });
 
+  it("does not stop if its check has found that value among other problems", slow, async () => {
+    const site = await withCorruptValue();
+    site.corruptValue("b");
+    await simulateReboot(site.database);
+    const log = new Log();
+    using clock = new SkippingClock();
+    await using _etcd = await site.start({ ...defaults, onLog: log.onLog });
+
+    await log.until(clock, "neither its WAL nor a backup has the corrupt value");
+    assert.equal(log.count(attemptMessage), 0);
+  });
+
   for (const options of [defaults, withBackup]) {
     const outcome = options === defaults ? "keeps its history" : "takes the history from its backup";
     it(`${outcome} if that value is an earlier version`, slow, async () => {
@@ -284,10 +298,45 @@ describe("a serving member with a corrupt value that is older than its WAL", () 
     });
   }
 
-  it("tries once after its check has found two rows, and again only after `alarm disarm`", slow, async () => {
-    const site = await withCorruptValue();
-    site.corruptValue("b");
+  /** The check cannot tell whether a repair would find the value of a row whose key is corrupt too. */
+  async function withLostRow(): Promise<MemberWithBackup> {
+    const site = await MemberWithBackup.restored(root);
+    const content = readFileSync(site.database);
+    const keyOffset = content.indexOf("value of a") + "value of a".length;
+    overwriteBytes(site.database, keyOffset - 1, new Uint8Array(2));
     await simulateReboot(site.database);
+    return site;
+  }
+
+  for (const recovery of ["default", "automatic"] as const) {
+    const copies = recovery === "default" ? 1 : 2;
+    it(`builds a copy that fails ${copies === 1 ? "once" : "twice before a loss"}`, slow, async () => {
+      const site = await withLostRow();
+      const log = new Log();
+      using clock = new SkippingClock();
+      using staged = new StagedCopies();
+      await using _etcd = await site.start({ ...defaults, recovery, onLog: log.onLog });
+
+      await log.until(clock, "the repair has failed");
+      assert.equal(staged.count, copies);
+    });
+  }
+
+  it("builds it twice if a read of the WAL has failed", slow, async () => {
+    const site = await withLostRow();
+    const log = new Log();
+    using clock = new SkippingClock();
+    using staged = new StagedCopies();
+    const staging = join(site.database, "..", "..", names.repairing);
+    using _burst = new ReadErrorBurst(1, () => existsSync(staging));
+    await using _etcd = await site.start({ ...defaults, onLog: log.onLog });
+
+    await log.until(clock, "the repair has failed");
+    assert.equal(staged.count, 2);
+  });
+
+  it("tries once for a row that may be repairable, and again only after `alarm disarm`", slow, async () => {
+    const site = await withLostRow();
     const log = new Log();
     const options = { ...defaults, onLog: log.onLog };
     using clock = new SkippingClock();

@@ -1,7 +1,9 @@
 /** Replaces parts of the clock and the disk that the members in this thread use. */
+import { basename } from "node:path";
 import type { Timer } from "../../../src/lib/clock.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { names } from "../../../src/server/datadir/layout.ts";
 
 interface PendingTimer {
   readonly dueMs: number;
@@ -52,6 +54,23 @@ export class SkippingClock implements Disposable {
   }
 }
 
+/** Counts the new databases that repairs complete, until this object is disposed of. */
+export class StagedCopies implements Disposable {
+  count = 0;
+  readonly #syncDir = nodeDisk.syncDir;
+
+  constructor() {
+    nodeDisk.syncDir = (dir) => {
+      if (basename(dir) === names.repairing) this.count++;
+      return this.#syncDir(dir);
+    };
+  }
+
+  [Symbol.dispose](): void {
+    nodeDisk.syncDir = this.#syncDir;
+  }
+}
+
 const readErrorOf = (path: string): Error =>
   Object.assign(new Error("EIO: i/o error, read"), { code: "EIO", errno: -5, syscall: "read", path });
 
@@ -68,11 +87,14 @@ export class ReadErrorBurst implements Disposable {
   readonly #open = nodeDisk.open;
   #endMs = 0;
 
-  /** @param firstScan The scan that starts the burst, counted from 1. */
-  constructor(firstScan: number) {
+  /**
+   * @param firstScan The scan that starts the burst, counted from 1.
+   * @param isArmed Scans count only while it returns true.
+   */
+  constructor(firstScan: number, isArmed = () => true) {
     nodeDisk.open = async (path, mode) => {
       const file = await this.#open(path, mode);
-      if (!path.endsWith(".wal") || mode === "create") return file;
+      if (!path.endsWith(".wal") || mode === "create" || !isArmed()) return file;
 
       this.scans++;
       const startsBurst = this.scans === firstScan;
