@@ -21,6 +21,7 @@ import { repairEmbedded, shareEmbedded, upgradeEmbedded } from "./embedded.ts";
 import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
 import { repairServers } from "./repairs.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
+import { compareSalvage } from "./salvage.ts";
 import { upgradeServers } from "./servers.ts";
 import { shareExpiringKeys } from "./shared-expiry.ts";
 import type { Upgrade } from "./upgrade.ts";
@@ -29,10 +30,12 @@ const { options, binary, dir } = setUpSuite(
   "upgrade",
   {
     only: { type: "string" },
+    pages: { type: "string", default: "100" },
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --only REGEX    run only the checks whose names match
+  --pages N       compare the repairs of N corrupt pages; Infinity tries all (default: 100)
   --seed S        repeat the random operations and faults, but not their timing
   --verbose, -v   log each step`,
 );
@@ -70,6 +73,9 @@ const withPackage = (body: (upgrade: Upgrade) => Promise<void>) => async (upgrad
   await body(upgrade);
 };
 
+/** Earlier versions have other rules for a repair. */
+const salvageReference = "0.4.0";
+
 const current = { name: "the current build", binary, tarball };
 for (const version of releasedVersions) {
   const released = await releasedBuild(version);
@@ -105,6 +111,11 @@ for (const version of releasedVersions) {
   );
   for (const [name, deploy] of Object.entries(repairedDeployments))
     await check(`repairs: ${name}, ${roundTrip}`, (upgrade) => repairServers(deploy, upgrade));
+  if (version === salvageReference) {
+    await check(`repairs: each corrupt page has the same result as with ${version}`, (upgrade) =>
+      compareSalvage(upgrade, seed, Number(options.pages)),
+    );
+  }
 
   await check(`embedded: an application on Node, ${roundTrip}`, withPackage(upgradeEmbedded));
   await check(`embedded: a repair, ${roundTrip}`, withPackage(repairEmbedded));
