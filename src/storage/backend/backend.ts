@@ -183,7 +183,7 @@ export interface SealedMemtable {
   readonly isImport?: boolean;
   /**
    * More import memtables follow. The imported data may be unreadable until a memtable without this flag
-   * is written.
+   * is written. If the import has started in an empty store, the next memtable may continue `revision`.
    */
   readonly importContinues?: boolean;
 }

@@ -62,6 +62,8 @@ export class MemoryBackend implements Backend {
   };
   /** Compaction has scanned all versions up to this one. */
   #compacted = { revision: 0, sub: 0 };
+  /** The last version of an import that continues. */
+  #lastImported: Pick<Version, "modRevision" | "sub"> | undefined;
   #bytesInUse = 0;
   #bytesTotal = 0;
   #closed = false;
@@ -234,10 +236,7 @@ export class MemoryBackend implements Backend {
     // Always yield first, so that callers cannot depend on small writes being synchronous.
     await this.#pause();
     const { meta, revision, appliedIndex, appliedTerm, compactRevision } = memtable;
-    let last: { modRevision: number; sub: number } = {
-      modRevision: this.#position.revision,
-      sub: Number.POSITIVE_INFINITY,
-    };
+    let last = this.#lastImported ?? { modRevision: this.#position.revision, sub: Number.POSITIVE_INFINITY };
     let rows = 0;
     for (const version of expandedVersions(memtable, (range) => this.#liveKeys(range))) {
       if (rows > 0 && rows % rowsPerBatch === 0) await this.#pause();
@@ -253,6 +252,7 @@ export class MemoryBackend implements Backend {
     assert(revision >= last.modRevision, `revision ${revision} is older than its versions`);
     assert(appliedIndex >= this.#position.appliedIndex, "applied index decreased");
     assert(compactRevision >= this.#position.compactRevision, "compact revision decreased");
+    this.#lastImported = memtable.importContinues ? last : undefined;
 
     for (const { bucket, key, value } of meta) {
       let rows = this.#meta.get(bucket);

@@ -42,9 +42,7 @@ async function importAll(
 ): Promise<void> {
   const { versions } = model;
   for (let at = 0; at < versions.length; ) {
-    let end = Math.min(versions.length, at + 1 + random.below(60));
-    // Never split a revision.
-    while (end < versions.length && versions[end]!.modRevision === versions[end - 1]!.modRevision) end++;
+    const end = Math.min(versions.length, at + 1 + random.below(60));
     const part = versions.slice(at, end);
     at = end;
     const isLast = at === versions.length;
@@ -110,6 +108,26 @@ export function importSuite(subject: ContractSubject): void {
         await subject.inspect?.(backend);
       });
     }
+
+    it("continues a revision in the next memtable of an import", async () => {
+      const builder = new HistoryBuilder().put("a").put("b").transaction({ delete: "a" }, { delete: "b" });
+      const { versions, ...position } = builder.memtable();
+      const common = { ...position, isImport: true };
+      const backend = await subject.open();
+      try {
+        await backend.write({ ...common, versions: versions.slice(0, -1), importContinues: true });
+        await backend.write({ ...common, versions: versions.slice(-1) });
+        await backend.sync();
+
+        const rows = backend.scan(everything, { atRevision: rev(builder.revision - 1), limit: rowsMax });
+        assert.deepEqual(
+          rows.map(({ key }) => key),
+          ["a", "b"],
+        );
+      } finally {
+        await backend.close();
+      }
+    });
 
     it("rejects a version without a predecessor outside an import", async () => {
       const { maker: builder, model } = compactedHistory(new Prng(1));

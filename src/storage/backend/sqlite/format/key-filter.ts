@@ -4,7 +4,7 @@ import { crc32 } from "../../../../lib/runtime/crc32.ts";
 const probes = 4;
 
 export class KeyFilter {
-  readonly #words: Uint32Array;
+  readonly #words: Int32Array;
   readonly #mask: number;
 
   /**
@@ -12,27 +12,32 @@ export class KeyFilter {
    * may share it if only one adds keys.
    */
   constructor(memory: ArrayBufferLike) {
-    this.#words = new Uint32Array(memory);
+    this.#words = new Int32Array(memory);
     this.#mask = memory.byteLength * 8 - 1;
   }
 
-  add(key: Uint8Array): void {
-    let at = crc32(key);
+  /** Returns true if the key was certainly new. */
+  add(key: Uint8Array): boolean {
+    let at = crc32(key) | 0;
     const step = stepOf(at);
+    let newBits = 0;
     for (let i = 0; i < probes; i++) {
       const bit = at & this.#mask;
-      this.#words[bit >>> 5]! |= 1 << (bit & 31);
-      at = (at + step) >>> 0;
+      const word = this.#words[bit >>> 5]!;
+      newBits |= ~word & (1 << (bit & 31));
+      this.#words[bit >>> 5] = word | (1 << (bit & 31));
+      at = (at + step) | 0;
     }
+    return newBits !== 0;
   }
 
   mayHave(key: Uint8Array): boolean {
-    let at = crc32(key);
+    let at = crc32(key) | 0;
     const step = stepOf(at);
     for (let i = 0; i < probes; i++) {
       const bit = at & this.#mask;
       if ((this.#words[bit >>> 5]! & (1 << (bit & 31))) === 0) return false;
-      at = (at + step) >>> 0;
+      at = (at + step) | 0;
     }
     return true;
   }

@@ -11,7 +11,7 @@
  * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
  */
 
-import { toBinaryKey, writeBinaryKey } from "../../../../lib/binary-key.ts";
+import { binaryKeyAt, toBinaryKey, writeBinaryKey } from "../../../../lib/binary-key.ts";
 import type { RaftIndex, Revision, Term } from "../../../../lib/ids.ts";
 import type { RangeTombstone, SealedMemtable } from "../../backend.ts";
 import { plainKeyBytesMax } from "../../backend.ts";
@@ -163,7 +163,8 @@ export class MemtableReader {
   readonly largeValueBlocks: number = 0;
   readonly #floats: Float64Array;
   readonly #words: Uint32Array;
-  readonly #bytes: Buffer;
+  /** Not a Buffer, whose views cost more. */
+  readonly #bytes: Uint8Array;
   /** The offset of each row's key. */
   readonly #keyAt: Uint32Array;
   #changesAt: number;
@@ -173,7 +174,7 @@ export class MemtableReader {
   constructor(buffer: ArrayBufferLike) {
     this.#floats = new Float64Array(buffer);
     this.#words = new Uint32Array(buffer);
-    this.#bytes = Buffer.from(buffer);
+    this.#bytes = new Uint8Array(buffer);
 
     this.rowCount = this.#floats[0]!;
     this.changeCount = this.#floats[1]!;
@@ -184,9 +185,7 @@ export class MemtableReader {
     this.size = this.#floats[6]!;
     this.isImport = this.#floats[7] !== ImportKind.none;
     this.importContinues = this.#floats[7] === ImportKind.continued;
-    this.rangeTombstones = decodeRanges(
-      this.#bytes.toString("latin1", this.size - this.#floats[8]!, this.size),
-    );
+    this.rangeTombstones = decodeRanges(binaryKeyAt(this.#bytes, this.size - this.#floats[8]!, this.size));
 
     this.#changesAt = (headerFloats + this.rowCount * rowFloats) * 8;
     this.#keyAt = new Uint32Array(this.rowCount + 1);
@@ -239,7 +238,7 @@ export class MemtableReader {
     if (stored !== undefined) return toBinaryKey(stored);
 
     const at = this.#keyAt[row]!;
-    return this.#bytes.toString("latin1", at, at + this.#word(row, 1));
+    return binaryKeyAt(this.#bytes, at, at + this.#word(row, 1));
   }
 
   /** Returns a view into the buffer, not a copy. */
@@ -277,7 +276,7 @@ export class MemtableReader {
       const valueAt = keyAt + this.#words[word + 1]!;
       const end = valueAt + this.#words[word + 2]!;
       yield {
-        bucket: this.#bytes.toString("latin1", at, keyAt),
+        bucket: binaryKeyAt(this.#bytes, at, keyAt),
         key: this.#bytes.subarray(keyAt, valueAt),
         value: this.#words[word + 3] === 1 ? undefined : this.#bytes.subarray(valueAt, end),
       };

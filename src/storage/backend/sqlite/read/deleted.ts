@@ -71,8 +71,12 @@ export class DeletedReader {
   }
 
   /** Records the deletions of a memtable before it is written. A retried memtable is ignored. */
-  record({ versions, rangeTombstones, revision }: SealedMemtable): void {
-    if (revision <= this.#recordedRevision) return;
+  record({ versions, rangeTombstones, revision, isImport }: SealedMemtable): void {
+    if (revision <= this.#recordedRevision) {
+      // An import may continue a revision with further deletions, which only the table then has.
+      if (isImport) this.evict(revision);
+      return;
+    }
     this.#recordedRevision = revision;
 
     for (const deletion of latestDeletions(versions)) {

@@ -33,6 +33,11 @@ interface WriterParts {
   readonly headroom: Headroom;
 }
 
+interface VersionId {
+  readonly main: number;
+  readonly sub: number;
+}
+
 export class MemtableWriter {
   readonly #db: SqliteDatabase;
   readonly #file: string;
@@ -41,6 +46,8 @@ export class MemtableWriter {
   readonly #importKeysMax: number;
   /** Set during an import. */
   #import: ImportWriter | undefined;
+  /** The last version of that import, whose revision the next memtable may continue. */
+  #lastImported: VersionId | undefined;
   readonly #insertLog: SqliteStatement;
   readonly #keyTables: KeyTableWriter;
   /** Created on first use, because most members never need its long statements. */
@@ -75,7 +82,7 @@ export class MemtableWriter {
   /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
   apply(memtable: MemtableReader, state: State, pause: () => void): State {
     const rowCount = memtable.rangeTombstones.reduce((rows, { count }) => rows + count, memtable.rowCount);
-    checkOrder(memtable, state);
+    const last = checkOrder(memtable, state, this.#lastImported);
     if (memtable.isImport || memtable.rangeTombstones.length > 0) this.#headroom.invalidate();
     this.#values.reserve(memtable.largeValueBlocks);
 
@@ -88,6 +95,7 @@ export class MemtableWriter {
     }
     if (this.#import === undefined) this.#applyChanges(memtable, state.next_seq);
     else this.#importRows(this.#import, memtable, state.next_seq, pause);
+    this.#lastImported = this.isImporting ? last : undefined;
 
     for (const { bucket, key, value } of memtable.changes()) this.#meta.set(bucket, key, value);
     return {
@@ -234,9 +242,9 @@ interface Work {
   nextTombstone: string | null;
 }
 
-function checkOrder(memtable: MemtableReader, state: State): void {
-  let main = state.revision;
-  let sub = Number.POSITIVE_INFINITY;
+/** Returns the last version so far. */
+function checkOrder(memtable: MemtableReader, state: State, previous: VersionId | undefined): VersionId {
+  let { main, sub } = previous ?? { main: state.revision, sub: Number.POSITIVE_INFINITY };
   for (let row = 0; row < memtable.rowCount; row++) {
     const rowMain = memtable.main(row);
     const rowSub = memtable.sub(row);
@@ -249,6 +257,7 @@ function checkOrder(memtable: MemtableReader, state: State): void {
   assert(memtable.revision >= main, `revision ${memtable.revision} is older than its versions`);
   assert(memtable.appliedIndex >= state.applied_index, "applied index decreased");
   assert(memtable.compactRevision >= state.compact_revision, "compact revision decreased");
+  return { main, sub };
 }
 
 /** Fills `before` for the rows in [start, end), and returns the last row of each key. */

@@ -4,29 +4,35 @@
  * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid
  * until the import completes.
  *
- * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
- * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
+ * Memory is proportional to `keysMax`: by default, a full buffer is about 40 MB with 30-byte keys. After a
+ * flush, a key's previous version is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
  */
 
 import { assert } from "../../../../lib/assert.ts";
+import { fromBinaryKey } from "../../../../lib/binary-key.ts";
 import { type LeaseId, noLease, type Revision } from "../../../../lib/ids.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteParameter } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { BackendCorruptError } from "../../errors.ts";
 import { KeyFilter } from "../format/key-filter.ts";
 import { KeyTableWriter } from "../format/key-tables.ts";
 import { type Lineage, lineageAfter, linkTo } from "../format/lineage.ts";
 import type { MemtableReader } from "../format/memtable-buffer.ts";
+import { encodeKeyedRecord } from "../format/record.ts";
 import { isMilestone, type KeyTableName, tableOf } from "../format/schema.ts";
+import { BulkInsert } from "./bulk-insert.ts";
 
 /** Maximum number of keys with buffered metadata. */
 export const defaultKeysMax = 2 ** 18;
-/** Maximum total size of the buffered keys. */
-const keyBytesMax = 32 * 1024 * 1024;
-/** Maximum number of buffered milestones and keys with older versions. */
-const lineagesMax = 2 ** 17;
-/** Size of the Bloom filter; sufficient for 10,000,000 keys. */
-const filterBytes = 16 * 1024 * 1024;
+/** The buffer is also full if its keys take this many bytes for each of `keysMax`. */
+const keyBytesPerSlot = 128;
+/** Likewise for the number of buffered milestones and keys with older versions. */
+const lineagesPerSlot = 1 / 2;
+/** Likewise for the size of the Bloom filter, which suffices for 40 times `keysMax` keys. */
+const filterBytesPerSlot = 64;
 /** Keys written between pauses. */
 const keysPerPause = 16_384;
+/** New rows of `cur` that are inserted together. */
+const rowsPerInsert = 256;
 
 const columns = 7;
 const [mainAt, createAt, versionAt, subAt, seqAt, chainAt, valueBytesAt] = [0, 1, 2, 3, 4, 5, 6] as const;
@@ -42,8 +48,12 @@ function byKeyAndSeq(a: Milestone, b: Milestone): number {
 }
 
 export class ImportWriter {
+  readonly #file: string;
   readonly #keysMax: number;
   readonly #keyTables: KeyTableWriter;
+  readonly #insertCur: BulkInsert;
+  /** The key and the record of each new row of `cur` that is not inserted yet. */
+  #newRows: SqliteParameter[] = [];
   /** Maps each key to the row of `#numbers` that holds its latest metadata. */
   readonly #slots = new Map<string, number>();
   readonly #numbers: Float64Array;
@@ -57,20 +67,23 @@ export class ImportWriter {
   #storedIn: (KeyTableName | undefined)[] = [];
   #milestones: Milestone[] = [];
   #keyBytes = 0;
-  /** Bloom filter of the keys in `cur`; undefined until the first flush. */
+  /** Bloom filter of all keys so far; undefined until the first flush. */
   #known: KeyFilter | undefined;
 
   constructor(db: SqliteDatabase, file: string, keysMax: number) {
+    this.#file = file;
     this.#keysMax = keysMax;
     this.#numbers = new Float64Array(keysMax * columns);
     this.#keyTables = new KeyTableWriter(db, file);
+    this.#insertCur = new BulkInsert(db, "cur (key, record)", "(?, ?)");
   }
 
   /** Whether `flush` must be called before the next `add`. */
   get isFull(): boolean {
     const lineages = this.#milestones.length + this.#older.size;
-    const isLong = this.#keyBytes >= keyBytesMax || lineages >= lineagesMax;
-    return isLong || this.#slots.size >= this.#keysMax;
+    const keysMax = this.#keysMax;
+    const isLong = this.#keyBytes >= keysMax * keyBytesPerSlot || lineages >= keysMax * lineagesPerSlot;
+    return isLong || this.#slots.size >= keysMax;
   }
 
   /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
@@ -114,8 +127,10 @@ export class ImportWriter {
 
   /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
   flush(pause: () => void): void {
+    const filterBytes = 2 ** Math.ceil(Math.log2(this.#keysMax * filterBytesPerSlot));
+    const isFirstFlush = this.#known === undefined;
     this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
-    this.#write(pause, this.#known);
+    this.#write(pause, isFirstFlush ? this.#known : undefined);
   }
 
   /** The final flush. It does not update the Bloom filter. */
@@ -126,7 +141,7 @@ export class ImportWriter {
   #write(pause: () => void, known: KeyFilter | undefined): void {
     let left = keysPerPause;
     for (const text of [...this.#slots.keys()].sort()) {
-      const key = Buffer.from(text, "latin1");
+      const key = fromBinaryKey(text);
       this.#writeMetadata(key, this.#slots.get(text)!);
       known?.add(key);
       left--;
@@ -135,9 +150,10 @@ export class ImportWriter {
       pause();
       left = keysPerPause;
     }
+    this.#insertNewRows();
 
     for (const { key, lineage } of this.#milestones.sort(byKeyAndSeq)) {
-      this.#keyTables.addMilestone(Buffer.from(key, "latin1"), lineage);
+      this.#keyTables.addMilestone(fromBinaryKey(key), lineage);
     }
 
     this.#milestones = [];
@@ -149,9 +165,10 @@ export class ImportWriter {
     this.#keyBytes = 0;
   }
 
-  /** Looks up the latest version of a key that is not buffered. */
+  /** Looks up the latest version of a key that is not buffered, and adds the key to `known`. */
   #stored(known: KeyFilter, key: Uint8Array, slot: number): Lineage | undefined {
-    if (!known.mayHave(key)) return undefined;
+    const isNew = known.add(key);
+    if (isNew) return undefined;
 
     const row = this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key);
     if (!row) return undefined;
@@ -176,7 +193,19 @@ export class ImportWriter {
       chain: numbers[at + chainAt]!,
       older: this.#older.get(slot) ?? [],
     };
-    this.#keyTables.store(key, metadata, this.#storedIn[slot]);
+    const storedIn = this.#storedIn[slot];
+    const isNewLiveKey = storedIn === undefined && metadata.version !== 0;
+    if (isNewLiveKey) this.#newRows.push(key, encodeKeyedRecord(key, metadata));
+    else this.#keyTables.store(key, metadata, storedIn);
+    if (this.#newRows.length === 2 * rowsPerInsert) this.#insertNewRows();
+
     this.#keyTables.moveLease(key, this.#replaced.get(slot) ?? noLease, lease);
+  }
+
+  #insertNewRows(): void {
+    const insertedRows = this.#insertCur.run(this.#newRows);
+    if (2 * insertedRows !== this.#newRows.length)
+      throw new BackendCorruptError(this.#file, "cur", "a new key has a row already");
+    this.#newRows = [];
   }
 }

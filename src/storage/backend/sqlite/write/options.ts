@@ -14,7 +14,7 @@ export interface WriterOptions extends ConnectionOptions {
   /** The boot to record in the seal. Default: the seal keeps the one that it has. */
   readonly boot?: string | undefined;
   /** Number of keys that an import buffers before flushing. */
-  readonly importKeysMax?: number;
+  readonly importKeysMax?: number | undefined;
   /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
   readonly readEpoch?: SharedArrayBuffer;
   /** Paces what the syncs write. Default: each sync queues all of its data at once. */
