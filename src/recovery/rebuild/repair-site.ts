@@ -27,6 +27,9 @@ import { brokenSuffix, isReplacedSegment } from "../../storage/wal/segment-name.
 import type { Staging } from "./base-source.ts";
 import type { RepairSite } from "./rebuild-member.ts";
 
+/** They keep the new database's backend within the smallest memory limit. */
+const memoryLimits = { cacheBytes: 1024 * 1024, writerCacheBytes: 2 * 1024 * 1024, importKeysMax: 32_768 };
+
 /** Runs `work` on the member's files, and then removes any new database that it has not installed. */
 export async function withRepairSite<T>(
   { store, found }: LockedDataDir,
@@ -101,7 +104,13 @@ async function stage<T>(found: Inventory, dir: string, build: (staging: Staging)
   const buildWithin = async (limits: CopyLimits) => {
     const createPath = () => remove(dir).then(() => ({ dir, ...limits }));
     const createBackend = async () =>
-      openBackend({ kind: "sqlite", ...(await createPath()), sync: false, isBulkLoad: true });
+      openBackend({
+        kind: "sqlite",
+        ...(await createPath()),
+        ...memoryLimits,
+        sync: false,
+        isBulkLoad: true,
+      });
 
     const result = await build({ createPath, createBackend });
     await syncFiles(dir);

@@ -22,5 +22,19 @@ for (const [name, first, spread] of [
     const probes = [...expected].flatMap((integer) => [integer, integer + 1, integer + 2 ** 32]);
     const wrong = probes.filter((integer) => set.has(integer) !== expected.has(integer));
     assert.deepEqual(wrong, []);
+
+    const sorted = [...expected].sort((a, b) => a - b);
+    const visited: number[] = [];
+    for (const integer of set) {
+      visited.push(integer);
+      if (integer % 3 === 0) set.delete(integer);
+    }
+    assert.deepEqual(visited, sorted);
+
+    set.delete(first - 1);
+    assert.deepEqual(
+      [...set],
+      sorted.filter((integer) => integer % 3 !== 0),
+    );
   });
 }

@@ -25,6 +25,19 @@ export class IntegerSet {
     }
     group.add(integer & 0xffff);
   }
+
+  delete(integer: number): void {
+    this.#groups.get(Math.floor(integer / groupSize))?.delete(integer & 0xffff);
+  }
+
+  /** Yields the members in ascending order. Members may be deleted meanwhile. */
+  *[Symbol.iterator](): Generator<number> {
+    for (const high of [...this.#groups.keys()].sort((a, b) => a - b)) {
+      const group = this.#groups.get(high)!;
+      for (let low = group.firstFrom(0); low !== undefined; low = group.firstFrom(low + 1))
+        yield high * groupSize + low;
+    }
+  }
 }
 
 /** A sorted list, until a bitmap is smaller. */
@@ -43,6 +56,31 @@ class Group {
   add(low: number): void {
     if (this.#isBitmap) this.#words[low >> 4]! |= 1 << (low & 15);
     else if (!this.has(low)) this.#insert(low);
+  }
+
+  delete(low: number): void {
+    if (this.#isBitmap) {
+      this.#words[low >> 4]! &= ~(1 << (low & 15));
+    } else if (this.has(low)) {
+      const index = this.#indexOf(low);
+      this.#words.copyWithin(index, index + 1, this.#listLength);
+      this.#listLength--;
+    }
+  }
+
+  /** Returns the lowest member that is not below `low`. */
+  firstFrom(low: number): number | undefined {
+    if (!this.#isBitmap) {
+      const index = this.#indexOf(low);
+      return index < this.#listLength ? this.#words[index] : undefined;
+    }
+
+    for (let next = low; next < groupSize; next++) {
+      const rest = this.#words[next >> 4]! >> (next & 15);
+      if (rest & 1) return next;
+      if (rest === 0) next |= 15;
+    }
+    return undefined;
   }
 
   #insert(low: number): void {

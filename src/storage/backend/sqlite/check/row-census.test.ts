@@ -32,15 +32,22 @@ interface Found {
   readonly state?: Partial<State>;
 }
 
-function verdictOn(sealedRows: number, found: Found): string {
+function censusOf(sealedRows: number, found: Found): RowCensus {
   const { log = [], index = [], lost = [], isIndexTorn = false, state } = found;
-  const census = new RowCensus({ ...compacted, next_seq: 11, ...state }, sealedRows);
+  const census = new RowCensus({ ...compacted, next_seq: 11, ...state }, sealedRows, sealedRows);
   for (const seq of lost) census.addLostSeq(seq);
   for (const row of [...log, last]) census.addLogRow(row);
-  for (const row of [...index, last]) census.addIndexRow(row);
+  const earlierRowOf = (row: Row) => (key: string) =>
+    index.find((other) => other.key === key && other !== row);
+  for (const row of [...index, last]) census.addIndexRow(row, earlierRowOf(row));
   if (isIndexTorn) census.addCorruptIndexRow();
-  return census.conclude().verdict;
+  for (const seq of census.unconfirmedSeqs)
+    census.addUnconfirmedRow([...log, last].find((row) => row.seq === seq)!);
+  return census;
 }
+
+const verdictOn = (sealedRows: number, found: Found): string =>
+  censusOf(sealedRows, found).conclude().verdict;
 
 const [a, b] = [rowOf("a", 1), rowOf("b", 2)];
 
@@ -50,6 +57,39 @@ describe("RowCensus", () => {
       const verdicts = [1, 2, 3].map((sealedRows) => verdictOn(sealedRows, found));
       assert.deepEqual(verdicts, ["proven", "proven", "doubtful"]);
     }
+  });
+
+  it("drops a removed version that no link leads to", () => {
+    const [removed, latest] = [rowOf("c", 3), rowOf("c", 7, 5, 3)];
+    const census = censusOf(2, { log: [removed, latest], index: [latest] });
+    const { verdict, obsolete } = census.conclude();
+
+    assert.deepEqual([verdict, [...obsolete]], ["proven", [3]]);
+    assert.equal(census.isUnconfirmed(removed), false);
+  });
+
+  it("compares a key's second row in the index with the chain that its first has confirmed", () => {
+    const [earlier, later] = [rowOf("c", 3), rowOf("c", 4, 3)];
+    const { replacements, obsolete } = censusOf(2, {
+      log: [earlier],
+      index: [earlier, later],
+      lost: [4],
+    }).conclude();
+
+    assert.deepEqual(
+      replacements.map(({ seq }) => seq),
+      [4],
+    );
+    assert.deepEqual([...obsolete], [3]);
+  });
+
+  it("knows the latest seq of a key that a torn index hides", () => {
+    const census = censusOf(3, { log: [a], index: [b], lost: [2], isIndexTorn: true });
+    census.conclude();
+    assert.equal(
+      census.certainSeqOf("a", () => undefined),
+      1,
+    );
   });
 
   it("does not decide during a compaction", () => {

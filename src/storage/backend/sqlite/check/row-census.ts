@@ -3,7 +3,8 @@
  * proven. See "Salvage" in DESIGN.md.
  */
 import type { BinaryKey } from "../../backend.ts";
-import type { Row } from "../format/record.ts";
+import { KeyFilter } from "../format/key-filter.ts";
+import { copyOfRow, type Row } from "../format/record.ts";
 import type { State } from "../format/state.ts";
 import { IntegerSet } from "./integer-set.ts";
 
@@ -27,7 +28,8 @@ export interface Census {
 
 /** The latest versions in the compacted history that only one side lists, although the other is readable. */
 interface Dispute {
-  readonly onlyInLog: readonly number[];
+  /** Their number. All keys count if the root of the index is torn. */
+  readonly onlyInLog: number;
   readonly onlyInIndex: readonly Row[];
   /** How many of them exist according to the seal. NaN without a seal. */
   readonly sealedCount: number;
@@ -41,8 +43,27 @@ interface Resolution {
 
 const keepsAll: Resolution = { keepsLogRows: true, keepsIndexRows: true };
 
+/** What `#supersede` needs of the later row. */
+type Successor = Pick<Row, "seq" | "link" | "modRevision">;
+
+/** What is held of a key whose rows may not form one chain that ends at its row in the index. */
+interface Suspect {
+  /** The first rows of its chains, except perhaps that of the earliest. */
+  readonly starts: Successor[];
+  /** The seqs of the last rows of its chains. */
+  readonly ends: number[];
+  readonly indexRows: Row[];
+}
+
+/** With this size, the filter makes a suspect of at most one intact key in 500. */
+const filterBytesPerRow = 1.5;
+
 /**
- * Receives `log` in order, then `cur` and `tombstone` (the index), then `milestone`. Keys are stored keys.
+ * Receives `log` in order, then `cur` and `tombstone` (the index), then the rows of `unconfirmedSeqs`, then
+ * `milestone`. Keys are stored keys.
+ *
+ * A *chain* is a run of rows in `log` that are linked without a gap. Usually a key has one, and the index
+ * points to its end, which two sets of seqs can verify. Only the other keys are held.
  */
 export class RowCensus {
   readonly #state: State;
@@ -51,13 +72,16 @@ export class RowCensus {
   readonly #isCompacting: boolean;
   #lastRemovable: number;
 
-  /** The seq of the latest row of each key in `log`. */
+  /** The keys that have a chain. */
+  readonly #chainKeys: KeyFilter;
+  readonly #suspects = new Map<BinaryKey, Suspect>();
+  /** The seq of the latest row in `log` of each suspect. */
   readonly #latest = new Map<BinaryKey, number>();
   /** The index rows that are later than that. */
   readonly #later = new Map<BinaryKey, Row>();
   readonly #present = new IntegerSet();
-  /** The seqs in `#latest` that the index has reached. */
-  readonly #confirmed = new IntegerSet();
+  /** The ends of chains that the index has not reached. After `conclude`, only the latest of each key. */
+  readonly #unconfirmed = new IntegerSet();
   /** The seqs that may have had a row, but have none with intact metadata. In ascending order. */
   readonly #lost = new Set<number>();
   /** The lost seqs that a later version of their key lists. */
@@ -67,12 +91,18 @@ export class RowCensus {
   readonly #obsolete = new Set<number>();
   #logRows = 0;
   #hasBrokenLink = false;
+  #hasAbsentIndexRows = false;
   #hasCorruptIndexRows = false;
   #hasStaleIndexRows = false;
   #hasRowsAfterState = false;
 
-  /** @param sealedRows The number of rows of `log`. Undefined unless the seal matches `state`. */
-  constructor(state: State, sealedRows: number | undefined) {
+  /**
+   * @param sealedRows The number of rows of `log`. Undefined unless the seal matches `state`.
+   * @param expectedRows An estimate of that number. One that is too low only costs memory.
+   */
+  constructor(state: State, sealedRows: number | undefined, expectedRows: number) {
+    const filterBytes = 2 ** Math.ceil(Math.log2(Math.max(4, filterBytesPerRow * expectedRows)));
+    this.#chainKeys = new KeyFilter(new ArrayBuffer(filterBytes));
     this.#state = state;
     this.#sealedRows = sealedRows;
 
@@ -92,43 +122,58 @@ export class RowCensus {
     return this.#lastRemovable;
   }
 
+  get endSeq(): number {
+    return this.#state.next_seq;
+  }
+
   get hasLostSeqs(): boolean {
     return this.#lost.size > 0;
   }
 
-  /** The keys that have a row in `log`, in ascending order. */
-  sortedKeys(): BinaryKey[] {
-    return [...this.#latest.keys()].sort();
+  /** The ends of chains that the index has not reached so far, in ascending order. */
+  get unconfirmedSeqs(): Iterable<number> {
+    return this.#unconfirmed;
   }
 
   /**
    * The seq of the latest version of `key`. Undefined unless `log` has that, or it follows the compacted
-   * history.
+   * history. Call it only if the census has replacements.
+   * @param lookUp Returns the key's row in the index.
    */
-  certainSeqOf(key: BinaryKey): number | undefined {
+  certainSeqOf(key: BinaryKey, lookUp: (key: BinaryKey) => Row | undefined): number | undefined {
     const later = this.#later.get(key);
     if (later !== undefined) return later.seq > this.#lastRemovable ? later.seq : undefined;
 
-    const seq = this.#latest.get(key);
-    return seq === undefined || this.#obsolete.has(seq) ? undefined : seq;
+    const seq = this.#suspects.has(key) ? this.#latest.get(key) : lookUp(key)?.seq;
+    const exists = seq !== undefined && this.#present.has(seq) && !this.#obsolete.has(seq);
+    return exists ? seq : undefined;
+  }
+
+  hasLogRow(seq: number): boolean {
+    return this.#present.has(seq);
   }
 
   /** Whether `row` is the latest of its key in `log`, and the index does not rule out a later one. */
-  isUnconfirmed({ key, seq }: Row): boolean {
-    return this.#latest.get(key) === seq && !this.#confirmed.has(seq);
+  isUnconfirmed({ seq }: Row): boolean {
+    return this.#unconfirmed.has(seq);
   }
 
   addLogRow(row: Row): void {
-    const { key, seq } = row;
+    const { seq, link } = row;
     if (row.modRevision > this.#state.compact_revision)
       this.#lastRemovable = Math.min(this.#lastRemovable, seq - 1);
     if (this.#isRemovedTombstone(row)) this.#obsolete.add(seq);
-    if (this.#lost.has(row.link)) this.#superseded.add(row.link);
+    if (this.#lost.has(link)) this.#superseded.add(link);
 
-    this.#supersede(this.#latest.get(key), row);
+    if (this.#present.has(link)) {
+      this.#unconfirmed.delete(link);
+      this.#supersede(link, row);
+    } else {
+      this.#startChain(row);
+    }
     this.#requirePredecessor(row);
-    this.#latest.set(key, seq);
     this.#present.add(seq);
+    this.#unconfirmed.add(seq);
     this.#logRows++;
   }
 
@@ -145,27 +190,33 @@ export class RowCensus {
     this.#hasCorruptIndexRows = true;
   }
 
-  addIndexRow(row: Row): void {
+  /** @param earlierRowOf Returns a key's row in the table that was added before this one. */
+  addIndexRow(row: Row, earlierRowOf?: (key: BinaryKey) => Row | undefined): void {
     const { key, seq } = row;
-    const inLog = this.#latest.get(key);
-    const other = this.#later.get(key);
-    const latestSeq = other?.seq ?? inLog ?? 0;
-    const isStale = seq < latestSeq || other !== undefined || this.#isRemovedTombstone(row);
-    if (isStale) this.#hasStaleIndexRows = true;
-
+    if (this.#isRemovedTombstone(row)) this.#hasStaleIndexRows = true;
     if (this.hasLostSeqs) this.#addLineage(row, 1);
-    if (seq < latestSeq) return;
 
-    if (inLog !== undefined) this.#confirmed.add(inLog);
-    if (this.#present.has(seq)) return;
-
-    if (seq >= this.#state.next_seq) {
-      this.addRowAfterState();
+    const isSuspect = this.#suspects.has(key);
+    if (!isSuspect && this.#unconfirmed.has(seq)) {
+      this.#unconfirmed.delete(seq);
       return;
     }
-    this.#supersede(inLog, row);
-    this.#requirePredecessor(row);
-    this.#later.set(key, row);
+
+    // If the other table has confirmed the key's chain, its end is not among `unconfirmedSeqs`.
+    const earlier = isSuspect ? undefined : earlierRowOf?.(key);
+    const isConfirmed = earlier && this.#present.has(earlier.seq) && !this.#unconfirmed.has(earlier.seq);
+
+    const suspect = this.#suspect(key);
+    if (isConfirmed) suspect.ends.push(earlier.seq);
+    suspect.indexRows.push(copyOfRow(row));
+    if (!this.#present.has(seq)) this.#hasAbsentIndexRows = true;
+  }
+
+  /** Takes the row of each of `unconfirmedSeqs`, in that order. */
+  addUnconfirmedRow({ key, seq }: Row): void {
+    // `certainSeqOf` cannot look this key up.
+    const suspect = this.#hasAbsentIndexRows ? this.#suspect(key) : this.#suspects.get(key);
+    suspect?.ends.push(seq);
   }
 
   addMilestone(row: Row): void {
@@ -174,12 +225,14 @@ export class RowCensus {
 
   /** Call it once, after all rows. */
   conclude(): Census {
+    for (const [key, suspect] of this.#suspects) this.#compareRowsOf(key, suspect);
+
     const later = [...this.#later.values()].filter((row) => !this.#isRemovedTombstone(row));
     const dispute = this.#disputeAbout(later);
     const resolution = this.#resolve(dispute);
 
     const { keepsLogRows, keepsIndexRows } = resolution ?? keepsAll;
-    if (!keepsLogRows) for (const seq of dispute.onlyInLog) this.#obsolete.add(seq);
+    if (!keepsLogRows) for (const seq of this.#onlyInLog()) this.#obsolete.add(seq);
     const replacements = later.filter(({ seq }) => keepsIndexRows || !this.#isDenied(seq));
     replacements.sort((a, b) => a.seq - b.seq);
 
@@ -203,6 +256,55 @@ export class RowCensus {
     };
   }
 
+  #suspect(key: BinaryKey): Suspect {
+    let suspect = this.#suspects.get(key);
+    if (suspect === undefined) {
+      suspect = { starts: [], ends: [], indexRows: [] };
+      this.#suspects.set(key, suspect);
+    }
+    return suspect;
+  }
+
+  #startChain(row: Row): void {
+    const isFirstChain = this.#chainKeys.add(row.bytes.subarray(row.keyAt, row.keyEnd));
+    if (isFirstChain) return;
+
+    const { seq, link, modRevision } = row;
+    this.#suspect(row.key).starts.push({ seq, link, modRevision });
+  }
+
+  #compareRowsOf(key: BinaryKey, { starts, ends, indexRows }: Suspect): void {
+    let passed = 0;
+    for (const start of starts) {
+      while (passed < ends.length && ends[passed]! < start.seq) passed++;
+      this.#supersede(ends[passed - 1], start);
+    }
+
+    for (const seq of ends.slice(0, -1)) this.#unconfirmed.delete(seq);
+    if (ends.length > 0) this.#latest.set(key, ends.at(-1)!);
+    for (const row of indexRows) this.#compareIndexRow(row);
+  }
+
+  #compareIndexRow(row: Row): void {
+    const { key, seq } = row;
+    const inLog = this.#latest.get(key);
+    const other = this.#later.get(key);
+    const latestSeq = other?.seq ?? inLog ?? 0;
+    if (seq < latestSeq || other !== undefined) this.#hasStaleIndexRows = true;
+    if (seq < latestSeq) return;
+
+    if (inLog !== undefined) this.#unconfirmed.delete(inLog);
+    if (this.#present.has(seq)) return;
+
+    if (seq >= this.#state.next_seq) {
+      this.addRowAfterState();
+      return;
+    }
+    this.#supersede(inLog, row);
+    this.#requirePredecessor(row);
+    this.#later.set(key, row);
+  }
+
   #isRemovedTombstone({ version, seq }: Row): boolean {
     return version === 0 && seq <= this.#state.compact_seq;
   }
@@ -213,7 +315,7 @@ export class RowCensus {
   }
 
   /** `previous` is the seq of the latest row in `log` of the same key before `row`, if any. */
-  #supersede(previous: number | undefined, { link, modRevision }: Row): void {
+  #supersede(previous: number | undefined, { link, modRevision }: Successor): void {
     if (previous === undefined) return;
 
     const { compact_seq, compacted_revision } = this.#state;
@@ -248,12 +350,19 @@ export class RowCensus {
     }
   }
 
-  #disputeAbout(later: readonly Row[]): Dispute {
-    const onlyInLog: number[] = [];
-    for (const seq of this.#latest.values()) {
-      if (this.#confirmed.has(seq) || this.#obsolete.has(seq)) continue;
+  /** The latest versions in the compacted history that the index lacks. */
+  *#onlyInLog(): Generator<number> {
+    for (const seq of this.#unconfirmed) {
+      if (seq <= this.#lastRemovable && !this.#obsolete.has(seq)) yield seq;
+    }
+  }
 
-      if (seq <= this.#lastRemovable) onlyInLog.push(seq);
+  #disputeAbout(later: readonly Row[]): Dispute {
+    let onlyInLog = 0;
+    for (const seq of this.#unconfirmed) {
+      if (this.#obsolete.has(seq)) continue;
+
+      if (seq <= this.#lastRemovable) onlyInLog++;
       else if (!this.#hasCorruptIndexRows) this.#hasStaleIndexRows = true;
     }
 
@@ -261,7 +370,7 @@ export class RowCensus {
     for (const seq of this.#lost) if (seq > this.#lastRemovable) absent.add(seq);
     for (const { seq } of later) if (!this.#isDenied(seq)) absent.add(seq);
 
-    const undisputed = this.#logRows - this.#obsolete.size - onlyInLog.length + absent.size;
+    const undisputed = this.#logRows - this.#obsolete.size - onlyInLog + absent.size;
     return {
       onlyInLog,
       onlyInIndex: later.filter(({ seq }) => this.#isDenied(seq)),
@@ -274,17 +383,17 @@ export class RowCensus {
     const { onlyInLog, onlyInIndex, sealedCount } = dispute;
 
     // An obsolete row that a stale page has or lacks could then make up for a disputed one.
-    const lacksReadableRows = onlyInLog.length > 0 && !this.#hasCorruptIndexRows;
+    const lacksReadableRows = onlyInLog > 0 && !this.#hasCorruptIndexRows;
     if (this.#isCompacting && (lacksReadableRows || onlyInIndex.length > 0)) return undefined;
 
     // A side that is known to be stale is no evidence that a row was removed.
     const trustsLog = !this.#isLogStale();
     const trustsIndex = !this.#hasCorruptIndexRows && !this.#hasStaleIndexRows;
     const fitting: Resolution[] = [];
-    if (sealedCount === onlyInLog.length + onlyInIndex.length) fitting.push(keepsAll);
-    if (trustsLog && onlyInIndex.length > 0 && sealedCount === onlyInLog.length)
+    if (sealedCount === onlyInLog + onlyInIndex.length) fitting.push(keepsAll);
+    if (trustsLog && onlyInIndex.length > 0 && sealedCount === onlyInLog)
       fitting.push({ keepsLogRows: true, keepsIndexRows: false });
-    if (trustsIndex && onlyInLog.length > 0 && sealedCount === onlyInIndex.length)
+    if (trustsIndex && onlyInLog > 0 && sealedCount === onlyInIndex.length)
       fitting.push({ keepsLogRows: false, keepsIndexRows: true });
     if (fitting.length !== 1) return undefined;
 
@@ -301,7 +410,7 @@ export class RowCensus {
     const keepsDeniedRows = resolution.keepsIndexRows && onlyInIndex.length > 0;
     if (keepsDeniedRows && firstLost <= this.#lastRemovable) return true;
 
-    const keepsUnconfirmedRows = resolution.keepsLogRows && onlyInLog.length > 0;
+    const keepsUnconfirmedRows = resolution.keepsLogRows && onlyInLog > 0;
     if (!keepsUnconfirmedRows) return false;
     if (this.#isLogStale()) return true;
 
@@ -318,7 +427,7 @@ export class RowCensus {
     if (this.#hasRowsAfterState) return "doubtful";
     if (traceless.length === 0) return resolution === undefined ? "doubtful" : "proven";
 
-    const hasNoExtraRows = onlyInIndex.length === 0 && sealedCount >= onlyInLog.length;
+    const hasNoExtraRows = onlyInIndex.length === 0 && sealedCount >= onlyInLog;
     return this.#hasCorruptIndexRows && hasNoExtraRows ? "incomplete" : "doubtful";
   }
 }

@@ -52,6 +52,26 @@ it("does not block the event loop while it scans the database", { timeout: 120_0
   assert.ok(longestMs < totalMs / 5, `blocked for ${longestMs} of ${totalMs} ms`);
 });
 
+it("copies a large revision in several memtables", async () => {
+  const storeDir = mkdtempSync(join(dir, "revision-"));
+  const puts = Array.from({ length: 3000 }, (_, at) => ({ put: `key ${at}`, value: "v".repeat(1000) }));
+  const store = await openLocally(storeDir);
+  await store.write(new HistoryBuilder().transaction(...puts).memtable());
+  await store.close();
+
+  const counts: number[] = [];
+  const write = async ({ versions }: SealedMemtable) => void counts.push(versions.length);
+  const salvage = await Salvage.open(storeDir);
+  await salvage.copyTo({ write }, { buckets: [], expendableBuckets: [] });
+  salvage.close();
+
+  assert.equal(
+    counts.reduce((sum, count) => sum + count),
+    puts.length,
+  );
+  assert.ok(Math.max(...counts) < 500, `the memtables have ${counts} versions`);
+});
+
 it("does not give a key the value of another row that is found under its seq", async () => {
   const storeDir = mkdtempSync(join(dir, "misplaced-"));
   const store = await openLocally(storeDir);

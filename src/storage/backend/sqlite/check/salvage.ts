@@ -6,14 +6,13 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
+import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
 import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { systemClock } from "../../../../lib/runtime/system-clock.ts";
-import { iterateYielding } from "../../../../lib/yielding-queue.ts";
 import type {
   Backend,
   BackendPosition,
@@ -27,28 +26,32 @@ import { BackendCorruptError, BackendIoError } from "../../errors.ts";
 import { metaRowChecksum } from "../format/checksums.ts";
 import { openReader, pragmaValue, verify } from "../format/connection.ts";
 import { toBackendError } from "../format/failures.ts";
+import { lengthOf } from "../format/file-length.ts";
 import { blocksBucket } from "../format/free-blocks.ts";
 import { metadataFrom, versionFrom } from "../format/key-metadata.ts";
-import { KeyCodec } from "../format/long-keys.ts";
-import { decodeRecord, hasCrcOf, type Row, recoverRecord, unverifiedKeyOf } from "../format/record.ts";
+import { hasLongKey, KeyCodec } from "../format/long-keys.ts";
 import {
-  fileName,
-  headTableNames,
-  type KeyColumns,
-  type KeyTableName,
-  type LogColumns,
-  type MetaRow,
-  type MilestoneColumns,
-} from "../format/schema.ts";
+  copyOfRow,
+  decodeRecord,
+  hasCrcOf,
+  type Row,
+  recoverRecord,
+  unverifiedKeyOf,
+} from "../format/record.ts";
+import { fileName, type KeyTableName, type LogColumns, type MetaRow } from "../format/schema.ts";
 import { type Sealed, sealBucket, sealedWith } from "../format/seal.ts";
 import { emptyState, readState, type State, toPosition } from "../format/state.ts";
-import { referenceOf, ValueReader } from "../format/value-file.ts";
-import { intactKeyRow, intactLogRow, intactMilestone, keyName } from "../format/verify-row.ts";
+import { hasLargeValue, referenceOf, ValueReader } from "../format/value-file.ts";
+import { intactLogRow, keyName } from "../format/verify-row.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { type Census, RowCensus } from "./row-census.ts";
+import { attempt, IndexReader, LogReader, scanMilestones } from "./salvage-reader.ts";
 
-const cacheBytes = 16 * 1024 * 1024;
-const memtableBytes = 4 * 1024 * 1024;
+const cacheBytes = 1024 * 1024;
+/** The memtable then fits into a shared buffer of 512 KiB. */
+const memtableBytes = 400 * 1024;
+/** No row of `log` takes less space in the file. */
+const rowBytesMin = 24;
 const rowOverheadBytes = 100;
 /** Maximum number of keys listed for unidentified rows. */
 const keysListedMax = 100;
@@ -162,6 +165,7 @@ export class Salvage {
   readonly #codec: KeyCodec;
   readonly #state: State;
   readonly #values: ValueReader;
+  readonly #log: LogReader;
   /** Replacements for corrupt or lost values, by seq. */
   readonly #found = new Map<number, Uint8Array>();
 
@@ -175,6 +179,7 @@ export class Salvage {
     this.#hadWal = hadWal;
     this.#codec = new KeyCodec(db, file);
     this.#values = new ValueReader(file);
+    this.#log = new LogReader(db, file);
     this.#state = readState(db, file);
     this.position = toPosition(this.#state);
 
@@ -221,12 +226,12 @@ export class Salvage {
   }
 
   /**
-   * Copies the intact data into `target`. Holds every key in memory, but no values.
+   * Copies the intact data into `target`. Holds a few bytes for each row, and the keys that are in dispute.
    * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable; BackendIoError with
    * `isUnconfirmed` if the rows differ between two reads.
    */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
-    // Nothing counts as lost until two surveys agree.
+    // Nothing counts as lost until two surveys agree. If nothing is lost, the copy is the second read.
     const readAll = async () => {
       this.#db.exec("PRAGMA shrink_memory");
       const found = this.#readMeta(options.buckets);
@@ -234,7 +239,7 @@ export class Salvage {
       return { ...found, survey: await this.#survey(options) };
     };
     const { meta, incompleteBuckets, seal, survey } = await confirmStoreRead(this.#file, readAll, (found) =>
-      summaryOf(found.survey, found),
+      isLogComplete(found.survey, found) ? undefined : summaryOf(found.survey, found),
     );
 
     const doubts: Doubt[] = [];
@@ -268,24 +273,26 @@ export class Salvage {
   ): Promise<void> {
     const { rows, withoutValue, undecodable } = survey;
     const wanted: WantedValue[] = [];
-    for await (const row of iterateYielding(withoutValue, systemClock)) {
-      if (row.version === 0 || undecodable.has(row.key)) continue;
+    await forEachYielding(withoutValue, (row) => {
+      if (row.version === 0 || undecodable.has(row.key)) return;
 
       const { seq, valueBytes } = row;
       const mayBeSuperseded = seq <= rows.lastRemovable;
       if (valueBytes === 0 && !mayBeSuperseded) {
         this.#found.set(seq, noBytes);
-        continue;
+        return;
       }
       const metadata = metadataFrom(row, this.#codec.keyOf(row));
       const previousRevision = this.#previousRevisionOf(row);
       wanted.push({ ...metadata, seq, valueBytes, previousRevision, mayBeSuperseded });
-    }
+    });
     if (wanted.length === 0 || identifyValues === undefined) return;
 
+    const { cur, tombstone } = this.#indexReaders();
+    const lookUp = (key: BinaryKey) => cur.get(key) ?? tombstone.get(key);
     const latestSeqOf = (key: Uint8Array) => {
       const stored = this.#attempt(() => this.#codec.encodeBytes(key));
-      return stored && rows.certainSeqOf(toBinaryKey(stored));
+      return stored && rows.certainSeqOf(toBinaryKey(stored), lookUp);
     };
     for (const [seq, value] of await identifyValues({ wanted, meta, latestSeqOf }))
       this.#found.set(seq, value);
@@ -331,7 +338,7 @@ export class Salvage {
         continue;
       }
 
-      if (batch.endsBefore(row.modRevision)) await target.write(batch.take());
+      if (batch.isFull) await target.write(batch.take());
       const version = versionFrom(row, this.#codec.keyOf(row), value ?? noBytes);
       batch.add(version);
 
@@ -339,12 +346,15 @@ export class Salvage {
     }
 
     const matchesSurvey = rowCount === survey.rowCount && valueCount === survey.valueCount + this.#found.size;
-    if (!matchesSurvey) {
-      const what = "check the disk and try again: a second read has returned different rows";
-      throw Object.assign(new BackendIoError(this.#file, what, false), { isUnconfirmed: true });
-    }
+    if (!matchesSurvey) throw this.#unstableRead();
+
     await target.write({ ...toPosition(survey.state), versions: batch.versions, meta, isImport: true });
     return { placeholders, withoutKey };
+  }
+
+  #unstableRead(): BackendIoError {
+    const what = "check the disk and try again: a second read has returned different rows";
+    return Object.assign(new BackendIoError(this.#file, what, false), { isUnconfirmed: true });
   }
 
   /**
@@ -356,18 +366,19 @@ export class Salvage {
     const raised = last && { ...this.#state, next_seq: last.seq + 1, revision: last.modRevision };
     const state = (keepsLaterRows && raised) || this.#state;
     const sealedRows = this.#sealed()?.logRows;
-    const rows = new RowCensus(state, sealedRows);
+    const rowsMax = Math.min(state.next_seq, (lengthOf(this.#file) ?? 0) / rowBytesMin);
+    const rows = new RowCensus(state, sealedRows, sealedRows ?? rowsMax);
     if (last !== undefined) rows.addRowAfterState();
 
-    const { intactRows, intactValues, corruptValues, undecodable } = await this.#surveyLog(rows, state);
+    const { intactRows, intactValues, corruptValues, undecodable } = await this.#surveyLog(rows);
     await this.#surveyIndex(rows);
     const census = rows.conclude();
 
     const withoutValue: Row[] = [];
-    for await (const row of iterateYielding(census.replacements, systemClock)) {
+    await forEachYielding(census.replacements, (row) => {
       if (!this.#hasDecodableKey(row)) undecodable.add(row.key);
       if (this.#recover(row) === undefined) withoutValue.push(row);
-    }
+    });
 
     const rowCount = intactRows + census.replacements.length;
     const valueCount = intactValues + census.replacements.length - withoutValue.length;
@@ -375,34 +386,57 @@ export class Salvage {
     return { ...census, ...counts, rows, corruptValues, undecodable, withoutValue, state };
   }
 
-  async #surveyLog(rows: RowCensus, state: State) {
+  async #surveyLog(rows: RowCensus) {
     const corruptValues = new Map<BinaryKey, Row[]>();
     const undecodable = new Set<BinaryKey>();
     let intactRows = 0;
     let intactValues = 0;
 
-    const logRows = this.#logRows(rows, state, (seq) => rows.addLostSeq(seq));
-    for await (const row of iterateYielding(logRows, systemClock)) {
-      const { key } = row;
+    await forEachYielding(this.#log.scan(rows), (row) => {
+      if (typeof row === "number") {
+        rows.addLostSeq(row);
+        return;
+      }
+
       intactRows++;
       rows.addLogRow(row);
-      if (!this.#hasDecodableKey(row)) undecodable.add(key);
+      if (!this.#hasDecodableKey(row)) undecodable.add(row.key);
 
-      if (this.#intactValue(row)) intactValues++;
-      else corruptValues.set(key, [...(corruptValues.get(key) ?? []), row]);
-    }
+      const hasIntactValue = hasLargeValue(row) ? this.#intactValue(row) !== undefined : !row.hasCorruptValue;
+      if (hasIntactValue) intactValues++;
+      else corruptValues.set(row.key, [...(corruptValues.get(row.key) ?? []), copyOfRow(row)]);
+    });
     return { intactRows, intactValues, corruptValues, undecodable };
   }
 
   async #surveyIndex(rows: RowCensus): Promise<void> {
-    const knownKeys = rows.sortedKeys();
-    for (const table of headTableNames) {
-      const keyRows = this.#keyTableRows(table, knownKeys, () => rows.addCorruptIndexRow());
-      for await (const row of iterateYielding(keyRows, systemClock)) rows.addIndexRow(row);
-    }
+    const { cur, tombstone } = this.#indexReaders();
 
+    // Each key that has a row in `log` is unconfirmed until the scan of `cur` has passed it.
+    await forEachYielding(scanIndex(cur, this.#unconfirmedRows(rows)), (row) => {
+      if (row !== undefined) rows.addIndexRow(row);
+    });
+    await forEachYielding(scanIndex(tombstone, this.#log.scan(rows)), (row) => {
+      if (row !== undefined) rows.addIndexRow(row, (key) => cur.get(key));
+    });
+    if (cur.isCorrupt || tombstone.isCorrupt) rows.addCorruptIndexRow();
+
+    await forEachYielding(this.#unconfirmedRows(rows), (row) => rows.addUnconfirmedRow(row));
     if (!rows.hasLostSeqs) return;
-    for await (const row of iterateYielding(this.#milestones(), systemClock)) rows.addMilestone(row);
+    await forEachYielding(scanMilestones(this.#db, this.#file), (row) => rows.addMilestone(row));
+  }
+
+  #indexReaders(): Record<KeyTableName, IndexReader> {
+    const readerOf = (table: KeyTableName) => new IndexReader(this.#db, this.#file, table);
+    return { cur: readerOf("cur"), tombstone: readerOf("tombstone") };
+  }
+
+  *#unconfirmedRows(rows: RowCensus): Generator<Row> {
+    for (const seq of rows.unconfirmedSeqs) {
+      const row = this.#log.get(seq, (other) => rows.hasLogRow(other));
+      if (row === undefined) throw this.#unstableRead();
+      yield row;
+    }
   }
 
   #sealed(): Sealed | undefined {
@@ -418,17 +452,19 @@ export class Salvage {
   }
 
   #hasDecodableKey(row: Row): boolean {
-    return this.#attempt(() => this.#codec.keyOf(row)) !== undefined;
+    return !hasLongKey(row) || this.#attempt(() => this.#codec.keyOf(row)) !== undefined;
   }
 
   /**
    * The rows of `log` with intact metadata and the replacements from `cur`, in order. `value` is undefined if
    * it is lost.
    */
-  *#merged({ rows, state, replacements }: Survey): Generator<{ row: Row; value: Uint8Array | undefined }> {
+  *#merged({ rows, replacements }: Survey): Generator<{ row: Row; value: Uint8Array | undefined }> {
     const replaced = (row: Row) => ({ row, value: this.#found.get(row.seq) ?? this.#recover(row) });
     let next = 0;
-    for (const row of this.#logRows(rows, state, () => {})) {
+    for (const row of this.#log.scan(rows)) {
+      if (typeof row === "number") continue;
+
       while (next < replacements.length && replacements[next]!.seq < row.seq) {
         yield replaced(replacements[next++]!);
       }
@@ -441,11 +477,13 @@ export class Salvage {
   #recover(row: Row): Uint8Array | undefined {
     const corrupt = this.#recordAt(row.seq);
     const record = corrupt && recoverRecord(corrupt, row);
-    return record && this.#intactValue(decodeRecord(record)!);
+    return record && this.#intactValue(copyOfRow(decodeRecord(record)!));
   }
 
+  /** A small value is a view of the row's buffer. */
   #intactValue(row: Row): Uint8Array | undefined {
-    return this.#attempt(() => this.#values.valueOf(row));
+    if (hasLargeValue(row)) return this.#attempt(() => this.#values.valueOf(row));
+    return row.hasCorruptValue ? undefined : row.bytes.subarray(row.start, row.keyAt);
   }
 
   /** Returns the unverified record of a row of `log`. */
@@ -454,81 +492,6 @@ export class Salvage {
       this.#db.prepare<LogColumns>("SELECT * FROM log WHERE seq = +?").get(seq),
     );
     return columns?.record instanceof Uint8Array ? columns.record : undefined;
-  }
-
-  /**
-   * The rows of `log` with intact metadata. `onLost` receives, in ascending order, every other seq that may
-   * have had a row.
-   */
-  *#logRows(rows: RowCensus, { next_seq: end }: State, onLost: (seq: number) => void): Generator<Row> {
-    const select = this.#db.prepare<LogColumns>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
-    let seq = 1;
-    while (seq < end) {
-      const columns = this.#attempt(() => select.get(seq) ?? null);
-      const row = columns ? intactLogRow(columns) : undefined;
-      const foundSeq = columns === null ? end : (row?.seq ?? 0);
-
-      // Only compaction leaves gaps.
-      const gapEnd = Math.min(foundSeq, rows.lastRemovable + 1);
-      const isSkipped = gapEnd > seq;
-      if (isSkipped) seq = gapEnd;
-      if (seq >= end) return;
-
-      // The row is looked up again after a gap, because a stale page may have led the search too far.
-      if (row?.seq === seq) yield row;
-      else if (isSkipped) continue;
-      else onLost(seq);
-      seq++;
-    }
-  }
-
-  /** The rows of `milestone`, up to the first that is corrupt or out of order. */
-  *#milestones(): Generator<Row> {
-    const select = this.#db.prepare<MilestoneColumns>(
-      "SELECT * FROM milestone WHERE (key, seq) > (+?, +?) ORDER BY key, seq LIMIT 1",
-    );
-    let after = { key: "", seq: 0 };
-    for (;;) {
-      const { key, seq } = after;
-      const columns = this.#attempt(() => select.get(fromBinaryKey(key), seq));
-      const row = columns ? intactMilestone(columns) : undefined;
-      if (row === undefined) return;
-
-      const isInOrder = row.key > key || (row.key === key && row.seq > seq);
-      if (!isInOrder) return;
-      yield row;
-      after = row;
-    }
-  }
-
-  /**
-   * The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted
-   * `knownKeys`.
-   */
-  *#keyTableRows(
-    table: KeyTableName,
-    knownKeys: readonly BinaryKey[],
-    onCorrupt: () => void,
-  ): Generator<Row> {
-    const select = this.#db.prepare<KeyColumns>(
-      `SELECT * FROM ${table} WHERE key >= +? ORDER BY key LIMIT 1`,
-    );
-    let next = 0;
-    for (let from: BinaryKey | undefined = ""; from !== undefined; ) {
-      const bytes: Uint8Array = fromBinaryKey(from);
-      const columns = this.#attempt(() => select.get(bytes) ?? null);
-      if (columns === null) return;
-
-      const row = columns && intactKeyRow(columns, table);
-      if (row && row.key >= from) {
-        yield row;
-        from = `${row.key}\0`;
-        continue;
-      }
-      onCorrupt();
-      while (next < knownKeys.length && knownKeys[next]! <= from) next++;
-      from = knownKeys[next];
-    }
   }
 
   #requireBuckets({ incompleteBuckets }: SalvagedMeta, { expendableBuckets }: SalvageOptions): void {
@@ -612,13 +575,31 @@ export class Salvage {
 
   /** Undefined if `read` encounters a corrupt page. */
   #attempt<T>(read: () => T): T | undefined {
-    try {
-      return read();
-    } catch (cause) {
-      const error = toBackendError(cause, this.#file);
-      if (error instanceof BackendCorruptError) return undefined;
-      throw error;
-    }
+    return attempt(this.#file, read);
+  }
+}
+
+/** Calls `visit` for each item. It yields to the event loop whenever the time budget is used up. */
+async function forEachYielding<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+  for (const item of items) {
+    visit(item);
+    if (!systemClock.iterationBudget.isOver()) continue;
+
+    await new Promise<void>((resolve) => systemClock.nextIteration(resolve));
+  }
+}
+
+/**
+ * Yields the intact rows of a table. If it is corrupt, the scan resumes at the key of each of `logRows`. After
+ * each of those it yields undefined, so that the caller can yield to the event loop.
+ */
+function* scanIndex(table: IndexReader, logRows: Iterable<Row | number>): Generator<Row | undefined> {
+  yield* table.scanFrom("");
+  if (!table.isCorrupt) return;
+
+  for (const row of logRows) {
+    if (typeof row !== "number") yield* table.scanFrom(row.key);
+    yield undefined;
   }
 }
 
@@ -670,12 +651,8 @@ class ImportBatch {
     this.#bytes += version.key.length + version.value.length + rowOverheadBytes;
   }
 
-  /**
-   * Whether the batch must be written before a version of `revision` is added. A memtable holds complete
-   * revisions.
-   */
-  endsBefore(revision: number): boolean {
-    return this.#bytes >= memtableBytes && this.versions.at(-1)!.modRevision < revision;
+  get isFull(): boolean {
+    return this.#bytes >= memtableBytes;
   }
 
   /** Returns the versions as a memtable that is not the last one, and starts the next batch. */
@@ -685,7 +662,7 @@ class ImportBatch {
     this.#bytes = 0;
 
     const revision = versions.at(-1)!.modRevision;
-    return { ...toPosition(emptyState), meta: [], versions, revision, isImport: true };
+    return { ...toPosition(emptyState), meta: [], versions, revision, isImport: true, importContinues: true };
   }
 }
 
@@ -696,6 +673,14 @@ function removeReaderFiles(file: string): void {
 
 function isIntactMeta({ bucket, key, value, row_check }: BucketRow): boolean {
   return metaRowChecksum(bucket, key, value) === row_check;
+}
+
+/** Whether the seal confirms that `log` and `meta` have every row, and no other, and all are intact. */
+function isLogComplete(survey: Survey, { seal, incompleteBuckets }: SalvagedMeta): boolean {
+  const { verdict, hasLostRows, replacements, obsolete, corruptValues, undecodable } = survey;
+  const isProven = verdict === "proven" && seal === "matches" && incompleteBuckets.length === 0;
+  const findings = replacements.length + obsolete.size + corruptValues.size + undecodable.size;
+  return isProven && !hasLostRows && findings === 0;
 }
 
 /** Returns a text that two surveys have in common if they agree. */

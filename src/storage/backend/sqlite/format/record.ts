@@ -345,6 +345,12 @@ export function decodeRecords(records: SqliteValue): Row[] | undefined {
   return rows.reverse();
 }
 
+/** Returns `row` with a buffer of its own, which does not keep the other rows of a batch in memory. */
+export function copyOfRow({ bytes, start, keyAt, olderEnd, hasCorruptValue }: Row): Row {
+  const end = olderEnd + (start < keyAt ? crcBytes : 0) + endBytes;
+  return new Row(copyOf(bytes, start, end), end - start, hasCorruptValue);
+}
+
 /**
  * Returns the bytes that a corrupt record declares as its key, for a report. Undefined if they are not within
  * it.
