@@ -1,6 +1,10 @@
 import type { Config } from "../../config/config.ts";
+import { memoryBudget } from "../../config/memory-budget.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { disableJit } from "../../lib/runtime/memory/jit.ts";
+import { collectUnderPressure, processMemory } from "../../lib/runtime/memory/memory-pressure.ts";
+import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
 import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { repairForOperator } from "../../recovery/rebuild/for-operator.ts";
@@ -24,12 +28,23 @@ export async function repair(call: CommandCall): Promise<number> {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const report = await repairMember(await readSettings("repair", call), call);
+    const settings = await readSettings("repair", call);
+    const stopCollecting = keepWithinMemoryLimit(settings.config);
+    const report = await repairMember(settings, call).finally(stopCollecting);
     output.out(format === "json" ? jsonOf(report) : textOf(report));
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
+}
+
+/** Treats memory as a server does, whose limit the command may share. Returns a function that ends that. */
+function keepWithinMemoryLimit(config: Config): () => void {
+  const budget = memoryBudget(config, systemMemory().bytes);
+  if (!budget.mayCompile) disableJit();
+
+  const pressure = processMemory && collectUnderPressure(() => budget, processMemory, systemClock);
+  return () => pressure?.stop();
 }
 
 /** @throws Error with a remedy if nothing has changed. */
