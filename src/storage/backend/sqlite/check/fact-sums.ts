@@ -7,7 +7,7 @@
  */
 
 /** Keys are spread over this many sums, so that a mismatch leaves few keys to look up. */
-const sumCount = 4096;
+const sumCount = 65_536;
 
 /** 1 for the table that a fact is about, and -1 for the table that refers to it. */
 export type Sign = 1 | -1;
