@@ -21,7 +21,9 @@ import { intactKeyRow, intactLogRow, intactMilestone } from "../format/verify-ro
 const batchRowsMax = 256;
 
 /** Batches grow while they succeed. After a failure they start again at 0, and rows are read singly. */
-const nextBatchRows = (rows: number): number => Math.min(2 * rows + 2, batchRowsMax);
+function nextBatchRows(wantedRows: number, foundRows: number): number {
+  return foundRows < wantedRows ? 0 : Math.min(2 * wantedRows + 2, batchRowsMax);
+}
 
 /** Returns undefined if `read` encounters a corrupt page of the database `file`. */
 export function attempt<T>(file: string, read: () => T): T | undefined {
@@ -40,6 +42,21 @@ export interface LogBounds {
   readonly endSeq: number;
   /** Every later seq has had a row. It may fall while the rows are consumed. */
   readonly lastRemovable: number;
+}
+
+/** Whether `row` can be the first from `seq` on. Only compaction leaves gaps. */
+function mayBeNext(row: Row, seq: number, { endSeq, lastRemovable }: LogBounds): boolean {
+  const followsGap = row.seq > seq && row.seq <= lastRemovable + 1;
+  return (row.seq === seq || followsGap) && row.seq < endSeq;
+}
+
+/**
+ * Returns the end of the gap that a search has skipped to reach `found`, which is null at the end of the table.
+ * A stale page may have led it too far, so the search must be repeated there.
+ */
+function gapEndOf(found: Row | null | undefined, { endSeq, lastRemovable }: LogBounds): number {
+  const foundSeq = found === null ? endSeq : (found?.seq ?? 0);
+  return Math.min(foundSeq, lastRemovable + 1);
 }
 
 /** Rows of one batch share a buffer. Keep a `copyOfRow`, or the entire batch stays in memory. */
@@ -75,31 +92,27 @@ export class LogReader {
    * Yields the rows with intact metadata. Between them, it yields every other seq that may have had a row.
    */
   *scan(bounds: LogBounds): Generator<Row | number> {
-    const { endSeq } = bounds;
     let seq = 1;
     let batchRows = 0;
-    while (seq < endSeq) {
+    while (seq < bounds.endSeq) {
       const first = this.#firstFrom(seq);
-      const rows = first ? [first, ...this.#batchAfter(first.seq, batchRows)] : [];
+      if (!first || !mayBeNext(first, seq, bounds)) {
+        const gapEnd = gapEndOf(first, bounds);
+        if (gapEnd > seq) seq = gapEnd;
+        else yield seq++;
+        batchRows = 0;
+        continue;
+      }
 
       let takenRows = 0;
-      for (const row of rows) {
-        // Only compaction leaves gaps.
-        const followsLast = row.seq === seq || (row.seq > seq && row.seq <= bounds.lastRemovable + 1);
-        if (!followsLast || row.seq >= endSeq) break;
+      for (const row of [first, ...this.#batchAfter(first.seq, batchRows)]) {
+        if (!mayBeNext(row, seq, bounds)) break;
 
         yield row;
         seq = row.seq + 1;
         takenRows++;
       }
-      batchRows = takenRows < Math.max(1, batchRows) ? 0 : nextBatchRows(batchRows);
-      if (takenRows > 0) continue;
-
-      // The search is repeated after a gap, because a stale page may have led it too far.
-      const foundSeq = first === null ? endSeq : (first?.seq ?? 0);
-      const gapEnd = Math.min(foundSeq, bounds.lastRemovable + 1);
-      if (gapEnd > seq) seq = gapEnd;
-      else yield seq++;
+      batchRows = nextBatchRows(batchRows, takenRows);
     }
   }
 
@@ -200,7 +213,7 @@ export class IndexReader {
       const batch = this.#batchAfter(row.key, batchRows);
       yield* batch;
 
-      batchRows = batch.length < batchRows ? 0 : nextBatchRows(batchRows);
+      batchRows = nextBatchRows(batchRows, batch.length);
       row = this.#firstFrom(`${(batch.at(-1) ?? row).key}\0`);
     }
     if (row === undefined) yield undefined;
