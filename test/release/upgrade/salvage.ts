@@ -1,4 +1,4 @@
-/** Repairs copies of a member with one corrupt page each, and compares the results with a released version's. */
+/** Repairs copies of a member with one corrupt page each, and compares the results with a release's. */
 import assert from "node:assert/strict";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -11,7 +11,7 @@ import { agedStore, pageFaults, putStore } from "../../testing/stale-pages.ts";
 import { openReader, pragmaValue } from "../format/connection.ts";
 import { fileName } from "../format/schema.ts";
 import { readState } from "../format/state.ts";
-import { attempt, IndexReader, LogReader } from "./salvage-reader.ts";
+import { attempt, IndexSalvager, LogSalvager } from "./salvage-reader.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 const root = mkdtempSync(join(tmpdir(), "etclite-salvage-reader-"));
@@ -43,11 +43,11 @@ async function readAll(dir: string, hasBatches: boolean) {
 
     pragmaValue(opened, "cell_size_check = OFF");
     const { db, counts } = observed(opened, hasBatches);
-    const log = new LogReader(db, file);
+    const log = new LogSalvager(db, file);
     const scanned = [...log.scan({ endSeq: state.next_seq, lastRemovable: state.compact_seq })];
     const rows = scanned.filter((row) => typeof row !== "number");
 
-    const cur = new IndexReader(db, file, "cur");
+    const cur = new IndexSalvager(db, file, "cur");
     const curRows = ["", ...rows.map(({ key }) => key)].flatMap((key) => [...cur.scanFrom(key)]);
     assert.equal(new Set(curRows.map(({ key }) => key)).size, curRows.length, "a key is read twice");
     const { queries } = counts;

@@ -51,8 +51,8 @@ function mayBeNext(row: Row, seq: number, { endSeq, lastRemovable }: LogBounds):
 }
 
 /**
- * Returns the end of the gap that a search has skipped to reach `found`, which is null at the end of the table.
- * A stale page may have led it too far, so the search must be repeated there.
+ * Returns the end of the gap that a search has skipped to reach `found`, which is null at the end of the
+ * table. A stale page may have led it too far, so the search must be repeated there.
  */
 function gapEndOf(found: Row | null | undefined, { endSeq, lastRemovable }: LogBounds): number {
   const foundSeq = found === null ? endSeq : (found?.seq ?? 0);
@@ -60,7 +60,7 @@ function gapEndOf(found: Row | null | undefined, { endSeq, lastRemovable }: LogB
 }
 
 /** Rows of one batch share a buffer. Keep a `copyOfRow`, or the entire batch stays in memory. */
-export class LogReader {
+export class LogSalvager {
   readonly #file: string;
   readonly #first: SqliteStatement<LogColumns>;
   readonly #batch: SqliteStatement<{ records: Uint8Array | null; seqs: string | null }>;
@@ -77,7 +77,7 @@ export class LogReader {
         FROM log scanned WHERE seq >= +? ORDER BY seq LIMIT +?)`);
   }
 
-  /** Returns a row that `scan` has yielded, unless it has become unreadable. `wasYielded` knows all of them. */
+  /** Returns a row that `scan` has yielded, unless it has become unreadable. `wasYielded` knows them all. */
   get(seq: number, wasYielded: (seq: number) => boolean): Row | undefined {
     // Below a stale page, only a search from the gap before the row may find it.
     for (let from = seq; from > 0; from--) {
@@ -145,8 +145,8 @@ interface KeyRange {
   readonly last: BinaryKey | undefined;
 }
 
-/** Reads each row of `cur` or `tombstone` at most once. Rows share a buffer, as those of `LogReader` do. */
-export class IndexReader {
+/** Reads each row of `cur` or `tombstone` at most once. Rows share a buffer, as those of `LogSalvager` do. */
+export class IndexSalvager {
   readonly #file: string;
   readonly #table: KeyTableName;
   readonly #first: SqliteStatement<KeyColumns>;

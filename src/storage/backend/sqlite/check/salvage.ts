@@ -45,7 +45,7 @@ import { hasLargeValue, referenceOf, ValueReader } from "../format/value-file.ts
 import { intactLogRow, keyName } from "../format/verify-row.ts";
 import { confirmStoreRead } from "./confirm.ts";
 import { type Census, RowCensus } from "./row-census.ts";
-import { attempt, IndexReader, LogReader, scanMilestones } from "./salvage-reader.ts";
+import { attempt, IndexSalvager, LogSalvager, scanMilestones } from "./salvage-reader.ts";
 
 const cacheBytes = 1024 * 1024;
 /** The memtable then fits into a shared buffer of 512 KiB. */
@@ -165,7 +165,7 @@ export class Salvage {
   readonly #codec: KeyCodec;
   readonly #state: State;
   readonly #values: ValueReader;
-  readonly #log: LogReader;
+  readonly #log: LogSalvager;
   /** Replacements for corrupt or lost values, by seq. */
   readonly #found = new Map<number, Uint8Array>();
 
@@ -179,7 +179,7 @@ export class Salvage {
     this.#hadWal = hadWal;
     this.#codec = new KeyCodec(db, file);
     this.#values = new ValueReader(file);
-    this.#log = new LogReader(db, file);
+    this.#log = new LogSalvager(db, file);
     this.#state = readState(db, file);
     this.position = toPosition(this.#state);
 
@@ -288,7 +288,7 @@ export class Salvage {
     });
     if (wanted.length === 0 || identifyValues === undefined) return;
 
-    const { cur, tombstone } = this.#indexReaders();
+    const { cur, tombstone } = this.#indexSalvagers();
     const lookUp = (key: BinaryKey) => cur.get(key) ?? tombstone.get(key);
     const latestSeqOf = (key: Uint8Array) => {
       const stored = this.#attempt(() => this.#codec.encodeBytes(key));
@@ -410,7 +410,7 @@ export class Salvage {
   }
 
   async #surveyIndex(rows: RowCensus): Promise<void> {
-    const { cur, tombstone } = this.#indexReaders();
+    const { cur, tombstone } = this.#indexSalvagers();
 
     // Each key that has a row in `log` is unconfirmed until the scan of `cur` has passed it.
     await forEachYielding(scanIndex(cur, this.#unconfirmedRows(rows)), (row) => {
@@ -426,9 +426,9 @@ export class Salvage {
     await forEachYielding(scanMilestones(this.#db, this.#file), (row) => rows.addMilestone(row));
   }
 
-  #indexReaders(): Record<KeyTableName, IndexReader> {
-    const readerOf = (table: KeyTableName) => new IndexReader(this.#db, this.#file, table);
-    return { cur: readerOf("cur"), tombstone: readerOf("tombstone") };
+  #indexSalvagers(): Record<KeyTableName, IndexSalvager> {
+    const salvagerOf = (table: KeyTableName) => new IndexSalvager(this.#db, this.#file, table);
+    return { cur: salvagerOf("cur"), tombstone: salvagerOf("tombstone") };
   }
 
   *#unconfirmedRows(rows: RowCensus): Generator<Row> {
@@ -590,10 +590,10 @@ async function forEachYielding<T>(items: Iterable<T>, visit: (item: T) => void):
 }
 
 /**
- * Yields the intact rows of a table. If it is corrupt, the scan resumes at the key of each of `logRows`. After
- * each of those it yields undefined, so that the caller can yield to the event loop.
+ * Yields the intact rows of a table. If it is corrupt, the scan resumes at the key of each of `logRows`.
+ * After each of those it yields undefined, so that the caller can yield to the event loop.
  */
-function* scanIndex(table: IndexReader, logRows: Iterable<Row | number>): Generator<Row | undefined> {
+function* scanIndex(table: IndexSalvager, logRows: Iterable<Row | number>): Generator<Row | undefined> {
   yield* table.scanFrom("");
   if (!table.isCorrupt) return;
 
