@@ -48,7 +48,11 @@ export class ReadCheck {
   /** A key's latest version cannot be older than any of its versions. */
   #checkVersion(columns: Columns): void {
     const row = decodeRecord(columns.blob(1) ?? null);
-    if (row === undefined || this.#isBalanced(row.storedKey())) return;
+    if (row === undefined) return;
+
+    const { facts } = this.#context;
+    facts.selectKeyOf(row);
+    if (facts.isKeyBalanced) return;
 
     const latest = this.#latestOf(row.storedKey());
     if (latest === undefined) return;
