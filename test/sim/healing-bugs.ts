@@ -34,7 +34,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 12,
+    firstSeed: 13,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -44,7 +44,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 3,
     found: /liveness/,
-    firstSeed: 2,
+    firstSeed: 9,
     patchHost(host) {
       host.rebase = async () => noBase;
     },
@@ -54,7 +54,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 2,
     found: /unique revisions/,
-    firstSeed: 73,
+    firstSeed: 36,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -62,7 +62,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 16,
+    firstSeed: 26,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step, surveyWal) => repair({ ...step, lossMax: "last writes" }, surveyWal);
@@ -73,7 +73,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 60,
+    firstSeed: 26,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const oldRevision = () => host.withSite(async (site) => (await site.openOld()).position.revision);
@@ -89,7 +89,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 53,
+    firstSeed: 26,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       const isReadable = () => host.withSite(({ files }) => canReadFirstSegment(files)).catch(() => false);
@@ -101,7 +101,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "off",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 3,
+    firstSeed: 8,
     patchHost: (host) => patchCheck(host, { mustBump: false }),
   },
   {
@@ -110,7 +110,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 35,
+    firstSeed: 6,
     patchHost(host) {
       const writeHistory = host.writeHistory.bind(host);
       host.writeHistory = async (history) => {
@@ -123,7 +123,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /durable: the cluster serves/,
-    firstSeed: 24,
+    firstSeed: 10,
     patchHost(host, member) {
       const { open } = host;
       host.open = (step) => {
@@ -138,7 +138,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 3,
     found: /log safety/,
-    firstSeed: 4,
+    firstSeed: 31,
     patchHost: trustAnyDatabase,
   },
   {
@@ -146,7 +146,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /stale data: /,
-    firstSeed: 20,
+    firstSeed: 182,
     patchHost(host) {
       const askBackup = host.askBackup.bind(host);
       host.askBackup = async (...args) => ({ ...(await askBackup(...args)), isOwnUpload: true });
@@ -173,7 +173,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /lossless: /,
-    firstSeed: 5,
+    firstSeed: 36,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
       host.rebase = ({ mustBeLossless: _, ...step }, surveyWal) => rebase(step, surveyWal);
@@ -184,7 +184,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /liveness/,
-    firstSeed: 1,
+    firstSeed: 6,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = async (step, surveyWal) =>
@@ -196,7 +196,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /lossless: /,
-    firstSeed: 1,
+    firstSeed: 33,
     patchHost(host) {
       const repair = host.repair.bind(host);
       host.repair = (step, surveyWal) => {
