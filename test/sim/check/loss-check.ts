@@ -193,7 +193,9 @@ export class LossCheck implements Excuses {
 
     // Entries without a new key are writes too, and no database is pieced together from two.
     const hasIntactCopy = reaches.some(({ base, index }) => isIntact(base) && index === reached);
-    if (hasIntactCopy && this.#isComplete(copies)) return;
+    const endsBeforeRows = copies.some((copy) => hasLaterRows(copy, this.#bases(copies).filter(isIntact)));
+    const isReplaceable = hasIntactCopy && this.#isComplete(copies);
+    if (isReplaceable && !(endsBeforeRows && this.exceptions.use("no base"))) return;
 
     const corrupt = copies.flatMap(({ databases }) =>
       databases.flatMap(({ corruptKeys }) => [...corruptKeys]),
