@@ -8,6 +8,16 @@ import { healingBugs } from "./healing-bugs.ts";
 const limitMs = 300_000;
 const seedsMax = 300;
 
+/** These reproduce their bugs only while the order of random draws is unchanged. */
+const seedsWithBugs = {
+  "stale data advances through a recovery point that is not the latest": 101092,
+};
+
+describe("the simulation of healing loses nothing if", () => {
+  for (const [name, seed] of Object.entries(seedsWithBugs))
+    it(`${name} (seed ${seed})`, { timeout: limitMs }, () => new HealingSimulation({ seed }).run());
+});
+
 describe("the simulation of healing detects that", () => {
   for (const { name, recovery, size, faults, patchHost, found, firstSeed } of healingBugs) {
     it(name, { timeout: limitMs }, async () => {

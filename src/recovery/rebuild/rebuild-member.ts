@@ -312,10 +312,11 @@ async function replayInto(target: Backend, site: RepairSite, replayed: Replayed)
   const term = termOf(log);
   await moveBeyond(target, log.last.index, term);
 
+  const isRecoveryPoint = origin.source === "base" && log.endIndex < log.last.index;
   let bump: RevisionBump | undefined;
   const onBump = async (made: RevisionBump) => {
     // The revision that a repair takes for its losses is no write, with which stale data would serve.
-    bump = { ...made, revision: report.recoveredRevision };
+    bump = { ...made, revision: report.recoveredRevision, ...(isRecoveryPoint && { isRecoveryPoint }) };
   };
 
   // The entries after a gap may include a bump, which raises the index as far as the revision.

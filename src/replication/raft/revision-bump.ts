@@ -21,6 +21,8 @@ export interface RevisionBump {
   readonly index: number;
   readonly revision: number;
   readonly raisedTo: number;
+  /** Set if that history is a recovery point by itself, and so has no write that the backup lacks. */
+  readonly isRecoveryPoint?: true;
 }
 
 export interface BumpOptions {

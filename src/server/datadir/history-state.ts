@@ -93,7 +93,8 @@ export function afterBump(state: HistoryState, made: RevisionBump, generationId:
 
   // Data that has lost entries since the record lacks them in the comparison too.
   const reachesRecord = state.since !== undefined && state.since.index <= index;
-  const end = reachesRecord ? state.since : { index, revision, idleRevision: revision };
+  const keepsRecord = reachesRecord && !made.isRecoveryPoint;
+  const end = keepsRecord ? state.since : { index, revision, idleRevision: revision };
 
   // The jump is not a write, but must not hide an earlier one.
   const hasWritten = revision > end.idleRevision;
