@@ -211,7 +211,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /durable: |state: /,
-    firstSeed: 2,
+    firstSeed: 3,
     patchHost: (host, member) =>
       patchSite(host, (site) => ({
         async install(change) {
@@ -234,7 +234,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /state: .* but beside these markers it is absent/,
-    firstSeed: 2,
+    firstSeed: 1,
     patchHost: (host) => patchVersions(host, (version) => (isDeletion(version) ? [] : [version])),
   },
   {
@@ -242,11 +242,10 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "automatic",
     size: 1,
     found: lostWrite,
-    firstSeed: 158,
+    firstSeed: 14,
     patchHost(host) {
       const rebase = host.rebase.bind(host);
-      host.rebase = ({ own: _, ...step }, surveyWal) =>
-        rebase({ ...step, indexMin: 0, revisionMin: 0 }, surveyWal);
+      host.rebase = (step, surveyWal) => rebase({ ...step, indexMin: 0, revisionMin: 0 }, surveyWal);
     },
   },
   {
@@ -254,7 +253,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 1,
     found: /unique revisions/,
-    firstSeed: 19,
+    firstSeed: 11,
     patchHost: trustAnyDatabase,
   },
   {
@@ -262,7 +261,7 @@ export const healingBugs: readonly HealingBug[] = [
     recovery: "default",
     size: 3,
     found: /log safety: .* has lost its vote/,
-    firstSeed: 6,
+    firstSeed: 1,
     patchHost: (host) =>
       patchSite(host, (site) => ({
         async openWal(from) {
