@@ -7,7 +7,7 @@ import { metaBucket } from "../../src/state/membership/conf-state-row.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
 import type { AttemptsCheck } from "./check/attempts-check.ts";
 import type { LossCheck } from "./check/loss-check.ts";
-import { authentication, isUnloadable, type Marks, type TailFault } from "./check/readable.ts";
+import { authentication, isAheadOfWal, isUnloadable, type Marks, type TailFault } from "./check/readable.ts";
 import type { VoteCheck } from "./check/vote-check.ts";
 import { type HealingClient, itemKeys } from "./healing-client.ts";
 import { type HealingOperator, isSegment } from "./healing-operator.ts";
@@ -305,11 +305,11 @@ export class HealingFaults {
       await this.#corruptFile(member, fault);
     }
 
-    const { hardState, endsWithMark, databases, readableIndex } = await marks.copyOf(member);
-    votes.onCorruption(member, hardState);
+    const copy = await marks.copyOf(member);
+    votes.onCorruption(member, copy.hardState);
 
-    const mustSuspectLoss = confirmsNothing(member) || databases.some(({ index }) => index > readableIndex);
-    if (endsWithMark && mustSuspectLoss) this.withLostEnd.add(member);
+    const mustSuspectLoss = confirmsNothing(member) || isAheadOfWal(copy);
+    if (copy.endsWithMark && mustSuspectLoss) this.withLostEnd.add(member);
 
     if (!hasOneFault && member.disk.paths().length > 0 && random.chance(0.4)) this.#planBurst(member);
   }

@@ -14,6 +14,7 @@ import {
   basesOf,
   type Copy,
   emptyDatabase,
+  isAheadOfWal,
   isIntact,
   type Marks,
   type Reach,
@@ -525,8 +526,8 @@ function mayHideLossAfter(reached: number, copies: readonly Copy[]): boolean {
 
 /** Whether the member has lost entries, and neither its WAL nor its database shows that. */
 function isUnaware(copy: Copy): boolean {
-  const isShown = ({ index, isTorn }: Base) => isTorn || index > copy.readableIndex;
-  return copy.looksShorter && !copy.databases.some(isShown);
+  const isShown = isAheadOfWal(copy) || copy.databases.some(({ isTorn }) => isTorn);
+  return copy.looksShorter && !isShown;
 }
 
 /** Whether the member has lost the end of its WAL, and either sees that or has no database to rule it out. */

@@ -365,6 +365,10 @@ function withBump(database: Base, log: Copy["log"], index: number, isReadable: b
   return database.isTorn || !isReadable ? database : (bumpedFrom(database, log, index) ?? database);
 }
 
+/** A second database does not count, because it may be a snapshot whose installation was interrupted. */
+export const isAheadOfWal = ({ databases, readableIndex }: Copy): boolean =>
+  databases.length > 0 && databases.every(({ index }) => index > readableIndex);
+
 /** A database with a stale page, or without its members or users, is as useless as one without a header. */
 export const isUnloadable = ({ startError }: SimMember, { corruptBucket, staleKey }: StoreImage): boolean =>
   startError !== undefined || corruptBucket !== undefined || staleKey !== undefined;
