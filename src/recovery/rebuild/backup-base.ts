@@ -56,7 +56,9 @@ class Search {
     const { position, isSingle, isInSync } = this.#options;
     const { indexMin, revisionMin = 0, wal, replacesRows } = this.#wanted;
     const { histories, timelines } = await readCatalog(this.#target, { skipSizes: true });
-    if (histories.length === 0) throw new Error("the target is empty");
+
+    // The target may not be mounted, unless the member has yet to upload anything.
+    if (histories.length === 0 && position.written !== undefined) throw new Error("the target is empty");
 
     // The position may be lost or old, and the entries decide in any case.
     const own = ownHistories(histories, { position });

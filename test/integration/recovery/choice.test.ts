@@ -269,6 +269,32 @@ describe("a copy that ends before the old database", () => {
   });
 });
 
+describe("`utl repair --config-file` beside an empty target", () => {
+  /** Its repair loses writes, unless the backup has them. */
+  async function corruptMember(): Promise<MemberWithBackup> {
+    const site = new MemberWithBackup(root);
+    await site.write(keys);
+    site.zeroDatabaseHeader();
+    corruptText(segmentsOf(site.dataDir), "value of k3");
+
+    for (const name of readdirSync(site.backupTo)) rmSync(join(site.backupTo, name), { recursive: true });
+    return site;
+  }
+
+  it("continues if the member has never uploaded", slow, async () => {
+    const site = await corruptMember();
+    rmSync(join(site.dataDir, "member/snap/etclite/backup-position"));
+
+    await utl("repair", "--config-file", configFileOf(site));
+    assert.deepEqual(await keysAfterStart(site, noBackup), ["k1", "k2"]);
+  });
+
+  it("fails otherwise, because the target may not be mounted", slow, async () => {
+    const site = await corruptMember();
+    await assert.rejects(utl("repair", "--config-file", configFileOf(site)), /the target is empty/);
+  });
+});
+
 describe("`utl repair --config-file` without a WAL", () => {
   it("deletes no key that the backup has", slow, async () => {
     const site = new MemberWithBackup(root);
