@@ -423,8 +423,9 @@ export class LossCheck implements Excuses {
 
   /** Whether one intact base and one log have every write that must be served. */
   #isComplete(copies: readonly Copy[]): boolean {
-    const { required } = this;
-    return this.#reaches(copies).some(({ base, keys }) => isIntact(base) && required.isSubsetOf(keys));
+    const { required, acknowledgedIndex } = this;
+    const hasEveryWrite = ({ index, keys }: Reach) => index >= acknowledgedIndex && required.isSubsetOf(keys);
+    return this.#reaches(copies).some((reach) => isIntact(reach.base) && hasEveryWrite(reach));
   }
 
   async #copies(): Promise<Copy[]> {
