@@ -109,7 +109,7 @@ interface Frame {
   readonly hardState: HardState | undefined;
   /** The checksum of the header before it. */
   readonly chain: number;
-  /** Set if the disk has that in its place, or in the place of its end. */
+  /** Set if the disk has that in its place, or in a part of it. */
   readonly isReplacedBy?: "zeros" | "garbage";
 }
 
@@ -131,19 +131,17 @@ export const emptyDatabase: Base = {
 
 export const isIntact = ({ isTorn, corruptKeys }: Base): boolean => !isTorn && corruptKeys.size === 0;
 
+const isReadable = ({ isReplacedBy }: Frame): boolean => isReplacedBy === undefined;
+
 export class Marks {
-  /** The corrupt frames, by checksum. */
+  /** The frames whose payloads are corrupt, by checksum. An old disk image may have them intact. */
   readonly #frames = new Map<number, Frame>();
   /** The frames that have lost their headers, by `placeOf`. */
   readonly #replacedFrames = new Map<string, Frame>();
 
-  #isReadable({ checksum, isReplacedBy }: Frame): boolean {
-    return isReplacedBy === undefined && !this.#frames.has(checksum);
-  }
-
   /** Changes one bit in a frame of a member that is down. Resolves with false if it has none. */
   async corruptFrame({ disk }: SimMember, random: Prng): Promise<boolean> {
-    const frames = (await this.#framesOf(disk)).filter((frame) => this.#isReadable(frame));
+    const frames = (await this.#framesOf(disk)).filter(isReadable);
     if (frames.length === 0) return false;
 
     // The last frames matter most, because no database has their entries.
@@ -151,7 +149,7 @@ export class Marks {
     const content = disk.contentOf(frame.path).slice();
     content[frame.position + frameHeaderBytes]! ^= 1;
     disk.put(frame.path, content);
-    this.#frames.set(frame.checksum, frame);
+    this.#frames.set(frame.checksum, { ...frame, isReplacedBy: "garbage" });
     return true;
   }
 
@@ -169,7 +167,7 @@ export class Marks {
     const rest = frames.slice(frames.indexOf(first));
     const lost = rest.filter((frame) => frame.path === path && frame.position < end);
 
-    const showsLoss = rest.slice(lost.length).some((frame) => this.#isReadable(frame));
+    const showsLoss = rest.slice(lost.length).some(isReadable);
     const hidesVote = !showsLoss && rest.length > framesSinceVote(frames).length;
     if (hidesVote && !mayHideVote) return;
 
@@ -220,13 +218,13 @@ export class Marks {
     let replayed: Base | undefined = emptyDatabase;
     for (const frame of frames) {
       const { entries, snapshotIndexes } = frame;
-      const isReadable = this.#isReadable(frame);
-      followsMark ||= !isReadable;
+      const isIntactFrame = isReadable(frame);
+      followsMark ||= !isIntactFrame;
 
       // A leader's snapshot or a bump replaces the log.
       for (const index of snapshotIndexes.filter((later) => later > endIndex)) {
         replayed = followsMark ? undefined : bumpedFrom(replayed, log, index);
-        databases = databases.map((database) => withBump(database, log, index, isReadable));
+        databases = databases.map((database) => withBump(database, log, index, isIntactFrame));
         log.clear();
         endIndex = index;
       }
@@ -234,9 +232,9 @@ export class Marks {
       for (const entry of entries) {
         for (; endIndex >= entry.index && log.size > 0; endIndex--) log.delete(endIndex);
         const followsGap = followsMark && entry.term !== log.get(entry.index - 1)?.term;
-        log.set(entry.index, { ...entry, isReadable, followsGap });
+        log.set(entry.index, { ...entry, isReadable: isIntactFrame, followsGap });
         endIndex = entry.index;
-        followsMark = !isReadable;
+        followsMark = !isIntactFrame;
       }
     }
 
@@ -244,7 +242,7 @@ export class Marks {
     const [firstIndex = 0] = log.keys();
     const hasHole = databases.every(({ index }) => index + 1 < firstIndex);
     const history = hasHole ? undefined : new Set([...databases.flatMap(({ keys }) => [...keys]), ...logged]);
-    const hasIdentity = frames.some((frame) => frame.hasMetadata && this.#isReadable(frame));
+    const hasIdentity = frames.some((frame) => frame.hasMetadata && isReadable(frame));
 
     const end = this.#endOf(frames, followsMark);
     return { member, databases, log, replayed, endIndex, ...end, hasIdentity, history };
@@ -252,10 +250,10 @@ export class Marks {
 
   /** @param hidesEntries Whether an unreadable frame follows the last readable entry. */
   #endOf(frames: readonly Frame[], hidesEntries: boolean) {
-    const readable = frames.filter((frame) => this.#isReadable(frame));
+    const readable = frames.filter(isReadable);
     const withHardState = readable.findLast(({ hardState }) => hardState !== undefined);
     const after = (frame: Frame | undefined) => frames.slice(frames.indexOf(frame!) + 1);
-    const hidesHardState = after(withHardState).some((frame) => !this.#isReadable(frame));
+    const hidesHardState = after(withHardState).some((frame) => !isReadable(frame));
 
     const tail = after(readable.at(-1));
     const lastIndexIn = ({ entries, snapshotIndexes, startIndex }: Frame) =>
