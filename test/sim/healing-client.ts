@@ -101,7 +101,7 @@ export class HealingClient {
   async #inOneEpoch<T>(member: SimMember, call: () => Promise<T>): Promise<T | undefined> {
     const { check } = this.#options;
     const { epoch, forks } = check;
-    if (forks !== this.#forks) this.#state.onFork();
+    if (forks !== this.#forks || check.mayHaveSplitBrain) this.#state.onFork();
     this.#forks = forks;
 
     const result = await call();
@@ -115,7 +115,10 @@ export class HealingClient {
   async #write<T>(member: SimMember, call: () => Promise<T>): Promise<T | undefined> {
     const { check } = this.#options;
     const response = await this.#inOneEpoch(member, call);
-    if (response !== undefined) check.acknowledgedIndex = check.observedIndex;
+    if (response === undefined) return undefined;
+    if (check.mayHaveSplitBrain && check.exceptions.use("unseen loss")) return undefined;
+
+    check.acknowledgedIndex = check.observedIndex;
     return response;
   }
 

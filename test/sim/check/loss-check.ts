@@ -80,6 +80,11 @@ export class LossCheck implements Excuses {
     return new Set(this.#required.keys());
   }
 
+  /** Whether a member of a pair may be leading without its peer's entries. Either history can then prevail. */
+  get mayHaveSplitBrain(): boolean {
+    return this.#members.length === 2 && this.#mayLeaveMemberOut;
+  }
+
   get mayShiftRevisions(): boolean {
     return this.lostRows.size > 0 || this.exceptions.used.has("lost rejection");
   }
