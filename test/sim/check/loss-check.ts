@@ -80,7 +80,7 @@ export class LossCheck implements Excuses {
     return new Set(this.#required.keys());
   }
 
-  /** Whether a member of a pair may be leading without its peer's entries. Either history can then prevail. */
+  /** Whether a member of a pair may be leading without its peer's entries. Either history can prevail. */
   get mayHaveSplitBrain(): boolean {
     return this.#members.length === 2 && this.#mayLeaveMemberOut;
   }
