@@ -43,6 +43,7 @@ async function started(size: number, isAuto: boolean, hasWitness = false) {
     // A joining member learns that it is a learner only when it applies its own addition.
     const isWell = ({ server }: SimMember) =>
       server?.servesAll &&
+      !server.isStopped &&
       server.cluster.member(server.cluster.localId) &&
       server.status.alarms().length === 0;
     await cluster.until("all members to be well", () => cluster.members.every(isWell), 120_000);
