@@ -53,8 +53,8 @@ if (values.help) {
 
 if (values.bugs) process.exit((await findEtcdBugs()) ? 0 : 1);
 
-/** A state that one seed in 200 reaches is missed by one such search in 20,000. */
-const searchSeedsMax = 2_000;
+/** A state that one seed in 700 reaches is missed by one such search in 20,000. */
+const searchSeedsMax = 7_000;
 
 const firstSeed = values.seed === undefined ? Math.floor(Math.random() * 1e9) : Number(values.seed);
 const seedsMax = values.seeds === undefined ? Number.POSITIVE_INFINITY : Number(values.seeds);

@@ -7,7 +7,7 @@
 export interface RequiredStates {
   /** About one seed in ten, or more, reaches each. `states.test.ts` checks these. */
   readonly common: readonly string[];
-  /** At least one seed in 200 reaches each. */
+  /** At least one seed in 700 reaches each. */
   readonly rare: readonly string[];
 }
 
@@ -82,7 +82,13 @@ export const healing: RequiredStates = {
 };
 
 export const oneFault: RequiredStates = {
-  common: [bumped, "repaired the database", "fault: lost end", "fault: hole", "fault: garbage"],
+  common: [
+    "dropped the corrupt tail of the WAL",
+    "repaired the database",
+    "fault: lost end",
+    "fault: hole",
+    "fault: garbage",
+  ],
   rare: [
     corruptionDetected,
     halted,
