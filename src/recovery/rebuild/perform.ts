@@ -33,6 +33,7 @@ import { type Candidate, describeLostWrites, type OldState, type RepairReport } 
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import type { SurveyWal } from "../survey-once.ts";
 import { type BaseSource, UnfitBaseError } from "./base-source.ts";
+import { reportingReadErrors } from "./read-errors.ts";
 import {
   type BaseOptions,
   buildFromBase,
@@ -45,7 +46,6 @@ import {
   type RepairSite,
 } from "./rebuild-member.ts";
 import { withRepairSite } from "./repair-site.ts";
-import { reportingReadErrors } from "./site-views.ts";
 import { noWal, surveyWal, type WalSurvey } from "./survey-wal.ts";
 import { findTail, previewTruncation, truncateTail } from "./truncate-tail.ts";
 

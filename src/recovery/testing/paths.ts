@@ -29,7 +29,7 @@ const settingValues = {
 };
 
 /** Returns every combination of those values that a server accepts. */
-export function validConfigs(): Config[] {
+function validConfigs(): Config[] {
   let combinations: object[] = [{}];
   for (const [name, values] of Object.entries(settingValues))
     combinations = combinations.flatMap((others) => values.map((value) => ({ ...others, [name]: value })));

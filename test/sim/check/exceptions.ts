@@ -7,7 +7,7 @@
  * The exceptions of one fault at a time. This list is closed: a seed that needs another has found a bug. None
  * of them lets a cluster lose a write or repeat a revision.
  */
-export const ofOneFault = [
+const ofOneFault = [
   /**
    * Revisions may repeat if nothing that is readable shows that there were later entries. After several
    * faults, a quorum that is unaware of its loss may also continue without a member that has them.
@@ -23,7 +23,7 @@ export const ofOneFault = [
   "earlier history",
 ] as const;
 
-export const ofSeveralFaults = [
+const ofSeveralFaults = [
   /** Writes may be lost if they depend on a copy that was unreachable when a member asked for it. */
   "unreachable copy",
   /** A recovery point is no base if neither a common entry nor the member's record shows its history. */
