@@ -1,11 +1,10 @@
 /** The interface between `RpcClient` and its transports: HTTP/2, gRPC-web and in-process calls. */
 import type { EtcdError } from "../codec/errors/etcd-error.ts";
+import type { Deadline } from "./waiting.ts";
 
-export interface CallOptions {
+export interface CallOptions extends Deadline {
   /** Request headers. A channel may cache their encoding by the array's identity. */
   readonly metadata?: readonly (readonly [name: string, value: string])[];
-  /** The call's deadline on the `performance.now()` clock. */
-  readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -10,7 +10,15 @@ import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-
 import { ClientError, ConnectionClosingError, clientError } from "./client-error.ts";
 import { MessageStream } from "./message-stream.ts";
 import type { Method } from "./methods/method.ts";
-import { callApplication, childController, pause, remainingMs, repeat } from "./waiting.ts";
+import {
+  callApplication,
+  childController,
+  type Deadline,
+  pause,
+  pauseUntil,
+  repeat,
+  timeLeftMs,
+} from "./waiting.ts";
 
 export interface User {
   readonly name: string;
@@ -45,6 +53,8 @@ export interface RequestOptions {
   readonly timeoutMs?: number | undefined;
   /** A deadline on the `performance.now()` clock, which several calls can share. Overrides `timeoutMs`. */
   readonly deadlineMs?: number | undefined;
+  /** @see Deadline.deadlineMsMin */
+  readonly deadlineMsMin?: Deadline["deadlineMsMin"];
   readonly signal?: AbortSignal | undefined;
   /** Makes a member without a leader reject the call. */
   readonly requireLeader?: boolean | undefined;
@@ -194,11 +204,11 @@ export class RpcClient {
   async #backOff(attempt: number, options: RequestOptions, previous: EtcdError): Promise<void> {
     if (attempt % quorumOf(this.endpoints.length) !== 0) return;
 
-    const { signal, deadlineMs, failsOver } = options;
+    const { signal, failsOver } = options;
     const baseMs = failsOver ? Math.min(backoff.failoverMaxMs, backoff.firstMs * attempt) : backoff.firstMs;
     const waitMs = baseMs * (1 + backoff.jitter * (2 * Math.random() - 1));
 
-    const leftMs = remainingMs(deadlineMs);
+    const leftMs = timeLeftMs(options);
     await pause(Math.min(waitMs, leftMs), signal);
     if (signal?.aborted) throw clientError(errors.contextCanceled(), true);
     if (leftMs < waitMs) throw clientError(causedBy(errors.contextDeadlineExceeded(), previous), true);
@@ -297,7 +307,7 @@ export class RpcClient {
         });
         if (typeof token !== "function") return this.#tokenRequest;
       }
-      await pause(remainingMs(options.deadlineMs), options.signal, this.#tokenRequest);
+      await pauseUntil(options, options.signal, this.#tokenRequest);
       throwIfContextDone(options, this.#tokenError);
     }
   }
@@ -398,6 +408,7 @@ function callOptionsOf(
   return {
     metadata: options.header ? [...metadata, options.header] : metadata,
     deadlineMs,
+    deadlineMsMin: options.deadlineMsMin,
     signal: options.signal,
   };
 }
@@ -451,9 +462,9 @@ function withDeadline(options: RequestOptions): RequestOptions {
   return { ...options, deadlineMs: performance.now() + timeoutMs };
 }
 
-function isContextDone({ deadlineMs, signal }: RequestOptions): boolean {
+function isContextDone(options: RequestOptions): boolean {
   // Timers can fire slightly early.
-  return signal?.aborted === true || remainingMs(deadlineMs) <= 2;
+  return options.signal?.aborted === true || timeLeftMs(options) <= 2;
 }
 
 /**

@@ -49,6 +49,41 @@ export function pause(delayMs: number, signal?: AbortSignal, early?: Promise<unk
 export const remainingMs = (deadlineMs: number | undefined): number =>
   deadlineMs === undefined ? Number.POSITIVE_INFINITY : deadlineMs - performance.now();
 
+/** When a call times out, on the `performance.now()` clock. */
+export interface Deadline {
+  /** Undefined if it never does. */
+  readonly deadlineMs?: number | undefined;
+  /** Returns a time that replaces an earlier `deadlineMs`. It advances while an embedded store restarts. */
+  readonly deadlineMsMin?: (() => number) | undefined;
+}
+
+/** Returns the deadline as it stands now. */
+export function currentDeadline({ deadlineMs, deadlineMsMin }: Deadline): number | undefined {
+  if (deadlineMs === undefined || deadlineMsMin === undefined) return deadlineMs;
+  return Math.max(deadlineMs, deadlineMsMin());
+}
+
+/** Returns the time until the deadline as it stands now; Infinity if there is none. */
+export const timeLeftMs = (deadline: Deadline): number => remainingMs(currentDeadline(deadline));
+
+/** Like `pause`, but until a deadline, which may advance meanwhile. */
+export async function pauseUntil(
+  deadline: Deadline,
+  signal: AbortSignal | undefined,
+  early: Promise<unknown>,
+): Promise<void> {
+  let hasSettled = false;
+  const settled = Promise.allSettled([early]).then(() => (hasSettled = true));
+
+  for (;;) {
+    const deadlineMs = currentDeadline(deadline);
+    await pause(remainingMs(deadlineMs), signal, settled);
+
+    const hasAdvanced = currentDeadline(deadline) !== deadlineMs;
+    if (hasSettled || signal?.aborted || !hasAdvanced) return;
+  }
+}
+
 /**
  * Returns a controller that also aborts, with the same reason, when one of `parents` does. The caller must
  * abort it eventually, which removes its listeners. `AbortSignal.any` leaves that to the garbage collector.

@@ -1,16 +1,15 @@
 /** What an embedded store's calls go to: a member in this thread, or the holder of its data directory. */
 import type { OpenCall, StreamListener } from "../client/call-channel.ts";
+import type { Deadline } from "../client/waiting.ts";
 import { EtcdError, type GrpcCode, NotAppliedError } from "../codec/errors/etcd-error.ts";
 import type { ErrorReason } from "../codec/errors/reasons.ts";
 import type { RunningMember } from "../member/member.ts";
 import type { OutcomeQuery, WriteOutcome } from "../server/propose/guest-writes.ts";
 
-export interface CallHead {
+export interface CallHead extends Deadline {
   /** `/package.Service/Method`. */
   readonly path: string;
   readonly metadata: readonly (readonly [name: string, value: string])[];
-  /** On the `performance.now()` clock. */
-  readonly deadlineMs?: number | undefined;
   /** @see GrpcCall.guestWriteId */
   readonly guestWriteId?: number | undefined;
 }
@@ -24,6 +23,11 @@ export interface PendingWrite {
 
 export interface Role {
   readonly isServing: boolean;
+  /**
+   * When the member last was restarting, and waited for no peer, backup or operator. It is on the
+   * `performance.now()` clock, and undefined for a guest.
+   */
+  readonly restartSeenMs?: number;
   /** The member that serves, or has served last. Undefined for a guest. */
   readonly member: RunningMember | undefined;
   /** The ID of the process that runs the member. */

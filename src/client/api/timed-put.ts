@@ -20,7 +20,7 @@ import { put, txn } from "../methods/kv.ts";
 import { leaseTimeToLive } from "../methods/lease.ts";
 import { type RequestOptions, throwIfContextDone } from "../rpc-client.ts";
 import { toByteString } from "../text.ts";
-import { pause, remainingMs } from "../waiting.ts";
+import { pauseUntil } from "../waiting.ts";
 import { putWithNewLease, randomLeaseId, valueFields, withAnyLease } from "./expiring-put.ts";
 import type { ExpiringWrite, Expiry, Keyspace, Written } from "./keyspace.ts";
 
@@ -99,7 +99,7 @@ async function waitFor(
 ): Promise<void> {
   if (event === undefined) return;
 
-  await pause(remainingMs(call.deadlineMs), call.signal, event);
+  await pauseUntil(call, call.signal, event);
   try {
     throwIfContextDone(call);
   } catch (error) {

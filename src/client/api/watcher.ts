@@ -4,7 +4,7 @@ import type { Event } from "../../codec/gen/plain.ts";
 import { ClientError } from "../client-error.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
-import { childController, pause, remainingMs } from "../waiting.ts";
+import { childController, pauseUntil } from "../waiting.ts";
 import type { Watch } from "../watch-multiplexer.ts";
 import { checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
@@ -38,7 +38,7 @@ export const deleted = 1;
  * @throws ClientError if the server rejects it, or `call` ends first. The watch is then canceled.
  */
 export async function untilCreated(space: Keyspace, watch: Watch, call: RequestOptions): Promise<void> {
-  await pause(remainingMs(call.deadlineMs), call.signal, watch.created);
+  await pauseUntil(call, call.signal, watch.created);
   if (watch.createdRevision !== undefined) return;
 
   watch.cancel();

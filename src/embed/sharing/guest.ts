@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { range } from "../../client/methods/kv.ts";
 import { leaseTimeToLive } from "../../client/methods/lease.ts";
-import { onAbort, remainingMs } from "../../client/waiting.ts";
+import { currentDeadline, type Deadline, onAbort, remainingMs } from "../../client/waiting.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Timer } from "../../lib/clock.ts";
@@ -142,7 +142,8 @@ export class Guest implements Role {
 
   failure(): undefined {}
 
-  openNow({ path, metadata, deadlineMs }: CallHead, listener: StreamListener): OpenCall | undefined {
+  openNow(head: CallHead, listener: StreamListener): OpenCall | undefined {
+    const { path, metadata } = head;
     const requests = this.#requests!;
     if (!this.#isWelcome || requests.isFull) return undefined;
 
@@ -157,7 +158,7 @@ export class Guest implements Role {
 
     // The holder does not get the deadline, because its timer would keep that process alive.
     requests.send(FrameType.open, id, toJson({ path, metadata }));
-    call.limit(remainingMs(deadlineMs));
+    call.limit(head);
     return call;
   }
 
@@ -284,11 +285,15 @@ class GuestCall implements OpenCall {
     return this.precedingRevision !== undefined;
   }
 
-  /** Fails the call after `timeoutMs`. */
-  limit(timeoutMs: number): void {
-    if (timeoutMs === Number.POSITIVE_INFINITY) return;
+  /** Fails the call at its deadline. */
+  limit(deadline: Deadline): void {
+    const deadlineMs = currentDeadline(deadline);
+    if (deadlineMs === undefined) return;
 
-    this.#timer = systemClock.after(timeoutMs, () => {
+    this.#timer = systemClock.after(remainingMs(deadlineMs), () => {
+      const hasAdvanced = currentDeadline(deadline) !== deadlineMs;
+      if (hasAdvanced) return this.limit(deadline);
+
       this.cancel();
       this.#listener.onEnd(errors.contextDeadlineExceeded(), false);
     });

@@ -105,6 +105,10 @@ export class Holder implements Role {
     return !this.#isClosing && this.#embedded!.isServing;
   }
 
+  get restartSeenMs(): number {
+    return this.#embedded!.restartSeenMs;
+  }
+
   get member(): RunningMember {
     return this.#embedded!.member;
   }
@@ -136,12 +140,12 @@ export class Holder implements Role {
   async stop(): Promise<void> {
     const embedded = this.#embedded!;
     const guests = this.#guests;
-    const hadGuests = this.hasGuests;
-    if (hadGuests) await waitAtMost(systemClock, lingerMs, guests.untilEmpty());
+    const servesGuests = this.hasGuests && embedded.isServing;
+    if (servesGuests) await waitAtMost(systemClock, lingerMs, guests.untilEmpty());
 
     this.#isClosing = true;
     guests.dismiss();
-    if (hadGuests) await waitAtMost(systemClock, respondMsMax, embedded.untilResponded());
+    if (servesGuests) await waitAtMost(systemClock, respondMsMax, embedded.untilResponded());
 
     try {
       await embedded.stop();
