@@ -3,19 +3,23 @@
 import { basename } from "node:path";
 import type { Config } from "../config/config.ts";
 import type { Fault } from "../lib/problems.ts";
-import { currentBoot, isSameBoot } from "../lib/runtime/boot.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { existsBlocking } from "../lib/runtime/files/exists.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { policyOf } from "../recovery/policy.ts";
 import { walExtentOf } from "../recovery/rebuild/wal-extent.ts";
 import type { RepairEnvironment } from "../server/corruption/prospects.ts";
-import { dirsOf } from "../server/datadir/layout.ts";
+import { KilledRepairs } from "../server/datadir/killed-repairs.ts";
+import { dirsOf, storesDirOf } from "../server/datadir/layout.ts";
 import type { DataDir } from "../server/datadir/open-data.ts";
 import { listRepairs } from "../server/datadir/repair-records.ts";
 
 /** Undefined if the settings permit no repair. */
-export function repairEnvironmentOf(config: Config, { walDir }: DataDir): RepairEnvironment | undefined {
+export function repairEnvironmentOf(
+  config: Config,
+  { walDir }: DataDir,
+  runId = "",
+): RepairEnvironment | undefined {
   const { mayRepair, mayLose } = policyOf(config);
   if (!mayRepair || walDir === undefined) return undefined;
 
@@ -28,7 +32,8 @@ export function repairEnvironmentOf(config: Config, { walDir }: DataDir): Repair
   return {
     walExtent: () => walExtentOf({ disk: nodeDisk, dir: walDir, clock: systemClock }),
     mayLose,
-    boot: { current: currentBoot, is: (id) => isSameBoot(id, currentBoot()) },
+    runId,
+    killedRepairs: () => new KilledRepairs(storesDirOf(config.dataDir)).obstacle(),
     requireSpace,
     backupEnd: config.backupTo === "" ? undefined : backupEnd,
   };

@@ -13,6 +13,7 @@ import { whileWorking } from "../lib/service-status.ts";
 import { sleep } from "../lib/sleep.ts";
 import { withFsckRemedy } from "../lib/system-error.ts";
 import { withRepairCommand } from "../recovery/commands.ts";
+import type { CopyStep } from "../recovery/decide-copy.ts";
 import { forcedAgainWaitMs } from "../recovery/decide-force.ts";
 import type { Policy } from "../recovery/facts.ts";
 import type { RecoveryHost } from "../recovery/host.ts";
@@ -39,6 +40,7 @@ import {
   writeHistoryState,
 } from "../server/datadir/history-state.ts";
 import { takeInventory } from "../server/datadir/inventory.ts";
+import { KilledRepairs } from "../server/datadir/killed-repairs.ts";
 import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
 import { SpaceWait, type WaitEnd } from "../server/datadir/space-wait.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
@@ -124,6 +126,12 @@ async function checkBootstrapSettings(config: Config): Promise<void> {
 /** A member with intact data never needs it. */
 const loadRebuild = () => import("../recovery/rebuild/perform.ts");
 
+/**
+ * How long a halted member leaves out a step during which it was killed. The kills may have had another cause
+ * than its memory, and nobody may be on site.
+ */
+const killedStepDelayMs = 3_600_000;
+
 class MemberHost implements RecoveryHost<RunningMember> {
   readonly clock = systemClock;
   readonly newGenerationId = newGenerationId;
@@ -132,6 +140,10 @@ class MemberHost implements RecoveryHost<RunningMember> {
   readonly #options: SuperviseOptions;
   readonly #members: MemberList;
   readonly #storesDir: string;
+  readonly #killedRepairs: KilledRepairs;
+  readonly #startedMs = systemClock.monotonicMs();
+  /** @see MemberOptions.runId */
+  readonly #runId = randomU64().toString(16);
   readonly #spaceWait = new SpaceWait(systemClock);
   /** Undefined without `--backup-to`. The loop then takes no step that uses it. */
   readonly #backup: BackupRecovery | undefined;
@@ -152,6 +164,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     this.#options = options;
     this.#members = members;
     this.#storesDir = storesDirOf(options.config.dataDir);
+    this.#killedRepairs = new KilledRepairs(this.#storesDir);
     this.#backup = backup;
     this.#boundConfig = options.config;
   }
@@ -171,6 +184,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   rejoin(request: RejoinRequest) {
+    this.#options.onWait?.();
     return rejoinMember(this.#memberOptions, request);
   }
 
@@ -180,7 +194,8 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const { isUnlisted } = this.#members;
     const restored = this.#backup?.restored;
     const isBackupLagging = () => this.#backup?.isKnownToLag === true;
-    return { ...this.#options, config, isTargetEmpty, isUnlisted, restored, isBackupLagging };
+    const runId = this.#runId;
+    return { ...this.#options, config, runId, isTargetEmpty, isUnlisted, restored, isBackupLagging };
   }
 
   onServing(member: RunningMember, isReady: boolean): void {
@@ -262,13 +277,16 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
   async surveyWal() {
     const { surveyWalIn } = await loadRebuild();
-    return surveyWalIn(dirsOf(this.#config));
+    return surveyWalIn(dirsOf(this.#config), this.signal);
   }
 
   async repair(step: RepairStep, surveyWal: SurveyWal) {
+    const reason = await this.#reasonToLeaveOut(step);
+    if (reason !== undefined) return { kind: "blocked", reason, wasKilled: true } as const;
+
     const { announce, tryRepair } = await loadRebuild();
     const rebuilder = await this.#rebuilderOf(surveyWal);
-    const repair = () => this.#whileRepairing(() => tryRepair(step, rebuilder));
+    const repair = () => this.#whileRepairing(step, () => tryRepair(step, rebuilder));
 
     return announce(await whileStarting(this.#config, this.logger, repair), this.#announcer);
   }
@@ -277,6 +295,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const lacksPeerPort = !step.isSingle && !this.#options.peers;
     if (lacksPeerPort)
       return { kind: "unfit", reason: "it has peers, but no peer port", hasCopied: false } as const;
+
+    const reason = await this.#reasonToLeaveOut(step);
+    if (reason !== undefined) return { kind: "blocked", reason, hasCopied: false, wasKilled: true } as const;
 
     const { announce, tryRebase } = await loadRebuild();
     const { baseSourcesOf } = await import("./base-sources.ts");
@@ -288,7 +309,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
       startId: this.#startId,
     };
     const sources = baseSourcesOf(environment, !step.isSingle, step.responseMsMax);
-    const rebase = () => this.#whileRepairing(() => tryRebase(step, rebuilder, sources));
+    const rebase = () => this.#whileRepairing(step, () => tryRebase(step, rebuilder, sources));
 
     // In a cluster, the bootstrap listener serves the probes.
     const result = await (step.isSingle ? whileStarting(this.#config, this.logger, rebase) : rebase());
@@ -300,11 +321,29 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const config = this.#config;
     const uploads = this.#backup && (await import("./base-sources.ts")).uploadsOf(config);
     const { maxLearners } = config;
-    return { withSite: withSiteIn(dirsOf(config)), surveyWal, uploads, clock: systemClock, maxLearners };
+    const withSite = withSiteIn(dirsOf(config), this.signal);
+    return { withSite, surveyWal, uploads, clock: systemClock, maxLearners };
   }
 
-  #whileRepairing<T>(work: () => Promise<T>): Promise<T> {
-    return whileWorking(this.logger, "repairing the database", work);
+  async #reasonToLeaveOut({ action }: CopyStep): Promise<string | undefined> {
+    const reason = await this.#killedRepairs.obstacle(action);
+    if (reason === undefined) return undefined;
+
+    // An application is killed for many reasons, and would only fail instead of halting.
+    const isDue = this.clock.monotonicMs() - this.#startedMs >= killedStepDelayMs;
+    if (this.policy.ownsProcess && !isDue) return reason;
+
+    this.logger.at("corruption").warn("repeating a repair that did not complete", { reason });
+    return undefined;
+  }
+
+  async #whileRepairing<Result extends object>({ action }: CopyStep, work: () => Promise<Result>) {
+    const tracked = () => this.#killedRepairs.track(action, work);
+    const result = await whileWorking(this.logger, "repairing the database", tracked);
+
+    const hasFailed = "kind" in result;
+    if (!hasFailed) await this.#killedRepairs.clear();
+    return result;
   }
 
   get #announcer(): Announcer {
@@ -327,7 +366,11 @@ class MemberHost implements RecoveryHost<RunningMember> {
   async restoreOver(step: RestoreOverStep) {
     const backup = this.#backup!;
     const before = backup.restored;
-    const result = await backup.restoreOver(step);
+    const reason = await this.#reasonToLeaveOut(step);
+    if (reason !== undefined) return { reason, bytes: 0 };
+
+    const result = await this.#killedRepairs.track(step.action, () => backup.restoreOver(step));
+    if (result === "ended" && !this.signal.aborted) await this.#killedRepairs.clear();
     if (backup.restored !== before)
       this.#reportLoss(
         "may have lost acknowledged writes: it has restored a backup that its WAL did not continue",

@@ -46,6 +46,8 @@ export interface AvailabilityOptions {
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "lagMs" | "isDispensable" | "transferLeadership">;
   /** Returns the condition in which an etcd member would have exited, if this member is in one. */
   readonly fault: () => "disk-full" | "stuck" | undefined;
+  /** Whether this member has yet to decide if it stops for a repair right after its start. */
+  readonly mayStopForRepair: () => boolean;
   /** Whether this member, unlike one of etcd, accepts clients after a start without a leader. */
   readonly opensWithoutLeader: () => boolean;
   /** Returns the names of the other voters to which this member has no connection. */
@@ -90,7 +92,8 @@ export class Availability {
 
   /** Whether this member has a leader, keeps up with it, and has no reason to be absent. */
   get isFit(): boolean {
-    return this.#options.log.leader !== noMember && this.#peers === undefined && !this.#isBehind;
+    const { log, mayStopForRepair } = this.#options;
+    return log.leader !== noMember && this.#peers === undefined && !this.#isBehind && !mayStopForRepair();
   }
 
   /**
@@ -122,7 +125,7 @@ export class Availability {
 
   /** Call after a change of the leader, the membership or `fault`. */
   update(): void {
-    const { log, settings, clock } = this.#options;
+    const { log, settings, clock, mayStopForRepair } = this.#options;
     const nowMs = clock.monotonicMs();
     // Winning an election is not enough: a new leader has yet to apply the last entries of its log.
     if (log.lagMs <= requestTimeoutMs(settings)) this.#startedMs ??= nowMs;
@@ -131,7 +134,8 @@ export class Availability {
     const impairment = absence === undefined ? this.#currentImpairment() : "leaving";
     if (impairment !== this.impairment) this.#impairedMs = nowMs;
 
-    const isConfirmed = (absence ?? this.problem) !== undefined || this.ageMs >= electionTimeoutMs(settings);
+    const hasLasted = (absence ?? this.problem) !== undefined || this.ageMs >= electionTimeoutMs(settings);
+    const isConfirmed = hasLasted || mayStopForRepair();
     const problem = impairment !== undefined && isConfirmed ? impairments[impairment] : undefined;
 
     const isCatchingUp = impairment === "starting" && log.leader !== noMember;
@@ -162,7 +166,8 @@ export class Availability {
   }
 
   #describeWait(): string {
-    const { log, missingPeers } = this.#options;
+    const { log, missingPeers, mayStopForRepair } = this.#options;
+    if (this.#startedMs !== undefined && mayStopForRepair()) return "deciding whether to repair its database";
     if (log.leader !== noMember) return "catching up with the cluster";
 
     const names = missingPeers().toSorted().join(", ");
@@ -206,7 +211,7 @@ export class Availability {
   }
 
   #currentImpairment(): Impairment | undefined {
-    const { log, fault } = this.#options;
+    const { log, fault, mayStopForRepair } = this.#options;
     if (this.#waitsForQuorum) return "starting";
     if (!log.isDispensable) return undefined;
 
@@ -221,6 +226,7 @@ export class Availability {
 
     if (this.#startedMs === undefined) return "starting";
     if (!hasLeader) return "leaderless";
+    if (mayStopForRepair()) return "starting";
     return this.#isBehind ? "behind" : undefined;
   }
 

@@ -149,7 +149,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       isCache: settings.isStoreCache,
       repairCommand: settings.repairCommand,
       replayedIndex: options.replayIndex,
-      boot: options.repair?.boot,
+      runId: options.repair?.runId,
       // Deferred, because corruption may be detected inside a constructor or during apply.
       halt: (error) => clock.nextIteration(() => this.#failed(error)),
     });
@@ -243,6 +243,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       ...this.#options,
       log,
       fault,
+      mayStopForRepair: () => this.corruptionChecks.delaysReadiness,
       opensWithoutLeader: () => log.dependency !== undefined || log.witness?.hasSplitBrain === true,
       missingPeers: () =>
         otherVoters()

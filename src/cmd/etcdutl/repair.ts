@@ -13,6 +13,7 @@ import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuil
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
 import type { RepairReport } from "../../recovery/report.ts";
+import { KilledRepairs } from "../../server/datadir/killed-repairs.ts";
 import { type LockedDataDir, lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -56,16 +57,20 @@ async function repairMember(
   const run = async (locked: LockedDataDir) => {
     rejectCache(locked.found);
     requireOwnWal(locked);
-    return repairForOperator({
+    const isDryRun = flags.bool("dry-run");
+    const report = await repairForOperator({
       sourcesOf: hasOnlyDirs ? withoutSettings : (hasPeers) => sourcesOf(config, hasPeers),
       uploads: await uploadsIn(config),
       withSite: (work) => withRepairSite(locked, work),
       surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
       clock: systemClock,
       maxLearners: config.maxLearners,
-      isDryRun: flags.bool("dry-run"),
+      isDryRun,
       onWarning: (text) => output.err(`${text}\n`),
     });
+
+    if (!isDryRun) await new KilledRepairs(locked.found.stores).clear();
+    return report;
   };
 
   try {

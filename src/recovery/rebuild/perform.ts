@@ -48,6 +48,7 @@ import {
 import { withRepairSite } from "./repair-site.ts";
 import { noWal, surveyWal, type WalSurvey } from "./survey-wal.ts";
 import { findTail, previewTruncation, truncateTail } from "./truncate-tail.ts";
+import { readingUntil } from "./until-aborted.ts";
 
 /** The files cannot be changed now, which says nothing about the data. */
 class UnavailableError extends Error {}
@@ -76,7 +77,8 @@ function isObstacle(error: unknown): boolean {
 /** Runs `work` on the files of a member that has closed them. */
 export type WithSite = <T>(work: (site: RepairSite) => Promise<T>) => Promise<T>;
 
-export function withSiteIn(dirs: MemberDirs): WithSite {
+/** @param signal See `withRepairSite`. */
+export function withSiteIn(dirs: MemberDirs, signal?: AbortSignal): WithSite {
   return async (work) => {
     const found = await inventoryOf(dirs);
     if (!found.isWalInside && !found.isBound)
@@ -85,16 +87,16 @@ export function withSiteIn(dirs: MemberDirs): WithSite {
       throw new UnavailableError("the next start installs the repaired database");
 
     const locked = await lockStopped(dirs.dataDir, dirs.walDir, undefined, { mayLackDatabase: true });
-    return withRepairSite(locked, work).finally(locked.release);
+    return withRepairSite(locked, work, signal).finally(locked.release);
   };
 }
 
-/** Surveys the WAL of a member that has closed it. */
-export async function surveyWalIn(dirs: MemberDirs): Promise<WalSurvey | undefined> {
+/** Surveys the WAL of a member that has closed it. Rejects once `signal` has aborted. */
+export async function surveyWalIn(dirs: MemberDirs, signal?: AbortSignal): Promise<WalSurvey | undefined> {
   const { log } = await inventoryOf(dirs);
   if (!(await exists(log))) return undefined;
 
-  return surveyWal({ disk: nodeDisk, dir: log, clock: systemClock });
+  return surveyWal({ disk: readingUntil(signal, nodeDisk), dir: log, clock: systemClock });
 }
 
 function inventoryOf(dirs: MemberDirs): Promise<Inventory> {

@@ -26,19 +26,25 @@ import { replaceWal } from "../../storage/wal/salvage.ts";
 import { brokenSuffix, isReplacedSegment } from "../../storage/wal/segment-name.ts";
 import type { Staging } from "./base-source.ts";
 import type { RepairSite } from "./rebuild-member.ts";
+import { closingAt, readingUntil } from "./until-aborted.ts";
 
 /** They keep the new database's backend within the smallest memory limit. */
 const memoryLimits = { cacheBytes: 1024 * 1024, writerCacheBytes: 2 * 1024 * 1024, importKeysMax: 32_768 };
 
-/** Runs `work` on the member's files, and then removes any new database that it has not installed. */
+/**
+ * Runs `work` on the member's files, and then removes any new database that it has not installed. Once
+ * `signal` has aborted, the site's reads and copies fail, so that it changes none of the old files.
+ */
 export async function withRepairSite<T>(
   { store, found }: LockedDataDir,
   work: (site: RepairSite) => Promise<T>,
+  signal?: AbortSignal,
 ): Promise<T> {
+  signal?.throwIfAborted();
   rejectCache(found);
 
   await nodeDisk.makeDir(found.log);
-  const files = { disk: nodeDisk, dir: found.log, clock: systemClock };
+  const files = { disk: readingUntil(signal, nodeDisk), dir: found.log, clock: systemClock };
   const dir = join(found.stores, names.repairing);
   const { records } = await openCorruptionJournal(store);
   let check: Promise<CheckResult> | undefined;
@@ -46,18 +52,19 @@ export async function withRepairSite<T>(
   const site: RepairSite = {
     files,
     rejected: records.flatMap((record) => (record.event === "rejected" ? [record.index] : [])),
-    openWal: (from) => openWal({ ...files, metadata: noBytes }, from),
+    openWal: (from) => openWal({ ...files, disk: nodeDisk, metadata: noBytes }, from),
     async openOld() {
       if (!found.databases[0]?.hasFile)
         throw new BackendCorruptError(store, "header", "the database is missing");
-      return confirmRead(() => Salvage.open(store));
+      return confirmRead(() => Salvage.open(store, signal));
     },
-    checkOld: () => (check ??= checkClosedStore(store)),
+    checkOld: () => (check ??= checkClosedStore(store, signal)),
     async updateOld(work) {
+      signal?.throwIfAborted();
       const backend = await openBackend({ kind: "sqlite", dir: store });
       return work(backend, (made) => recordBump(found.stores, made)).finally(() => backend.close());
     },
-    stage: (build) => stage(found, dir, build),
+    stage: (build) => stage(found, dir, build, signal),
 
     async install({ bump, replacement, isAutomatic, lostNothing }) {
       if (bump !== undefined) await recordBump(found.stores, bump);
@@ -100,23 +107,34 @@ export function rejectCache({ isCache }: Inventory): void {
 
 const remove = (dir: string): Promise<void> => rm(dir, { recursive: true, force: true });
 
-async function stage<T>(found: Inventory, dir: string, build: (staging: Staging) => Promise<T>): Promise<T> {
+async function stage<T>(
+  found: Inventory,
+  dir: string,
+  build: (staging: Staging) => Promise<T>,
+  signal: AbortSignal | undefined,
+): Promise<T> {
   const buildWithin = async (limits: CopyLimits) => {
     const createPath = () => remove(dir).then(() => ({ dir, ...limits }));
-    const createBackend = async () =>
-      openBackend({
+    const createBackend = async () => {
+      const backend = await openBackend({
         kind: "sqlite",
         ...(await createPath()),
         ...memoryLimits,
         sync: false,
         isBulkLoad: true,
       });
+      return closingAt(signal, backend);
+    };
 
     const result = await build({ createPath, createBackend });
+
+    // The signal may have ended a compaction without an error.
+    signal?.throwIfAborted();
     await syncFiles(dir);
     return result;
   };
 
+  signal?.throwIfAborted();
   await remove(dir);
   const copy = { purpose: "repair the database", dir, bytes: databaseBytes(found), beside: found };
   return withSpaceFor(copy, buildWithin).catch((error: unknown) => {

@@ -47,6 +47,11 @@ const healIntervalMs = 2_000;
 /** A corrupt member that has to stay polls its peers less and less often, down to this interval. */
 const stayIntervalMaxMs = 60_000;
 /**
+ * How long a member serves before it repeats a repair that was interrupted twice. A startup probe that never
+ * sees it ready would interrupt every one. That of kubeadm runs every 10 s.
+ */
+const startupProbeMs = 15_000;
+/**
  * A learner that has not been promoted this long after its start compares itself with the voters, and again
  * at the interval.
  */
@@ -73,6 +78,8 @@ export interface CorruptionChecksOptions {
   readonly server: {
     readonly tickTimers: Pick<Clock, "after">;
     readonly corruption: CorruptionPolicy;
+    readonly caughtUp: Promise<void>;
+    readonly availability: { update(): void };
     readonly maintenance: { moveLeader(to: MemberId): Promise<void> };
     propose(request: ProposedRequest): void;
   };
@@ -92,6 +99,10 @@ export class CorruptionChecks {
   #stay: { readonly reason: string; readonly sinceMs: number; nextMs: number } | undefined;
   /** When the member may stop for a repair, on the monotonic clock. */
   #repairDueMs = Number.POSITIVE_INFINITY;
+  /** Resolves with the first decision not to stop for what the check at the start has found. */
+  #firstDecision: PromiseWithResolvers<void> | undefined;
+  /** The latest call of `#heal`. */
+  #healing = Promise.resolve();
   #stopped = false;
 
   constructor(options: CorruptionChecksOptions) {
@@ -158,6 +169,14 @@ export class CorruptionChecks {
     return { checkMs: checkMs || defaultMs, compactHashCheckMs };
   }
 
+  /**
+   * Whether this member must not report ready yet, because it may stop for a base. A rolling restart would
+   * otherwise go on to the next member, and cost the quorum.
+   */
+  get delaysReadiness(): boolean {
+    return this.#firstDecision !== undefined;
+  }
+
   start(): void {
     const { logger } = this.#check;
     const { checkMs, compactHashCheckMs } = this.#intervals;
@@ -173,22 +192,57 @@ export class CorruptionChecks {
       this.#every(delayMs, async () => this.#skipped.record(await periodicCheck(this.#check)), { firstMs });
     }
 
+    if (this.#mayStopBeforeReady) this.#firstDecision = Promise.withResolvers();
+
     if (auto) this.#scheduleScrub();
     this.#scheduleLearnerCheck();
     if (!this.#options.settings.isStoreCache) {
       // The check at the start may have had a finding.
-      this.#every(healIntervalMs, () => this.#heal(), { isDue: () => this.#isHealingDue(), firstMs: 0 });
+      const isDue = () => this.#isHealingDue();
+      this.#every(healIntervalMs, () => this.#healInTurn(), { isDue, firstMs: 0 });
     }
 
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
   }
 
+  /** A single member serves first, because no rolling restart depends on it. */
+  get #mayStopBeforeReady(): boolean {
+    const { repair, server, settings } = this.#options;
+    const { repairable, isSingleMember } = server.corruption;
+
+    const mayTakeBase = repair !== undefined && !isSingleMember && !settings.isStoreCache;
+    return mayTakeBase && repairable !== undefined;
+  }
+
   /**
    * Until this is called, and for `delayMs` afterwards, a member that can serve does not stop for a repair.
+   * Resolves when the member may report ready, and never if it stops for a base first. Call it after `start`.
    */
-  allowRepairAfter(delayMs: number): void {
-    this.#repairDueMs = this.#options.clock.monotonicMs() + delayMs;
+  async allowRepairAfter(delayMs: number): Promise<void> {
+    const { clock, server } = this.#options;
+    const delayMsMin = server.corruption.interruptedRepairs > 1 ? startupProbeMs : 0;
+    this.#repairDueMs = clock.monotonicMs() + Math.max(delayMs, delayMsMin);
+    if (this.#firstDecision === undefined) return;
+
+    void this.#decideBeforeReady();
+    return this.#firstDecision.promise;
+  }
+
+  /** The peers' reports decide, so the member must first have joined them. */
+  async #decideBeforeReady(): Promise<void> {
+    await this.#options.server.caughtUp;
+    await this.#attempt(
+      () => this.#healInTurn(),
+      () => this.#repairCause !== undefined,
+    );
+    if (!this.#stopped) this.#allowReadiness();
+  }
+
+  #allowReadiness(): void {
+    this.#firstDecision?.resolve();
+    this.#firstDecision = undefined;
+    this.#options.server.availability.update();
   }
 
   stop(): void {
@@ -257,6 +311,13 @@ export class CorruptionChecks {
     }
 
     return this.#stay === undefined || clock.monotonicMs() >= this.#stay.nextMs;
+  }
+
+  /** Two decisions at a time would withdraw each other's announcement. */
+  #healInTurn(): Promise<void> {
+    const heal = async () => (this.#stopped ? undefined : this.#heal());
+    this.#healing = this.#healing.then(heal, heal);
+    return this.#healing;
   }
 
   /**
@@ -337,13 +398,21 @@ export class CorruptionChecks {
 
     // A member that must leave accepts no writes now either.
     const { backend } = machine.storage;
-    const neededBytes = () => (mustLeave ? backend.sizes().inUseBytes : bytesForRepair(backend));
+    const requireSpace = async () => {
+      if (mustLeave) return repair?.requireSpace(backend.sizes().inUseBytes);
+
+      const killed = await repair?.killedRepairs();
+      if (killed !== undefined) throw new Error(killed);
+      await repair?.requireSpace(bytesForRepair(backend));
+    };
 
     return decideLeaving(deps, {
       base: mayTakeBase ? { hasOwn } : undefined,
       lastResort,
       awaitsVoters: !mustLeave && this.#stayedMs < stayIntervalMaxMs,
-      requireSpace: async () => repair?.requireSpace(neededBytes()),
+      requireSpace,
+      // After a power failure, all members may be deciding, and a hash can take minutes.
+      onNoServingPeer: () => this.#allowReadiness(),
       announce: () => {
         this.isLeaving = true;
       },

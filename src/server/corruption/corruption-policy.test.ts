@@ -96,14 +96,14 @@ it("names a corrupt key in the server log, but not in the alarm, which clients s
 describe("the one repair for which a serving member stops", () => {
   const unreadable = { kind: "unreadable", problem: "a row is corrupt" };
 
-  /** Starts a member during `boot`. Its journal is `records`, which it extends. */
-  function start(records: CorruptionRecord[], boot: string, checkAtOpen: object = unreadable) {
+  /** Starts a member in the run `runId`. Its journal is `records`, which it extends. */
+  function start(records: CorruptionRecord[], runId: string, checkAtOpen: object = unreadable) {
     const policy = new CorruptionPolicy({
       cluster: { localId: 1n as MemberId, members: () => [] },
       clock: new FakeClock(),
       logger: silentLogger,
       replayedIndex: 0 as RaftIndex,
-      boot: { current: () => boot, is: (id) => id === boot },
+      runId,
       halt: assert.fail,
     });
     const append = async (record: CorruptionRecord) => void records.push(record);
@@ -122,14 +122,24 @@ describe("the one repair for which a serving member stops", () => {
     return records;
   }
 
-  it("is not repeated after a restart, nor after a later reboot", async () => {
+  it("is not repeated after it has failed, nor in a later run", async () => {
     const records = await afterAttempt();
-    for (const boot of ["first", "first", "second"])
-      assert.equal(start(records, boot).repairable, undefined, boot);
+    for (const runId of ["first", "first", "second"])
+      assert.equal(start(records, runId).repairable, undefined, runId);
   });
 
-  it("is repeated if a power failure has interrupted it", async () => {
-    assert.ok(start(await afterAttempt(), "second").repairable);
+  it("is repeated if its run has ended first, also by a start that checks nothing", async () => {
+    const policy = start(await afterAttempt(), "second", {});
+
+    assert.match(policy.repairable!.message, /a row is corrupt/);
+    assert.equal(policy.interruptedRepairs, 1);
+  });
+
+  it("is forgotten if a check passes after its interruption", async () => {
+    const records = await afterAttempt();
+
+    assert.equal(start(records, "second", { kind: "intact" }).repairable, undefined);
+    assert.equal(start(records, "third", {}).repairable, undefined);
   });
 
   it("is repeated once the alarm is disarmed, also after a restart", async () => {

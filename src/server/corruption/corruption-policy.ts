@@ -27,7 +27,6 @@ import {
   storedAlarm,
 } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
-import type { Boot } from "./prospects.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
@@ -48,8 +47,8 @@ export interface CorruptionPolicyOptions {
   readonly repairCommand?: string | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
   readonly replayedIndex: RaftIndex;
-  /** Undefined if the settings permit no repair. */
-  readonly boot?: Boot | undefined;
+  /** Undefined if the settings permit no repair. @see RepairEnvironment.runId */
+  readonly runId?: string | undefined;
   /** Stops the server. The process then recovers, or stays up only to report the error. */
   readonly halt: (error: Error) => void;
 }
@@ -78,6 +77,8 @@ export class CorruptionPolicy implements EntryRejections {
    */
   #checkFinding: CorruptionError | undefined;
   #hasTriedRepair = false;
+  /** How many earlier runs in a row have stopped for a repair, and were ended before that had a result. */
+  interruptedRepairs = 0;
   /** The finding for which an entry waits, and the function that applies the entry again. */
   #waiting: { readonly finding: Finding; readonly mayFail: boolean; readonly retry: () => void } | undefined;
   readonly #rejected = new Set<number>();
@@ -117,12 +118,17 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   /**
-   * Durably uses up the one repair for which a serving member stops. That precedes the attempt, which may
-   * get the process killed.
+   * Durably uses up the one repair for which a serving member stops. That precedes the attempt, so that a
+   * member which cannot write its journal does not stop.
    * @throws if the journal cannot be written.
    */
   async recordAttempt(): Promise<void> {
-    await this.#journal?.append({ event: "attempt", boot: this.#options.boot?.current() ?? "" });
+    const error = this.#checkFinding?.message;
+    await this.#journal?.append({
+      event: "attempt",
+      boot: this.#options.runId ?? "",
+      ...(error && { error }),
+    });
     this.#hasTriedRepair = true;
   }
 
@@ -150,13 +156,14 @@ export class CorruptionPolicy implements EntryRejections {
     for (const record of journal?.records ?? []) this.#load(record);
     const stored = storedAlarm(journal?.records ?? []);
     this.#isStored = stored !== undefined;
-    this.#loadAttempt(journal?.records ?? []);
 
     const check = backend.checkAtOpen;
     this.#checkFinding =
       check?.kind === "unreadable"
         ? Object.assign(new CorruptionError(check.problem), { version: check.version })
         : undefined;
+    this.#loadAttempt(journal?.records ?? []);
+    if (check?.kind === "intact") this.#checkFinding = undefined;
     if (check?.kind === "intact" && stored === undefined) this.#recordDisarmed();
     if (stored !== undefined) {
       const finding: Finding = { error: new CorruptionError(stored), state: "new" };
@@ -169,14 +176,22 @@ export class CorruptionPolicy implements EntryRejections {
     });
   }
 
-  /** A repair that succeeds removes the journal. One that a power failure has interrupted does not count. */
+  /** A repair that succeeds removes the journal, so it has failed if the same run loads the record. */
   #loadAttempt(records: readonly CorruptionRecord[]): void {
     const last = records.findLast(({ event }) => event === "attempt" || event === "disarmed");
     this.#hasTriedRepair = last?.event === "attempt";
+    this.interruptedRepairs = 0;
     if (last?.event !== "attempt" || last.boot === undefined) return;
 
-    this.#hasTriedRepair = this.#options.boot?.is(last.boot) === true;
-    if (!this.#hasTriedRepair) return;
+    this.#hasTriedRepair = last.boot === this.#options.runId;
+    if (!this.#hasTriedRepair) {
+      const sinceDisarmed = records.slice(records.findLastIndex(({ event }) => event === "disarmed") + 1);
+      this.interruptedRepairs = sinceDisarmed.filter(({ event }) => event === "attempt").length;
+
+      // Only the first start after a reboot checks the database.
+      if (last.error !== undefined) this.#checkFinding ??= new CorruptionError(last.error);
+      return;
+    }
 
     this.#record({ event: "attempt" });
     this.#options.logger.warn("the repair has failed, so this member serves its old data", {
@@ -273,7 +288,9 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   #recordDisarmed(): void {
-    if (this.#isStored || this.#hasTriedRepair) this.#record({ event: "disarmed" });
+    const hasAttempt = this.#hasTriedRepair || this.interruptedRepairs > 0;
+    if (this.#isStored || hasAttempt) this.#record({ event: "disarmed" });
+    this.interruptedRepairs = 0;
     this.#isStored = false;
     this.#hasTriedRepair = false;
   }
@@ -353,7 +370,7 @@ export class CorruptionPolicy implements EntryRejections {
 
     const key = cause instanceof BackendCorruptError ? cause.key : undefined;
     const fields = { error: key === undefined ? cause.message : `${cause.message}, key ${key}` };
-    const mayRepair = this.#options.boot !== undefined && !this.#hasTriedRepair;
+    const mayRepair = this.#options.runId !== undefined && !this.#hasTriedRepair;
     const remedy = mayRepair ? `unless the member repairs itself, ${this.#remedy}` : this.#remedy;
     if (event === "failed") logger.warn("a read of the backend failed; retrying", fields);
     else if (event === "recovered") logger.warn("the error in the backend no longer occurs", fields);

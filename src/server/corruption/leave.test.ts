@@ -30,6 +30,7 @@ interface FakePeer {
   readonly afterHash?: string;
   readonly afterAnnouncement?: string;
   readonly isAbsent?: boolean;
+  readonly isServing?: boolean;
   readonly isEarlierVersion?: boolean;
 }
 
@@ -45,6 +46,7 @@ async function verdictOf(peers: readonly FakePeer[], remedies: Partial<Remedies>
 
   const report = async ({
     isAbsent,
+    isServing,
     isEarlierVersion,
     problem = "",
     afterHash,
@@ -57,6 +59,7 @@ async function verdictOf(peers: readonly FakePeer[], remedies: Partial<Remedies>
     return {
       status: { leader: 2n },
       problem: announced ?? noticed ?? problem,
+      isServing,
       repairsInTurn: !isEarlierVersion,
     };
   };
@@ -71,6 +74,7 @@ async function verdictOf(peers: readonly FakePeer[], remedies: Partial<Remedies>
     lastResort: undefined,
     awaitsVoters: true,
     requireSpace: async () => {},
+    onNoServingPeer() {},
     announce() {
       hasAnnounced = true;
     },
@@ -94,6 +98,14 @@ describe("a corrupt member that serves", () => {
 
     const base = { hasOwn: () => Promise.reject(new Error("the backup does not respond")) };
     assert.match(await verdictOf([corrupt, corrupt], { base }), /no peer has an intact database/);
+  });
+
+  it("is told to serve during the hashes unless a peer does", async () => {
+    for (const isServing of [false, true]) {
+      let isTold = false;
+      await verdictOf([{ isServing }, healthy], { onNoServingPeer: () => (isTold = true) });
+      assert.equal(isTold, !isServing);
+    }
   });
 
   it("stays if the hash of its supplier reveals corruption", async () => {

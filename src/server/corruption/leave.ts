@@ -28,8 +28,10 @@ export interface Remedies {
   readonly lastResort: "rejoin" | "halt" | undefined;
   /** Whether it still waits for a missing voter, instead of taking that one for gone. */
   readonly awaitsVoters: boolean;
-  /** Rejects if there is no disk space for a copy. */
+  /** Rejects if there is no disk space or memory for a copy. */
   requireSpace(): Promise<void>;
+  /** Called if no peer serves clients, before the slow part of the decision. */
+  onNoServingPeer(): void;
   /** Makes the member report `leavingProblem`. The caller withdraws that if it stays. */
   announce(): void;
 }
@@ -44,6 +46,7 @@ interface Peer {
   readonly isLearner: boolean;
   readonly isLeader: boolean;
   readonly isHealthy: boolean;
+  readonly isServing: boolean;
   /** 0 if it is unknown. */
   readonly commitIndex: number;
   /** Whether corruption is its only problem. With any other, it does not count in a quorum. */
@@ -68,11 +71,13 @@ export async function stepDown(deps: LeaveDependencies): Promise<void> {
 
 const stay = (reason: string): Verdict => ({ action: "stay", reason });
 
-/** @throws if there is no disk space for a copy. */
+/** @throws if there is no disk space or memory for a copy. */
 export async function decideLeaving(deps: LeaveDependencies, remedies: Remedies): Promise<Verdict> {
   const peers = await pollPeers(deps);
   const verdict = await verdictAmong(peers, deps, remedies);
   if (verdict.action === "stay") return verdict;
+
+  if (!peers.some(({ isServing }) => isServing)) remedies.onNoServingPeer();
 
   if (verdict.action !== "halt") {
     await remedies.requireSpace();
@@ -169,7 +174,8 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
   const views = cluster.witnessId === undefined ? [] : await log.witness!.inspect();
   const poll = async (member: Member): Promise<Peer[]> => {
     // A member that cannot apply entries does not know the new ID of a peer that has been replaced.
-    const { status, problem, repairsInTurn = false } = await peers.report({ ...member, id: noMember });
+    const report = await peers.report({ ...member, id: noMember });
+    const { status, problem, isServing = false, repairsInTurn = false } = report;
     const id = (status?.header?.memberId ?? member.id) as MemberId;
     const clusterId = status?.header?.clusterId ?? cluster.id;
     if (status?.leader === noMember || clusterId !== cluster.id) return [];
@@ -184,6 +190,7 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
         isLeader,
         isLearner,
         isHealthy: problem === "",
+        isServing,
         commitIndex: Number(status?.raftIndex ?? 0),
         isCorrupt: problem === corruptDataProblem,
         isLeaving: problem === leavingProblem,

@@ -19,7 +19,10 @@ export interface RepairEnvironment {
   walExtent(): Promise<WalExtent>;
   /** Whether a single member may take a recovery point that its WAL does not continue. */
   readonly mayLose: boolean;
-  readonly boot: Boot;
+  /** Identifies this run of the recovery loop, from the start of the process or `Etcd.start` to its end. */
+  readonly runId: string;
+  /** Resolves with the reason if another repair would probably get the process killed. */
+  killedRepairs(): Promise<string | undefined>;
   /** Rejects, with the figures and a remedy, unless `bytes` fit beside the database. */
   requireSpace(bytes: number): Promise<void>;
   /**
@@ -27,14 +30,6 @@ export interface RepairEnvironment {
    * @throws if the target does not respond.
    */
   readonly backupEnd: (() => Promise<number>) | undefined;
-}
-
-/** The time since the host was last switched on. */
-export interface Boot {
-  /** Returns its ID. */
-  current(): string;
-  /** Whether `id`, which may be from an earlier process, names this boot. */
-  is(id: string): boolean;
 }
 
 /**
@@ -67,6 +62,9 @@ export async function obstacleToRepair(
   backend: Pick<Backend, "position" | "latestMetadata" | "sizes" | "checkAtOpen">,
   error: Finding,
 ): Promise<string | undefined> {
+  const killed = await environment.killedRepairs();
+  if (killed !== undefined) return killed;
+
   await environment.requireSpace(bytesForRepair(backend));
 
   const extent = await environment.walExtent();

@@ -54,6 +54,7 @@ export const layout = {
   sharedLogMarker: ["shared-log.json", "stores", "identity"],
   forcing: ["forcing", "stores", "identity"],
   forced: ["forced", "stores", "derived"],
+  killedRepairs: ["killed-repairs.json", "stores", "derived"],
   reserve: ["reserve", "any", "derived"],
   lock: [lockFileName, "any", "derived"],
   lockHolder: [holderFileName, "any", "derived"],

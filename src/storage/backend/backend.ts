@@ -286,9 +286,10 @@ export type CorruptionRecord =
   | { readonly event: "detected"; readonly error: string }
   | { readonly event: "disarmed" }
   /**
-   * The member has stopped for a repair, during the host's boot `boot`. Without that, the repair has failed.
+   * The member has stopped to repair `error`. `boot` is the ID of its run, and up to 0.4.0 that of the host's
+   * boot. Without it, the repair has failed.
    */
-  | { readonly event: "attempt"; readonly boot?: string }
+  | { readonly event: "attempt"; readonly boot?: string; readonly error?: string }
   /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
   | { readonly event: "rejected"; readonly index: number; readonly location: string };
 

@@ -5,8 +5,8 @@ import { Violation } from "./violation.ts";
 
 interface Attempt {
   readonly database: symbol;
-  readonly boot: number;
-  /** Whether the member has served that database again, without a power failure in between. */
+  readonly process: number;
+  /** Whether the member has served that database again, in the same process. */
   hasFailed: boolean;
   /** Whether another fault was in effect before that. */
   isDisturbed: boolean;
@@ -24,7 +24,7 @@ export class AttemptsCheck {
 
     this.#latest.set(member, {
       database: databaseOf(member)!,
-      boot: member.boot,
+      process: member.process,
       hasFailed: false,
       isDisturbed,
     });
@@ -32,7 +32,7 @@ export class AttemptsCheck {
 
   onStart(member: SimMember): void {
     const attempt = this.#latest.get(member);
-    if (attempt?.boot === member.boot) attempt.hasFailed = true;
+    if (attempt?.process === member.process) attempt.hasFailed = true;
   }
 
   onFault(): void {

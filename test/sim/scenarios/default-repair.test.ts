@@ -233,3 +233,56 @@ function corruptFirstEntries({ disk }: SimMember): void {
   content[frameStarts(content)[1]! + 32]! ^= 1;
   disk.put(path, content);
 }
+
+describe("a member whose check has found a corrupt row", { timeout: 120_000 }, () => {
+  function rebootWithCorruptRow(member: SimMember, key = "k0"): void {
+    storeOf(member).corrupt(key);
+    member.reboot();
+    member.start();
+  }
+
+  const isReady = ({ isUp, server }: SimMember): boolean =>
+    isUp && server!.hasLeader && server!.availability.impairment === undefined;
+
+  /** Resolves with whether the member still has its corrupt database when it first serves clients. */
+  async function isCorruptWhenReady(cluster: SimCluster, member: SimMember, limitMs = 60_000) {
+    await cluster.until("readiness", () => isReady(member), limitMs);
+    return member.hasUnusableData;
+  }
+
+  it("takes a base before it is ready", async () => {
+    const { cluster, followers, stops } = await started({ size: 3 });
+    rebootWithCorruptRow(followers[0]);
+
+    assert.equal(await isCorruptWhenReady(cluster, followers[0]), false);
+    assert.deepEqual(
+      stops.map(({ countingPeers }) => countingPeers),
+      [2],
+    );
+  });
+
+  it("serves its old data while a voter is missing", async () => {
+    const { cluster, followers, stops } = await started({ size: 3 });
+    followers[1].crash("power");
+    rebootWithCorruptRow(followers[0]);
+
+    assert.equal(await isCorruptWhenReady(cluster, followers[0], 10_000), true);
+    assert.equal(stops.length, 0);
+  });
+
+  it("serves for a while first if its base was interrupted twice", async () => {
+    const { cluster, followers, stops } = await started({ size: 3 });
+    const [member] = followers;
+    rebootWithCorruptRow(member);
+    for (const count of [1, 2]) {
+      await cluster.until("a stop", () => stops.length === count, 10_000);
+      member.crash("kill");
+      member.start();
+    }
+
+    await cluster.run(12_000);
+    assert.ok(isReady(member));
+    assert.equal(stops.length, 2);
+    await untilHealed(cluster, [member]);
+  });
+});

@@ -57,11 +57,11 @@ export function repairEnvironmentOf(
 ): RepairEnvironment | undefined {
   if (!mayRepair) return undefined;
 
-  const current = () => String(member.boot);
   return {
     walExtent: () => walExtentOf({ ...walFilesOf(member), disk }),
     mayLose,
-    boot: { current, is: (id) => id === current() },
+    runId: String(member.process),
+    killedRepairs: async () => undefined,
     requireSpace: async () => {},
     backupEnd: uploadsOf(member)?.endIndex,
   };

@@ -35,6 +35,7 @@ export class FakeMember implements GuardedServer {
   readonly availability = new Availability({
     ...this,
     fault: () => this.fault(),
+    mayStopForRepair: () => false,
     opensWithoutLeader: () => this.hasYielded,
     missingPeers: () => this.disconnected,
     queryPeers: (onServing) => this.#queryPeers(onServing),

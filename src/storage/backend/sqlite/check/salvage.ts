@@ -168,8 +168,9 @@ export class Salvage {
   readonly #log: LogSalvager;
   /** Replacements for corrupt or lost values, by seq. */
   readonly #found = new Map<number, Uint8Array>();
+  readonly #signal: AbortSignal | undefined;
 
-  private constructor(db: SqliteDatabase, file: string, hadWal: boolean) {
+  private constructor(db: SqliteDatabase, file: string, hadWal: boolean, signal: AbortSignal | undefined) {
     verify(db, file);
     // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
     // the same rows.
@@ -177,6 +178,7 @@ export class Salvage {
     this.#db = db;
     this.#file = file;
     this.#hadWal = hadWal;
+    this.#signal = signal;
     this.#codec = new KeyCodec(db, file);
     this.#values = new ValueReader(file);
     this.#log = new LogSalvager(db, file);
@@ -189,17 +191,17 @@ export class Salvage {
   }
 
   /**
-   * Opens the database read-only.
+   * Opens the database read-only. Once `signal` has aborted, `copyTo` rejects.
    * @throws BackendCorruptError if its header, schema or position is unreadable.
    */
-  static async open(dir: string): Promise<Salvage> {
+  static async open(dir: string, signal?: AbortSignal): Promise<Salvage> {
     const file = join(dir, fileName);
     const hadWal = existsBlocking(`${file}-wal`);
     return confirmStoreRead(file, async () => {
       let db: SqliteDatabase | undefined;
       try {
         db = openReader(await sqliteDriver(), file, cacheBytes);
-        return new Salvage(db, file, hadWal);
+        return new Salvage(db, file, hadWal, signal);
       } catch (error) {
         db?.close();
         if (db !== undefined && !hadWal) removeReaderFiles(file);
@@ -238,8 +240,11 @@ export class Salvage {
       this.#requireBuckets(found, options);
       return { ...found, survey: await this.#survey(options) };
     };
-    const { meta, incompleteBuckets, seal, survey } = await confirmStoreRead(this.#file, readAll, (found) =>
-      isLogComplete(found.survey, found) ? undefined : summaryOf(found.survey, found),
+    const { meta, incompleteBuckets, seal, survey } = await confirmStoreRead(
+      this.#file,
+      readAll,
+      (found) => (isLogComplete(found.survey, found) ? undefined : summaryOf(found.survey, found)),
+      () => this.#signal?.throwIfAborted(),
     );
 
     const doubts: Doubt[] = [];
@@ -273,7 +278,7 @@ export class Salvage {
   ): Promise<void> {
     const { rows, withoutValue, undecodable } = survey;
     const wanted: WantedValue[] = [];
-    await forEachYielding(withoutValue, (row) => {
+    await this.#forEach(withoutValue, (row) => {
       if (row.version === 0 || undecodable.has(row.key)) return;
 
       const { seq, valueBytes } = row;
@@ -352,6 +357,17 @@ export class Salvage {
     return { placeholders, withoutKey };
   }
 
+  /** Visits the items, and yields to the event loop as needed. @throws the signal's reason. */
+  async #forEach<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+    for (const item of items) {
+      visit(item);
+      if (!systemClock.iterationBudget.isOver()) continue;
+
+      await new Promise<void>((resolve) => systemClock.nextIteration(resolve));
+      this.#signal?.throwIfAborted();
+    }
+  }
+
   #unstableRead(): BackendIoError {
     const what = "check the disk and try again: a second read has returned different rows";
     return Object.assign(new BackendIoError(this.#file, what, false), { isUnconfirmed: true });
@@ -375,7 +391,7 @@ export class Salvage {
     const census = rows.conclude();
 
     const withoutValue: Row[] = [];
-    await forEachYielding(census.replacements, (row) => {
+    await this.#forEach(census.replacements, (row) => {
       if (!this.#hasDecodableKey(row)) undecodable.add(row.key);
       if (this.#recover(row) === undefined) withoutValue.push(row);
     });
@@ -392,7 +408,7 @@ export class Salvage {
     let intactRows = 0;
     let intactValues = 0;
 
-    await forEachYielding(this.#log.scan(rows), (row) => {
+    await this.#forEach(this.#log.scan(rows), (row) => {
       if (typeof row === "number") {
         rows.addLostSeq(row);
         return;
@@ -413,17 +429,17 @@ export class Salvage {
     const { cur, tombstone } = this.#indexSalvagers();
 
     // Each key that has a row in `log` is unconfirmed until the scan of `cur` has passed it.
-    await forEachYielding(scanIndex(cur, this.#unconfirmedRows(rows)), (row) => {
+    await this.#forEach(scanIndex(cur, this.#unconfirmedRows(rows)), (row) => {
       if (row !== undefined) rows.addIndexRow(row);
     });
-    await forEachYielding(scanIndex(tombstone, this.#log.scan(rows)), (row) => {
+    await this.#forEach(scanIndex(tombstone, this.#log.scan(rows)), (row) => {
       if (row !== undefined) rows.addIndexRow(row, (key) => cur.get(key));
     });
     if (cur.isCorrupt || tombstone.isCorrupt) rows.addCorruptIndexRow();
 
-    await forEachYielding(this.#unconfirmedRows(rows), (row) => rows.addUnconfirmedRow(row));
+    await this.#forEach(this.#unconfirmedRows(rows), (row) => rows.addUnconfirmedRow(row));
     if (!rows.hasLostSeqs) return;
-    await forEachYielding(scanMilestones(this.#db, this.#file), (row) => rows.addMilestone(row));
+    await this.#forEach(scanMilestones(this.#db, this.#file), (row) => rows.addMilestone(row));
   }
 
   #indexSalvagers(): Record<KeyTableName, IndexSalvager> {
@@ -580,15 +596,6 @@ export class Salvage {
 }
 
 /** Calls `visit` for each item. It yields to the event loop whenever the time budget is used up. */
-async function forEachYielding<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
-  for (const item of items) {
-    visit(item);
-    if (!systemClock.iterationBudget.isOver()) continue;
-
-    await new Promise<void>((resolve) => systemClock.nextIteration(resolve));
-  }
-}
-
 /**
  * Yields the intact rows of a table. If it is corrupt, the scan resumes at the key of each of `logRows`.
  * After each of those it yields undefined, so that the caller can yield to the event loop.
