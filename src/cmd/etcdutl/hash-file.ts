@@ -15,7 +15,7 @@ import { encodeUtf8 } from "../../lib/utf8.ts";
 import { metaBucket } from "../../state/membership/conf-state-row.ts";
 import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
 import { readPosition } from "../../state/snapshot/file-position.ts";
-import { decodeRevisionKey } from "../../state/snapshot/revision-key.ts";
+import { decodeRevisionKey, describeInvalidRevision } from "../../state/snapshot/revision-key.ts";
 import { type BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { LiveKeys } from "./live-keys.ts";
@@ -121,7 +121,10 @@ class FileHasher {
       for (const { key: row, value } of rows) {
         const revisionKey = decodeRevisionKey(row);
         if (revisionKey === undefined)
-          this.#file.fail(page, "a row of bucket key has no revision for its key");
+          this.#file.fail(
+            page,
+            describeInvalidRevision(row, "a row of bucket key has no revision for its key"),
+          );
         const { main, sub, isTombstone } = revisionKey;
         const key = (): Uint8Array => {
           try {

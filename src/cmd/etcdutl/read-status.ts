@@ -7,7 +7,7 @@ import type { Disk } from "../../lib/disk.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { metaBucket } from "../../state/membership/conf-state-row.ts";
 import { keyBucket, positionKeys } from "../../state/snapshot/etcd-buckets.ts";
-import { decodeRevisionKey } from "../../state/snapshot/revision-key.ts";
+import { decodeRevisionKey, describeInvalidRevision } from "../../state/snapshot/revision-key.ts";
 import { checkFile } from "../../storage/bbolt/check-file.ts";
 import { type BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
@@ -79,7 +79,8 @@ class StatusReader {
 
   #readVersion(page: number, key: Uint8Array, value: Uint8Array): void {
     const revisionKey = decodeRevisionKey(key);
-    if (revisionKey === undefined) this.#file.fail(page, "a row of bucket key has no revision for its key");
+    if (revisionKey === undefined)
+      this.#file.fail(page, describeInvalidRevision(key, "a row of bucket key has no revision for its key"));
     this.#revision = revisionKey.main;
     try {
       this.#live.set(decodeKeyValue(value).key, !revisionKey.isTombstone);

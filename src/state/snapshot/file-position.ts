@@ -6,7 +6,7 @@ import { storageVersion } from "../../lib/versions.ts";
 import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { positionKeys } from "./etcd-buckets.ts";
-import { decodeNumber, decodeRevisionKey } from "./revision-key.ts";
+import { decodeNumber, decodeRevisionKey, describeInvalidRevision } from "./revision-key.ts";
 
 export interface FilePosition {
   /** Index of the last fully applied entry; 0 if the file does not record it. */
@@ -43,7 +43,10 @@ export async function readPosition(file: DatabaseFile, root: BucketRoot | undefi
   const read = (name: string, decode: (value: Uint8Array) => number | undefined): number => {
     const row = found.get(name);
     if (row === undefined) return 0;
-    return decode(row.value) ?? file.fail(row.page, `cannot decode the value of ${name}`);
+    return (
+      decode(row.value) ??
+      file.fail(row.page, describeInvalidRevision(row.value, `cannot decode the value of ${name}`))
+    );
   };
   const decodeRevision = (value: Uint8Array) => decodeRevisionKey(value)?.main;
   const version = found.get(positionKeys.storageVersion);

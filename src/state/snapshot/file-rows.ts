@@ -16,7 +16,7 @@ import { leaseBucket } from "../lease/lessor.ts";
 import { Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
 import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
-import { decodeRevisionKey, type RevisionKey } from "./revision-key.ts";
+import { decodeRevisionKey, describeInvalidRevision, type RevisionKey } from "./revision-key.ts";
 
 /** The store keeps sub-revisions in 32 bits. */
 const subMax = 0xffff_ffff;
@@ -43,7 +43,8 @@ export function bumpedTo(revision: Revision): Version {
  */
 export function versionOf(file: DatabaseFile, page: number, { key, value }: Row): Version {
   const revisionKey =
-    decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has an invalid revision key");
+    decodeRevisionKey(key) ??
+    file.fail(page, describeInvalidRevision(key, "a row of bucket key has an invalid revision key"));
   const { main, sub, isTombstone } = revisionKey;
   const revision = main as Revision;
   if (sub > subMax) file.fail(page, `${nameOf(revisionKey)} has a sub-revision that exceeds 32 bits`);

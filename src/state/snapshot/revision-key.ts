@@ -48,6 +48,15 @@ export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
   return Number.isSafeInteger(main) && Number.isSafeInteger(sub) ? { main, sub, isTombstone } : undefined;
 }
 
+/** Returns `problem`, or the real one if `bytes` starts with a revision that is too high to decode. */
+export function describeInvalidRevision(bytes: Uint8Array, problem: string): string {
+  const hasRevision = bytes.length >= revisionKeyBytes && bytes[8] === separator;
+  if (!hasRevision || Number.isSafeInteger(readNumber(bytes, 0))) return problem;
+
+  const revision = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(0);
+  return `it has revision ${revision}, and etclite supports only revisions below 2^53`;
+}
+
 /** Encodes an index or term as etcd does: 8 bytes, big-endian. */
 export function encodeNumber(value: number): Uint8Array {
   const bytes = new Uint8Array(8);

@@ -305,6 +305,12 @@ describe("importing", () => {
     await importInto(snapshotWithRow("members", "name", "{}"), { skipBuckets: memberBuckets });
   });
 
+  it("names the limit of the revision", async () => {
+    const revisionKey = `\0\x20${"\0".repeat(6)}_${"\0".repeat(8)}`;
+    const file = snapshotWithRow("meta", "scheduledCompactRev", revisionKey);
+    await assert.rejects(importInto(file, {}), /revision 9007199254740992, .* below 2\^53/);
+  });
+
   it("rejects a file from a newer etcd", async () => {
     const source = new MemoryBackend();
     await source.write(new HistoryBuilder().put("a").memtable());
