@@ -97,6 +97,9 @@ async function sharedLog(site: Site): Promise<Deployment> {
 
 export type Deploy = (site: Site) => Promise<Deployment>;
 
+/** Nothing can supply the entries that its WAL loses. */
+export const withoutBackup: Deploy = (site) => configuredByHand(site, 1, { "backup-to": "" });
+
 /** The deployments whose members are upgraded with a corrupt database too. */
 export const repairedDeployments: Readonly<Record<string, Deploy>> = {
   "one member": (site) => configuredByHand(site, 1),

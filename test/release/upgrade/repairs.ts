@@ -1,9 +1,11 @@
 /** Upgrades members whose database is corrupt, so that the current build repairs it, and rolls them back. */
 import assert from "node:assert/strict";
+import { cpSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
-import { databaseOf, replaceWithGarbage } from "../../framework/corrupt-files.ts";
+import { corruptText, databaseOf, replaceWithGarbage, segmentsOf } from "../../framework/corrupt-files.ts";
 import type { Build } from "../../framework/released.ts";
-import type { Deploy } from "./deployments.ts";
+import { type Deploy, withoutBackup } from "./deployments.ts";
 import type { Host } from "./host.ts";
 import { assertNothingLost } from "./ledger.ts";
 import { putBatch, type Revisions, readStored } from "./load.ts";
@@ -63,8 +65,45 @@ export async function repairServers(deploy: Deploy, upgrade: Upgrade): Promise<v
   await checkBackup(backupTo, { reader: released, acknowledged, user: clientOptions.user, dir });
 }
 
+/** The current build drops a corrupt tail that the released version has left. Then both use the result. */
+export async function dropCorruptTail(upgrade: Upgrade): Promise<void> {
+  const { released, current, dir } = upgrade;
+  await using stack = new AsyncDisposableStack();
+  const { members, client } = await deployReleased(withoutBackup, upgrade, stack);
+  const host = members[0]!;
+
+  let acknowledged = await putBatch(client, "kept");
+  const startWith = async (build: Build) => {
+    host.installed = build;
+    host.start();
+    await eventually("the member serves", () => host.ctl("endpoint", "health"), despiteErrors);
+    assertNothingLost(await readStored(client), acknowledged);
+  };
+
+  // The database must lack the corrupt entry, whenever the member writes to it.
+  const [store, earlier] = [dirname(databaseOf(host.dataDir)), join(dir, "earlier-store")];
+  await host.stop("SIGTERM");
+  cpSync(store, earlier, { recursive: true });
+  await startWith(released);
+  const dropped = await putBatch(client, "dropped");
+  await host.stop("SIGKILL");
+  rmSync(store, { recursive: true });
+  cpSync(earlier, store, { recursive: true });
+  corruptText(segmentsOf(host.dataDir), Object.keys(dropped)[0]!);
+
+  for (const [step, build] of [current, released, current].entries()) {
+    await startWith(build);
+    if (step === 0) assert.match(host.log, /dropped the corrupt tail of the WAL/);
+
+    const written = await putBatch(client, `step-${step}`);
+    assertBumped(dropped, written, bumpRevisions / 2);
+    acknowledged = { ...acknowledged, ...written };
+    await host.stop("SIGKILL");
+  }
+}
+
 /** Asserts that a revision bump separates two sets of writes. */
-export function assertBumped(before: Revisions, after: Revisions): void {
+export function assertBumped(before: Revisions, after: Revisions, gapMin = bumpRevisions): void {
   const gap = Math.min(...Object.values(after)) - Math.max(...Object.values(before));
-  assert.ok(gap > bumpRevisions, `the revision has risen by only ${gap}`);
+  assert.ok(gap > gapMin, `the revision has risen by only ${gap}`);
 }

@@ -19,7 +19,7 @@ import { printReport } from "../../robustness/faults/print-report.ts";
 import { deployments, repairedDeployments } from "./deployments.ts";
 import { repairEmbedded, shareEmbedded, upgradeEmbedded } from "./embedded.ts";
 import { rebuildCluster, restoreSharedLog, takeOverHost } from "./formats.ts";
-import { repairServers } from "./repairs.ts";
+import { dropCorruptTail, repairServers } from "./repairs.ts";
 import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 import { compareSalvage } from "./salvage.ts";
 import { upgradeServers } from "./servers.ts";
@@ -111,6 +111,7 @@ for (const version of releasedVersions) {
   );
   for (const [name, deploy] of Object.entries(repairedDeployments))
     await check(`repairs: ${name}, ${roundTrip}`, (upgrade) => repairServers(deploy, upgrade));
+  await check(`repairs: a corrupt tail, ${roundTrip}`, dropCorruptTail);
   if (version === salvageReference) {
     await check(`repairs: each corrupt page has the same result as with ${version}`, (upgrade) =>
       compareSalvage(upgrade, seed, Number(options.pages)),

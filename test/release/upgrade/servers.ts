@@ -18,6 +18,9 @@ interface Run extends Deployment, Pick<Upgrade, "current" | "dir" | "log"> {
   readonly ledger: Ledger;
 }
 
+/** These do not record the host's boot, so the first start after them checks the database. */
+const versionsWithoutBoot = ["0.1.0", "0.2.0", "0.3.0"];
+
 /** Sets up a deployment with the released version. `stack` ends it. */
 export async function deployReleased(
   deploy: Deploy,
@@ -78,9 +81,10 @@ async function rollOut(run: Run, build: Build): Promise<void> {
   for (const host of members) {
     // Only a kill leaves writes of the previous version in the WAL that are not in the database.
     const signal = host === last ? "SIGKILL" : "SIGTERM";
+    const recordsBoot = !versionsWithoutBoot.includes(host.installed.name);
     await step(`${host.name} switches to ${build.name} after ${signal}`, host.switchTo(build, signal));
-    // A released version records no boot, so the first start after it checks the database.
-    if (build === run.current) assert.match(host.log, /checked the database; it is intact/);
+    if (build === run.current)
+      assert.equal(/checked the database; it is intact/.test(host.log), !recordsBoot);
     if (host !== last && host === first) await step(`${host.name} leads`, makeLeader(host));
   }
 
