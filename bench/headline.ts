@@ -5,7 +5,7 @@ import { format, isTie } from "./results.ts";
 interface Figure {
   readonly label: string;
   readonly title: string;
-  /** Set for a mean of several workloads, whose absolute value has no meaning. */
+  /** Set for a figure whose absolute value has no meaning outside its workload. */
   readonly isRelative?: true;
 }
 
@@ -17,8 +17,8 @@ const figures: readonly Figure[] = [
     isRelative: true,
   },
   {
-    label: "Mean latency under a Kubernetes control plane",
-    title: "Kubernetes control plane: three members with TLS, geometric mean, mean latency",
+    label: "Mean latency under a steady Kubernetes control plane",
+    title: "Kubernetes control plane: three members with TLS, steady, mean latency",
     isRelative: true,
   },
   {

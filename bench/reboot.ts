@@ -3,7 +3,7 @@
  * of class A1. It needs root, loop devices, and the cgroup controllers for I/O and memory.
  */
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { exec, mustExec } from "../test/framework/exec.ts";
 import { GrpcClient } from "../test/framework/grpc-client.ts";
@@ -12,6 +12,7 @@ import { TestClient } from "../test/framework/test-client.ts";
 import { compare, describeSettings } from "./comparison.ts";
 import type { Context, Subject } from "./context.ts";
 import { assertCount, fill } from "./growth.ts";
+import { Limits } from "./limits.ts";
 
 const storedKeys = 300_000;
 const readsPerSecond = 1500;
@@ -20,9 +21,6 @@ const readBytesPerSecond = 20e6;
 const etcliteMemoryBytes = 128 * 1024 * 1024;
 const timeoutMs = 600_000;
 const sectorBytes = 512;
-
-/** Whether `etclite utl check` precedes the start. etcd reads its entire database in every start. */
-const checksFirst: Readonly<Record<string, boolean>> = { start: false, "check-and-start": true };
 
 interface Ports {
   readonly clientPort: number;
@@ -45,13 +43,12 @@ export async function reboot(context: Context): Promise<void> {
       {
         title: "Start after a reboot: one member",
         settings: describeSettings(context, [limits, `Rounds: ${context.rounds}`]),
-        workloads: Object.keys(checksFirst),
+        workloads: ["start"],
         columns: [
           { field: "seconds", title: "time", unit: "s", digits: 1, goal: { ratioMax: 0.7 } },
           { field: "readMB", title: "read", unit: "MB" },
         ],
-        measure: (subject, name) =>
-          measure(subject, disks.get(subject.name)!, ports.get(subject.name)!, keys, checksFirst[name]!),
+        measure: (subject) => measure(subject, disks.get(subject.name)!, ports.get(subject.name)!, keys),
       },
     ]);
   } finally {
@@ -82,19 +79,17 @@ async function withClient<T>(server: ServerProcess, use: (client: TestClient) =>
   }
 }
 
-async function measure(subject: Subject, disk: LoopDisk, ports: Ports, keys: number, checks: boolean) {
+async function measure(subject: Subject, disk: LoopDisk, ports: Ports, keys: number) {
   const isEtcd = subject.name === "etcd";
   await disk.dropCache();
-  const limits = new Limits(disk.deviceNumber, isEtcd ? undefined : etcliteMemoryBytes);
+  const limits = new Limits({
+    memoryBytes: isEtcd ? undefined : etcliteMemoryBytes,
+    reads: { device: disk.deviceNumber, perSecond: readsPerSecond, bytesPerSecond: readBytesPerSecond },
+  });
   try {
     const leadingArgs = [...rebootArguments(disk.dir, limits), subject.binary];
     const startBytes = disk.readBytes;
     const startMs = performance.now();
-    if (checks && !isEtcd) {
-      const check = ["utl", "check", `--data-dir=${join(disk.mountPoint, "data")}`];
-      await mustExec("unshare", [...leadingArgs, ...check], { timeoutMs });
-    }
-
     const server = await ServerProcess.start({
       binary: "unshare",
       leadingArgs,
@@ -117,41 +112,8 @@ function rebootArguments(dir: string, limits: Limits): string[] {
   const bootId = join(dir, "boot-id");
   writeFileSync(bootId, `${randomUUID()}\n`);
 
-  const steps = [
-    'mount --bind "$0" /proc/sys/kernel/random/boot_id',
-    ...limits.groups.map((group) => `echo $$ > ${group}/cgroup.procs`),
-    'exec "$@"',
-  ];
+  const steps = ['mount --bind "$0" /proc/sys/kernel/random/boot_id', ...limits.joinCommands, 'exec "$@"'];
   return ["--mount", "sh", "-c", steps.join(" && "), bootId];
-}
-
-/** The cgroups of one measurement: one with cgroup v2, and one for each controller with v1. */
-class Limits {
-  readonly groups: readonly string[];
-
-  /** `device` is "major:minor". */
-  constructor(device: string, memoryBytes: number | undefined) {
-    const root = "/sys/fs/cgroup";
-    const name = `etclite-bench-${process.pid}`;
-    const isV2 = existsSync(join(root, "cgroup.controllers"));
-    const io = join(root, isV2 ? "" : "blkio", name);
-    const memory = join(root, isV2 ? "" : "memory", name);
-    this.groups = [...new Set([io, memory])];
-    for (const group of this.groups) mkdirSync(group, { recursive: true });
-
-    if (isV2) {
-      writeFileSync(join(io, "io.max"), `${device} riops=${readsPerSecond} rbps=${readBytesPerSecond}`);
-    } else {
-      writeFileSync(join(io, "blkio.throttle.read_iops_device"), `${device} ${readsPerSecond}`);
-      writeFileSync(join(io, "blkio.throttle.read_bps_device"), `${device} ${readBytesPerSecond}`);
-    }
-    if (memoryBytes !== undefined)
-      writeFileSync(join(memory, isV2 ? "memory.max" : "memory.limit_in_bytes"), `${memoryBytes}`);
-  }
-
-  remove(): void {
-    for (const group of this.groups) rmdirSync(group);
-  }
 }
 
 /** An ext4 file system on a device of its own, whose reads can be limited and counted. */

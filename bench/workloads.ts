@@ -7,6 +7,7 @@ import { applications } from "./applications.ts";
 import { failover } from "./cluster/failover.ts";
 import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
+import { footprint } from "./footprint.ts";
 import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { kubernetes, kubernetesOnJit } from "./kubernetes.ts";
@@ -14,6 +15,7 @@ import { slowCard, slowNetwork } from "./latency.ts";
 import { million } from "./million.ts";
 import { quiet } from "./quiet.ts";
 import { reboot } from "./reboot.ts";
+import { repair } from "./repair.ts";
 import { sharedLog } from "./shared-log.ts";
 import { slowDisk } from "./slow-disk.ts";
 import { startup } from "./startup.ts";
@@ -33,6 +35,7 @@ export const publishedNames = [
   "jit",
   "cold",
   "applications",
+  "footprint",
   "growth",
   "slow-disk",
   "slow-card",
@@ -40,6 +43,7 @@ export const publishedNames = [
   "abuse",
   "startup",
   "reboot",
+  "repair",
   "idle",
   "memory",
   "start",
@@ -56,6 +60,7 @@ export const workloads: readonly Workload[] = [
   { names: ["jit"], run: kubernetesOnJit },
   { names: ["cold"], run: cold },
   { names: ["applications"], run: applications },
+  { names: ["footprint"], run: footprint },
   { names: ["growth"], run: growth },
   { names: ["slow-disk"], run: slowDisk },
   { names: ["slow-card"], run: slowCard },
@@ -63,6 +68,7 @@ export const workloads: readonly Workload[] = [
   { names: ["abuse"], run: abuse },
   { names: ["startup"], run: startup },
   { names: ["reboot"], run: reboot },
+  { names: ["repair"], run: repair },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },
   { names: ["aging"], run: aging },

@@ -1,6 +1,7 @@
 /**
- * Measures how long writes are unavailable after the leader receives SIGKILL or SIGTERM, under load and with
- * default timeouts.
+ * Measures how long writes are unavailable after the leader receives a signal, under load and with default
+ * timeouts. After SIGKILL, its kernel closes its connections. SIGSTOP leaves it silent, as a power failure
+ * does.
  */
 import type { Cluster } from "../../test/framework/cluster/cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
@@ -8,13 +9,14 @@ import { type PacedPut, PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
 
 const intervalMs = 4;
+const signals = ["SIGKILL", "SIGSTOP", "SIGTERM"] as const;
 
 export async function failover(context: Context): Promise<void> {
   const times = Math.max(3, Math.round(3 * context.rounds * context.scale));
   for (const subject of context.subjects) {
     await withCluster(context, subject, 3, async (cluster) => {
       const puts = new PacedPuts(() => cluster.urls, intervalMs);
-      for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+      for (const signal of signals) {
         await series(context, subject, cluster, puts, signal, times);
       }
       await puts.stop();
@@ -27,7 +29,7 @@ async function series(
   subject: Subject,
   cluster: Cluster,
   puts: PacedPuts,
-  signal: "SIGKILL" | "SIGTERM",
+  signal: (typeof signals)[number],
   times: number,
 ): Promise<void> {
   const outagesMs: number[] = [];
@@ -40,7 +42,8 @@ async function series(
     const startedMs = performance.now();
     leader.server!.signal(signal);
     const first = await firstAfter(puts, leader.url);
-    if (signal === "SIGKILL") outagesMs.push(first - startedMs);
+    if (signal !== "SIGTERM") outagesMs.push(first - startedMs);
+    if (signal === "SIGSTOP") leader.server!.signal("SIGKILL");
     await leader.server!.exited;
     await cluster.startMember(leader);
     await cluster.ready();
@@ -50,7 +53,7 @@ async function series(
     if (signal === "SIGTERM") outagesMs.push(longestGap(completed, startedMs));
   }
   const title =
-    signal === "SIGKILL" ? "leader SIGKILL, time to the next write" : "leader SIGTERM, longest write pause";
+    signal === "SIGTERM" ? "leader SIGTERM, longest write pause" : `leader ${signal}, time to the next write`;
   const goal = signal === "SIGKILL" ? { goal: { max: 2_000 } } : {};
   const add = (label: string, value: number, extra = {}) =>
     context.results.add({ title: `${title}, ${label}`, unit: "ms", ...extra }, subject.name, value);
