@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { EntryType } from "../../codec/raftpb/entry.ts";
 import { configFromObject } from "../../config/from-object.ts";
-import type { RaftIndex, Term } from "../../lib/ids.ts";
+import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import { walActivity } from "../../lib/runtime/disk/wal-activity.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { MissingDiskError } from "../../lib/runtime/files/mounts.ts";
@@ -184,7 +184,8 @@ describe("a data directory", () => {
 
   it("gets an etcd guard, which is restored if it is missing or corrupt", async () => {
     const dir = join(root, "new");
-    await assertGuardedAfterStart(dir);
+    await openWithWal(dir);
+    assert.ok(existsSync(guardPath(dir)));
 
     rmSync(join(dir, "member", "snap"), { recursive: true });
     await assertGuardedAfterStart(dir);
@@ -192,6 +193,30 @@ describe("a data directory", () => {
     writeFileSync(guardPath(dir), "a corrupt guard file");
     await assertGuardedAfterStart(dir);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), ["db", "etclite"]);
+  });
+
+  it("has no guard while it has no data, however often it is opened", async () => {
+    const dir = join(root, "never-joined");
+    for (const _ of ["first start", "restart"]) {
+      await close(await open(dir));
+      assert.equal(existsSync(guardPath(dir)), false);
+    }
+  });
+
+  it("gets a guard without a WAL if its database has data", async () => {
+    const dir = join(root, "only-database");
+    const data = await open(dir);
+    await data.stores.current.write(new HistoryBuilder().put("key").memtable());
+    await close(data);
+
+    await assertGuardedAfterStart(dir);
+  });
+
+  it("gets a guard at once as the cache of a shared log", async () => {
+    const dataDir = join(root, "guarded-cache");
+    const config = configFromObject({ dataDir, sharedLog: "postgres://localhost/etclite" });
+    await close(await openData(config, silentLogger, { cacheOf: 1n as ClusterId }));
+    assert.ok(existsSync(guardPath(dataDir)));
   });
 
   it("written by etcd gets a guard, even after a crash that left it at its temporary path", async () => {

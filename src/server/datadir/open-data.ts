@@ -144,7 +144,10 @@ async function openLocked(
       });
     }
 
-    await createGuardOrWarn(memberDir, logger);
+    // Launchers such as k0s omit the flags for joining once the guard exists. After a failed join, they would
+    // start a second cluster, so a directory without data gets the guard only with its WAL.
+    const hasLog = hasWalOrSharedLog(paths, openOptions);
+    if (hasLog) await createGuardOrWarn(memberDir, logger);
     if (cacheOf !== undefined && !isCache) await writeMarker(storesDir, { clusterId: cacheOf });
     if (cacheOf !== undefined) await markAsMember(memberDir);
 
@@ -157,6 +160,9 @@ async function openLocked(
     const stores = await whileWorking(logger, "opening the database", () =>
       openStores(config, storesDir, disks[0]!.reserveBytes, logger, openOptions),
     );
+    const hasOnlyDatabase = !hasLog && stores.current.position.appliedIndex > 0;
+    if (hasOnlyDatabase) await createGuardOrWarn(memberDir, logger);
+
     if (isCache && config.sharedLog === "") {
       await convertToRaft(paths, config, stores.current).catch(async (error) => {
         await closeStores(stores);
@@ -190,6 +196,7 @@ async function openLocked(
         await lockWal();
         if (paths.log !== walDirIn(memberDir)) await markAsMember(memberDir);
         const opened = await whileWorking(logger, "reading the WAL", () => openWal(walOptions, from));
+        if (!hasLog) await createGuardOrWarn(memberDir, logger);
         await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
           await opened.wal.close();
           throw error;
@@ -210,6 +217,9 @@ async function openLocked(
     throw error;
   }
 }
+
+const hasWalOrSharedLog = ({ hasWal, isCache }: Inventory, { cacheOf }: OpenDataOptions): boolean =>
+  hasWal || isCache || cacheOf !== undefined;
 
 function openStores(
   config: Config,
