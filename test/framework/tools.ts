@@ -157,6 +157,17 @@ export async function prepareOnce(what: string, dir: string, fill: () => Promise
   mkdirSync(marker);
 }
 
+/** Installs `packages` from conda-forge with micromamba, and returns the directory of their commands. */
+export async function condaCommands(name: string, packages: readonly string[]): Promise<string> {
+  const digest = createHash("sha256").update(packages.join()).digest("hex");
+  const prefix = join(toolsDir, `${name}-${digest.slice(0, 12)}`);
+  await prepareOnce(packages.join(", "), prefix, async () => {
+    const args = ["create", "--yes", "--quiet", "--prefix", prefix, "--channel", "conda-forge"];
+    await mustExec("micromamba", [...args, ...packages], { timeoutMs: 600_000 });
+  });
+  return join(prefix, "bin");
+}
+
 /** Returns the interpreter of a virtual environment with the packages that `source`/requirements.txt pins. */
 export async function pythonEnvironment(name: string, source: string): Promise<string> {
   const dir = join(toolsDir, `${name}-${hashOf(source)}`);

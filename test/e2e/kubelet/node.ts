@@ -6,8 +6,9 @@ import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { hostAddress, mount } from "../../framework/containers/host.ts";
+import { hostAddress } from "../../framework/containers/host.ts";
 import type { Image } from "../../framework/containers/images.ts";
+import { fakeKernelSettings, writeContainerdConfig } from "../../framework/containers/kubelet-host.ts";
 import { Daemon } from "../../framework/daemon.ts";
 import { mustExec } from "../../framework/exec.ts";
 
@@ -25,16 +26,6 @@ export interface Setup {
 const podSubnet = "10.244.0.0/24";
 /** Volumes are not reused, so this exceeds the number of claims in a run. */
 const volumeCount = 30;
-
-/** A kubelet exits unless the kernel has these settings, so it is shown files with these values instead. */
-const kernelSettings = {
-  "kernel/keys/root_maxbytes": 25_000_000,
-  "kernel/keys/root_maxkeys": 1_000_000,
-  "kernel/panic": 10,
-  "kernel/panic_on_oops": 1,
-  "vm/overcommit_memory": 1,
-  "vm/panic_on_oom": 0,
-};
 
 /** Options for `eventually`. The pauses are long, because most attempts start a process. */
 export const slowRetries = { retryOnError: true, intervalMs: 1_000, timeoutMs: 120_000 } as const;
@@ -176,31 +167,8 @@ export class Node {
   }
 
   async #startContainerd(): Promise<void> {
-    const { image, sandboxImage } = this.setup;
-    const bridge = {
-      type: "bridge",
-      isDefaultGateway: true,
-      hairpinMode: true,
-      ipam: { type: "host-local", subnet: podSubnet },
-    };
-    const network = this.writeFile("cni/pods.conflist", {
-      cniVersion: "0.4.0",
-      name: "pods",
-      plugins: [bridge],
-    });
-
-    const config = [
-      "version = 2",
-      `root = "${this.#path("containerd")}"`,
-      '[plugins."io.containerd.grpc.v1.cri"]',
-      `sandbox_image = "docker.io/library/${sandboxImage.name}"`,
-      // Lowering an OOM score needs CAP_SYS_RESOURCE, which the host may lack.
-      "restrict_oom_score_adj = true",
-      '[plugins."io.containerd.grpc.v1.cri".cni]',
-      'bin_dir = "/usr/lib/cni"',
-      `conf_dir = "${dirname(network)}"`,
-    ];
-    this.spawn("containerd", [`--config=${this.writeFile("containerd.toml", config.join("\n"))}`]);
+    const { dir, image, sandboxImage } = this.setup;
+    this.spawn("containerd", [`--config=${writeContainerdConfig(dir, podSubnet, sandboxImage)}`]);
     await eventually("containerd responds", () => mustExec("ctr", ["version"]), slowRetries);
 
     for (const { archive } of [image, sandboxImage])
@@ -208,8 +176,7 @@ export class Node {
   }
 
   async #startKubelet(): Promise<void> {
-    for (const [name, value] of Object.entries(kernelSettings))
-      await mount("--bind", this.writeFile(`kernel-settings/${name}`, `${value}\n`), `/proc/sys/${name}`);
+    await fakeKernelSettings(this.setup.dir);
 
     const config = this.writeFile("kubelet.json", {
       apiVersion: "kubelet.config.k8s.io/v1beta1",

@@ -63,3 +63,11 @@ export async function plainImage(
   writeFileSync(archive, writeTar(files, date));
   return { name, archive };
 }
+
+/** Writes an image whose only process sleeps. It can hold the namespaces of a Pod. */
+export function sandboxImage(dir: string): Promise<Image> {
+  return plainImage("sandbox:test", dir, {
+    entries: [file("sleep", readFileSync("/bin/sleep"), 0o755)],
+    config: { User: "65535", Cmd: ["/sleep", "infinity"] },
+  });
+}
