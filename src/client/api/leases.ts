@@ -6,7 +6,7 @@ import { keepAliveOnce } from "../lease-keep-alive.ts";
 import * as methods from "../methods/lease.ts";
 import { withRepeatable } from "../methods/method.ts";
 import { leaseText } from "../text.ts";
-import { childController, pause } from "../waiting.ts";
+import { childController, pause, pauseUntil } from "../waiting.ts";
 import { check, checkOptions, int64Of, type LeaseId, rule } from "./arguments.ts";
 import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";
 
@@ -114,9 +114,11 @@ async function revoke(space: Keyspace, session: Session): Promise<void> {
   const revoked = space.call(methods.leaseRevoke, { ID: session.lease }, options).catch((error: unknown) => {
     if (!hasReason(error, "leaseNotFound") && !space.rpc.closed.aborted) throw error;
   });
-  const { timeoutMs } = space.connection;
-  await pause(wasLost ? cleanupWaitMs : timeoutMs, undefined, space.connection.beforeClose(revoked));
-  if (wasLost) return;
+  const cleanup = space.connection.beforeClose(revoked);
+  if (wasLost) return pause(cleanupWaitMs, undefined, cleanup);
+
+  const { timeoutMs, deadlineMsMin } = space.connection;
+  await pauseUntil({ deadlineMs: performance.now() + timeoutMs, deadlineMsMin }, undefined, cleanup);
   const problem = `lease ${leaseText(session.lease)} was not revoked within ${timeoutMs} ms; still trying`;
   await Promise.race([revoked, Promise.reject(new TimeoutError(problem))]);
 }

@@ -57,6 +57,14 @@ function skipForCalls(durationMs: number): Disposable {
   return { [Symbol.dispose]: () => (performance.now = now) };
 }
 
+/** Makes the timers of the calls' default time limit fire at once, until the result is disposed of. */
+function firingEarly(): Disposable {
+  const real = globalThis.setTimeout;
+  const early = (callback: () => void, delayMs = 0) => real(callback, delayMs > 10_000 ? 0 : delayMs);
+  globalThis.setTimeout = early as typeof setTimeout;
+  return { [Symbol.dispose]: () => (globalThis.setTimeout = real) };
+}
+
 async function withOneKey(): Promise<MemberWithBackup> {
   const site = new MemberWithBackup(root);
   await using etcd = await site.start(defaults);
@@ -220,5 +228,38 @@ describe("the calls of an embedded store", () => {
     held[Symbol.dispose]();
     assert.equal((await calls)[0], "value of a");
     assert.equal((await kv.get("d"))?.value, "second");
+  });
+
+  it("outlast a repair although their timers fire, and so does the release of a lock", slow, async () => {
+    const site = await withOneKey();
+    site.corruptValue("a");
+
+    const log = recordLog();
+    using clock = new SkippingClock();
+    using held = new HeldRepair(site);
+    await using etcd = await site.start({ ...defaults, onLog: log.onLog });
+    const { client } = etcd;
+    const lock = await client.lock("lock", { ttlSeconds: 86_400 });
+
+    await assert.rejects(valueOfA(etcd));
+    await eventually("the repair starts", () => {
+      if (!log.has(attemptMessage)) clock.skip(1_000);
+      return log.has(attemptMessage);
+    });
+    await held.reached;
+
+    const early = firingEarly();
+    const calls = Promise.allSettled([
+      lock.release(),
+      client.watch("b"),
+      client.kv.update("c", () => "first"),
+      client.kv.update("c", () => "second"),
+    ]);
+    await client.kv.get("a", { timeoutMs: 50 }).catch(() => {});
+    early[Symbol.dispose]();
+    held[Symbol.dispose]();
+
+    const failures = (await calls).filter(({ status }) => status === "rejected");
+    assert.deepEqual(failures, []);
   });
 });
