@@ -595,7 +595,6 @@ export class Salvage {
   }
 }
 
-/** Calls `visit` for each item. It yields to the event loop whenever the time budget is used up. */
 /**
  * Yields the intact rows of a table. If it is corrupt, the scan resumes at the key of each of `logRows`.
  * After each of those it yields undefined, so that the caller can yield to the event loop.
