@@ -1,6 +1,7 @@
 /** Schedules the corruption checks and acts on their results. */
 
 import { AlarmType } from "../../codec/gen/services.ts";
+import { backoffMs } from "../../lib/backoff.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
@@ -51,6 +52,8 @@ const stayIntervalMaxMs = 60_000;
  * sees it ready would interrupt every one. That of kubeadm runs every 10 s.
  */
 const startupProbeMs = 15_000;
+/** That time grows up to this, because a liveness probe may interrupt every repair too. */
+const interruptedDelayMsMax = 86_400_000;
 /**
  * A learner that has not been promoted this long after its start compares itself with the voters, and again
  * at the interval.
@@ -221,7 +224,8 @@ export class CorruptionChecks {
    */
   async allowRepairAfter(delayMs: number): Promise<void> {
     const { clock, server } = this.#options;
-    const delayMsMin = server.corruption.interruptedRepairs > 1 ? startupProbeMs : 0;
+    const repeats = server.corruption.interruptedRepairs - 1;
+    const delayMsMin = repeats > 0 ? backoffMs(repeats, startupProbeMs, interruptedDelayMsMax) : 0;
     this.#repairDueMs = clock.monotonicMs() + Math.max(delayMs, delayMsMin);
     if (this.#firstDecision === undefined) return;
 

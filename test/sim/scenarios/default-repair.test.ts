@@ -285,4 +285,19 @@ describe("a member whose check has found a corrupt row", { timeout: 120_000 }, (
     assert.equal(stops.length, 2);
     await untilHealed(cluster, [member]);
   });
+
+  it("serves ever longer if a probe interrupts every base", async () => {
+    const { cluster, followers, stops } = await started({ size: 3 });
+    const [member] = followers;
+    rebootWithCorruptRow(member);
+    for (const count of [1, 2, 3, 4]) {
+      await cluster.until("a stop", () => stops.length === count, 70_000);
+      member.crash("kill");
+      member.start();
+    }
+
+    await cluster.run(200_000);
+    assert.equal(stops.length, 4);
+    await untilHealed(cluster, [member]);
+  });
 });
