@@ -7,13 +7,16 @@ import { after, describe, it } from "node:test";
 import { TimeoutError } from "../../../src/client/client-error.ts";
 import { configFromObject } from "../../../src/config/from-object.ts";
 import { callbackLogger } from "../../../src/embed/callback-logger.ts";
-import type { Etcd } from "../../../src/embed/index.ts";
+import { Etcd } from "../../../src/embed/index.ts";
+import { StoreProcess } from "../../../src/embed/testing/store-process.ts";
 import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { holdProcess } from "../../../src/lib/runtime/process/lifetime.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { superviseMember } from "../../../src/member/supervise-member.ts";
+import { withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
+import { surveyWal } from "../../../src/recovery/rebuild/survey-wal.ts";
 import { KilledRepairs } from "../../../src/server/datadir/killed-repairs.ts";
-import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
+import { dirsOf, names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { simulateReboot } from "../../framework/corrupt-files.ts";
 import { SkippingClock } from "./injected-host.ts";
 import { attemptMessage, MemberWithBackup, utl } from "./member-with-backup.ts";
@@ -98,7 +101,35 @@ function recordLog() {
 
 const valueOfA = async (etcd: Etcd) => (await etcd.client.kv.get("a"))?.value;
 
+/** Reads the corrupt value, and advances the clock until the member has stopped for it. */
+async function provokeRepair(etcd: Etcd, log: ReturnType<typeof recordLog>, clock: SkippingClock) {
+  await assert.rejects(valueOfA(etcd));
+  await eventually("the repair starts", () => {
+    if (!log.has(attemptMessage)) clock.skip(1_000);
+    return log.has(attemptMessage);
+  });
+}
+
 describe("a repair that is closed", () => {
+  it("can neither read the WAL, nor write or complete its new database", slow, async () => {
+    const { dataDir } = await withOneKey();
+    const stopping = new AbortController();
+    const withSite = withSiteIn(dirsOf(configFromObject({ dataDir })), stopping.signal);
+
+    await withSite(async (site) => {
+      const staged = site.stage(async (staging) => {
+        const backend = await staging.createBackend();
+        const batch = { ...backend.position, versions: [], meta: [] };
+        stopping.abort(new Error("closed"));
+
+        await assert.rejects(async () => backend.write(batch));
+        await assert.rejects(surveyWal(site.files), /closed/);
+        await backend.close();
+      });
+      await assert.rejects(staged, (error) => error === stopping.signal.reason);
+    });
+  });
+
   it("leaves the old files, and counts neither as failed nor as killed", slow, async () => {
     const site = await withCorruptValue();
     const { ino } = statSync(site.database);
@@ -241,11 +272,7 @@ describe("the calls of an embedded store", () => {
     const { client } = etcd;
     const lock = await client.lock("lock", { ttlSeconds: 86_400 });
 
-    await assert.rejects(valueOfA(etcd));
-    await eventually("the repair starts", () => {
-      if (!log.has(attemptMessage)) clock.skip(1_000);
-      return log.has(attemptMessage);
-    });
+    await provokeRepair(etcd, log, clock);
     await held.reached;
 
     const early = firingEarly();
@@ -261,5 +288,32 @@ describe("the calls of an embedded store", () => {
 
     const failures = (await calls).filter(({ status }) => status === "rejected");
     assert.deepEqual(failures, []);
+  });
+
+  it("outlast a repair in another process", slow, async () => {
+    const site = await withOneKey();
+    site.corruptValue("a");
+
+    const log = recordLog();
+    const { dataDir } = site;
+    using clock = new SkippingClock();
+    using held = new HeldRepair(site);
+    await using holder = await Etcd.start({ dataDir, onLog: log.onLog });
+    await using guest = await StoreProcess.start({ dataDir });
+    await provokeRepair(holder, log, clock);
+    await held.reached;
+
+    // The call's timers fire at once, and find that a minute has passed.
+    await guest.run(`
+      await kv.get("b", { timeoutMs: 50 }).catch(() => {});
+      const real = { setTimeout, now: performance.now };
+      globalThis.setTimeout = (callback, delayMs) => real.setTimeout(callback, delayMs > 10_000 ? 0 : delayMs);
+      globalThis.outcome = kv.get("a").then(({ value }) => value, String);
+      performance.now = () => real.now.call(performance) + 60_000;
+      await kv.get("b", { timeoutMs: 50 }).catch(() => {});
+      globalThis.setTimeout = real.setTimeout;`);
+
+    held[Symbol.dispose]();
+    assert.equal(await guest.run("return outcome"), "value of a");
   });
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
+import { sleep } from "../../../src/lib/sleep.ts";
 import { isLostData } from "../../../src/recovery/failure.ts";
 import { membershipBuckets } from "../../../src/state/membership/cluster.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
@@ -259,6 +260,35 @@ describe("a member whose check has found a corrupt row", { timeout: 120_000 }, (
       stops.map(({ countingPeers }) => countingPeers),
       [2],
     );
+  });
+
+  /** Makes the hashes that `member` computes for its peers take 20 s. */
+  function slowDownHashes({ server, clock }: SimMember): void {
+    const { hashes } = server!;
+    const forPeer = hashes.forPeer.bind(hashes);
+    hashes.forPeer = (revision) => sleep(clock!, 20_000).then(() => forPeer(revision));
+  }
+
+  it("neither serves nor reports ready while its peers hash their data", async () => {
+    const ready = new Set<SimMember>();
+    const { cluster, leader, followers, stops } = await started({ size: 3 }, (host, member) => {
+      const onServing = (_: unknown, isReady: boolean) => isReady && ready.add(member);
+      Object.assign(host, { onServing });
+    });
+    const [member, other] = followers;
+    for (const peer of [leader, other]) slowDownHashes(peer);
+    ready.clear();
+    rebootWithCorruptRow(member);
+
+    await cluster.run(1_500);
+    assert.equal(stops.length, 0);
+    assert.ok(member.server!.hasLeader);
+    assert.ok(member.server!.availability.holdsConnections);
+    assert.ok(!member.server!.availability.isFit);
+    assert.ok(!ready.has(member));
+
+    await cluster.until("readiness", () => ready.has(member), 60_000);
+    assert.ok(!member.hasUnusableData);
   });
 
   it("serves its old data while a voter is missing", async () => {
