@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { TimeoutError } from "../../../src/client/client-error.ts";
+import * as auth from "../../../src/client/methods/auth.ts";
 import { configFromObject } from "../../../src/config/from-object.ts";
 import { callbackLogger } from "../../../src/embed/callback-logger.ts";
 import { Etcd } from "../../../src/embed/index.ts";
@@ -99,10 +100,14 @@ function recordLog() {
   return { has, until, onLog: (line: string) => void lines.push(line) };
 }
 
-const valueOfA = async (etcd: Etcd) => (await etcd.client.kv.get("a"))?.value;
+const valueOfA = async (etcd: Pick<Etcd, "client">) => (await etcd.client.kv.get("a"))?.value;
 
 /** Reads the corrupt value, and advances the clock until the member has stopped for it. */
-async function provokeRepair(etcd: Etcd, log: ReturnType<typeof recordLog>, clock: SkippingClock) {
+async function provokeRepair(
+  etcd: Pick<Etcd, "client">,
+  log: ReturnType<typeof recordLog>,
+  clock: SkippingClock,
+): Promise<void> {
   await assert.rejects(valueOfA(etcd));
   await eventually("the repair starts", () => {
     if (!log.has(attemptMessage)) clock.skip(1_000);
@@ -315,5 +320,29 @@ describe("the calls of an embedded store", () => {
 
     held[Symbol.dispose]();
     assert.equal(await guest.run("return outcome"), "value of a");
+  });
+
+  it("are repeated if the stop for a repair has interrupted their sign-in", slow, async () => {
+    const site = await withOneKey();
+    site.corruptValue("a");
+
+    const log = recordLog();
+    using clock = new SkippingClock();
+    await using etcd = await site.start({ ...defaults, onLog: log.onLog });
+    const user = { name: "root", password: "secret" };
+    await etcd.client.raw.unary(auth.userAdd, user);
+    await etcd.client.raw.unary(auth.userGrantRole, { user: "root", role: "root" });
+    await etcd.client.raw.unary(auth.authEnable, {});
+
+    // Comparing a password takes long enough that one of these is in flight at the stop.
+    const signInRepeatedly = async () => {
+      while (!log.has(repairedMessage)) {
+        await using client = etcd.clientAs(user);
+        await client.kv.get("b");
+      }
+    };
+    const client = etcd.clientAs(user);
+    await client.kv.get("b");
+    await Promise.all([signInRepeatedly(), signInRepeatedly(), provokeRepair({ client }, log, clock)]);
   });
 });
