@@ -6,6 +6,7 @@ import { openTarget } from "../backup/open-target.ts";
 import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
+import { abortable } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
@@ -61,18 +62,19 @@ async function backupSources(
     const target = await openTarget(backupTo, backupKeyFile, false, {
       isUnreferenced: library !== undefined,
     });
-    if (responseMsMax !== undefined) await requireResponse(target, responseMsMax);
-    return new MeteredTarget(target, signal);
+    const metered = new MeteredTarget(target, signal);
+    if (responseMsMax !== undefined) await requireResponse(metered, responseMsMax);
+    return metered;
   };
   const position = await readPosition(config);
   const isInSync = (await readHistoryState(storesDirOf(config.dataDir))).kind === "in sync";
   return [backupBase({ openTarget: open, position, logger: logger.at("backup"), isSingle, isInSync })];
 }
 
-/** The member must have a backup. */
-export function uploadsOf(config: Config): Uploads {
+/** The member must have a backup. `signal` ends a wait for its target. */
+export function uploadsOf(config: Config, signal?: AbortSignal): Uploads {
   const recordedIndex = async () => (await readPosition(config)).written?.index ?? 0;
-  return { recordedIndex, endIndex: () => backupEndOf(config) };
+  return { recordedIndex, endIndex: () => abortable(backupEndOf(config), signal) };
 }
 
 /** @see RepairEnvironment.backupEnd */

@@ -319,7 +319,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   async #rebuilderOf(surveyWal: SurveyWal): Promise<Rebuilder> {
     const { withSiteIn } = await loadRebuild();
     const config = this.#config;
-    const uploads = this.#backup && (await import("./base-sources.ts")).uploadsOf(config);
+    const uploads = this.#backup && (await import("./base-sources.ts")).uploadsOf(config, this.signal);
     const { maxLearners } = config;
     const withSite = withSiteIn(dirsOf(config), this.signal);
     return { withSite, surveyWal, uploads, clock: systemClock, maxLearners };

@@ -56,6 +56,29 @@ function withVariables(variables: Record<string, string>): Disposable {
   return { [Symbol.dispose]: restore };
 }
 
+/** Makes S3 accept connections and never respond, until the result is disposed of. */
+async function silentS3(onConnection: () => void): Promise<Disposable> {
+  const sockets: Socket[] = [];
+  const silent = createServer((socket) => {
+    sockets.push(socket);
+    onConnection();
+  });
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  const { port } = silent.address() as AddressInfo;
+
+  const variables = withVariables({
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "secret",
+  });
+  const close = () => {
+    variables[Symbol.dispose]();
+    for (const socket of sockets) socket.destroy();
+    silent.close();
+  };
+  return { [Symbol.dispose]: close };
+}
+
 function configFileOf({ dir, dataDir, backupTo }: MemberWithBackup, settings: object = {}): string {
   const file = join(dir, "etclite.yml");
   writeFileSync(file, JSON.stringify({ "data-dir": dataDir, "backup-to": backupTo, ...settings }));
@@ -147,26 +170,33 @@ describe("a database that is about to replace a short WAL", () => {
     site.corruptValue("k2");
 
     using clock = new SkippingClock();
-    const sockets: Socket[] = [];
-    const silent = createServer((socket) => {
-      sockets.push(socket);
-      clock.skip(15_000);
-    });
-    await once(silent.listen(0, "127.0.0.1"), "listening");
-    const { port } = silent.address() as AddressInfo;
-
-    using _ = withVariables({
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
-      AWS_ACCESS_KEY_ID: "id",
-      AWS_SECRET_ACCESS_KEY: "secret",
-    });
     const lines: string[] = [];
-    const etcd = await site.start({ backupTo: "s3://bucket/site", onLog: (line) => lines.push(line) });
-    for (const socket of sockets) socket.destroy();
-    silent.close();
+    const start = async () => {
+      using _ = await silentS3(() => clock.skip(15_000));
+      return await site.start({ backupTo: "s3://bucket/site", onLog: (line) => lines.push(line) });
+    };
+    const etcd = await start();
     await etcd.close();
 
     assert.ok(lines.some((line) => line.includes("the backup: no response within 15 s")));
+  });
+
+  it("is given up at a signal although the backup does not respond", slow, async () => {
+    const [loadable, lost] = [await withShortWal(), await MemberWithBackup.restored(root)];
+    loadable.corruptValue("k2");
+    lost.zeroDatabaseHeader();
+
+    for (const site of [loadable, lost]) {
+      const stopping = new AbortController();
+      let abortedMs = 0;
+      using _ = await silentS3(() => {
+        abortedMs ||= performance.now();
+        stopping.abort(new Error("closed"));
+      });
+
+      await assert.rejects(site.start({ backupTo: "s3://bucket/site", signal: stopping.signal }), /closed/);
+      assert.ok(performance.now() - abortedMs < 14_000, "the start has waited for a request's timeout");
+    }
   });
 
   it("leaves the WAL unchanged if it cannot be loaded, whatever the settings", slow, async () => {
