@@ -338,7 +338,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
   }
 
   async #whileRepairing<Result extends object>({ action }: CopyStep, work: () => Promise<Result>) {
-    const tracked = () => this.#killedRepairs.track(action, work);
+    const tracked = () => this.#killedRepairs.track(action, work, this.signal);
     const result = await whileWorking(this.logger, "repairing the database", tracked);
 
     const hasFailed = "kind" in result;
@@ -369,7 +369,7 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const reason = await this.#reasonToLeaveOut(step);
     if (reason !== undefined) return { reason, bytes: 0 };
 
-    const result = await this.#killedRepairs.track(step.action, () => backup.restoreOver(step));
+    const result = await this.#killedRepairs.track(step.action, () => backup.restoreOver(step), this.signal);
     if (result === "ended" && !this.signal.aborted) await this.#killedRepairs.clear();
     if (backup.restored !== before)
       this.#reportLoss(

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { eventually } from "../../lib/testing/eventually.ts";
 import { type Circumstances, KilledRepairs } from "./killed-repairs.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-killed-"));
@@ -50,6 +51,15 @@ describe("killed repairs", () => {
     await assert.rejects(openIn(dir).track("repair", () => Promise.reject(new Error("ended"))));
 
     assert.deepEqual(readdirSync(dir), []);
+  });
+
+  it("do not include a step that has outlasted a shutdown", async () => {
+    const dir = await afterKills(0);
+    const stopping = new AbortController();
+    const hang = () => new Promise(() => stopping.abort());
+    void openIn(dir).track("repair", hang, stopping.signal);
+
+    await eventually("the step is taken off", () => stopping.signal.aborted && readdirSync(dir).length === 0);
   });
 
   it("do not prevent a step if they cannot be recorded", async () => {

@@ -4,6 +4,7 @@
  */
 
 import { join } from "node:path";
+import { abortable } from "../../lib/aborted.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { currentBoot, isSameBoot } from "../../lib/runtime/boot.ts";
@@ -55,11 +56,18 @@ export class KilledRepairs {
     );
   }
 
-  /** Runs the step `action`, which counts as killed until `work` has settled. */
-  async track<T>(action: string, work: () => Promise<T>): Promise<T> {
+  /**
+   * Runs the step `action`, which counts as killed until `work` has settled or `signal` has requested a
+   * shutdown. On a slow disk, the process may have to exit before the step has ended.
+   */
+  async track<T>(action: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const kills = await this.#read();
     await this.#write({ ...kills, [action]: (kills[action] ?? 0) + 1 });
-    return work().finally(() => this.#write(kills));
+
+    const result = work();
+    await abortable(result, signal).catch(() => {});
+    await this.#write(kills);
+    return result;
   }
 
   /** Call it after a repair has succeeded. */
