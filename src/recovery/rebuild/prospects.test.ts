@@ -28,10 +28,11 @@ async function walAfter(index: number): Promise<WalFiles> {
 const withWal = (files: WalFiles) => ({ walExtent: () => walExtentOf(files) });
 const wholeWal = withWal(await walAfter(0));
 const trimmedWal = withWal(await walAfter(100));
+const withoutObstacles = { requireSpace: async () => {}, killedRepairs: async () => undefined };
 
 /** By default, the WAL has the entries after 100, and there is no backup. */
 const environmentWith = (changes: Partial<RepairEnvironment>) =>
-  ({ ...trimmedWal, mayLose: false, requireSpace: async () => {}, ...changes }) as RepairEnvironment;
+  ({ ...trimmedWal, ...withoutObstacles, mayLose: false, ...changes }) as RepairEnvironment;
 
 const backupUpTo = (index: number) => ({ backupEnd: async () => index });
 const silentBackup = { backupEnd: () => Promise.reject(new Error("timed out")) };
