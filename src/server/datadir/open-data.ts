@@ -151,6 +151,9 @@ async function openLocked(
     if (cacheOf !== undefined && !isCache) await writeMarker(storesDir, { clusterId: cacheOf });
     if (cacheOf !== undefined) await markAsMember(memberDir);
 
+    // The copy of a repair that was killed may take the space that writes, or the next repair, need.
+    await rm(join(storesDir, names.repairing), { recursive: true, force: true }).catch(() => {});
+
     const disks = await dataDisksOf(paths);
     const growsReserve = config.library !== undefined;
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks, { growsReserve });

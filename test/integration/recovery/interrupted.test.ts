@@ -1,8 +1,8 @@
 /** A repair that is ended or killed, and the calls that wait for one. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { TimeoutError } from "../../../src/client/client-error.ts";
 import * as auth from "../../../src/client/methods/auth.ts";
@@ -175,6 +175,15 @@ describe("after two kills during a repair", () => {
     await using _etcd = await site.start({ ...defaults, onLog: log.onLog });
     await log.until(killedMessage);
     assert.ok(!log.has(attemptMessage));
+  });
+
+  it("a start frees the disk space of the incomplete copy", slow, async () => {
+    const site = await withOneKey();
+    const copy = join(storesDirOf(site.dataDir), names.repairing);
+    cpSync(dirname(site.database), copy, { recursive: true });
+
+    await using _etcd = await site.start(defaults);
+    assert.ok(!existsSync(copy));
   });
 
   it("any other halts, and tries again an hour later", slow, async () => {
