@@ -27,6 +27,8 @@ export interface LocalIdentity {
   readonly id: MemberId;
   readonly clusterId: ClusterId;
   readonly urls: readonly string[];
+  /** @see isOwnRequest */
+  readonly instanceId?: string | undefined;
 }
 
 /** The headers that identify this member in Raft requests. */
@@ -40,6 +42,18 @@ export function identityHeaders(local: LocalIdentity): Record<string, string> {
   if (local.urls.length > 0) headers["X-PeerURLs"] = local.urls.join(",");
   return headers;
 }
+
+/**
+ * A random value that identifies one run of a member. Its own requests come back to it if a peer's address
+ * leads there. The member ID would not do, because a copy of the data directory has it too.
+ */
+const instanceHeader = "X-Etclite-Instance";
+
+export const instanceHeaders = (instanceId: string | undefined): Record<string, string> =>
+  instanceId === undefined ? {} : { [instanceHeader]: instanceId };
+
+export const isOwnRequest = (exchange: Exchange, { instanceId }: LocalIdentity): boolean =>
+  exchange.header(instanceHeader.toLowerCase()) === instanceId;
 
 /** Parses a hexadecimal ID; undefined if it is malformed. */
 export function parseId(text: string): bigint | undefined {

@@ -21,7 +21,7 @@ import { formatId, type Member } from "../../state/membership/member.ts";
 import { HttpClient } from "../../transport/http1/client/client.ts";
 import type { Redirect, TlsSource } from "../../transport/http1/client/dial.ts";
 import { fetchBackupPosition } from "./backup-position.ts";
-import type { LocalIdentity } from "./cluster-headers.ts";
+import { instanceHeaders, type LocalIdentity } from "./cluster-headers.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { LocalMember, LocalRaftLog } from "./local-member.ts";
 import { LostMessages } from "./lost-messages.ts";
@@ -47,6 +47,8 @@ export interface PeerTransportOptions {
   readonly clusterId: ClusterId;
   /** `--initial-advertise-peer-urls`, sent so that members that do not know this one yet can reach it. */
   readonly localUrls: readonly string[];
+  /** Identifies this run of the member, so that it can reject its own requests. */
+  readonly instanceId?: string | undefined;
   /** Where incoming snapshots are stored. */
   readonly snapshots: SnapshotDir;
   readonly clock: Clock;
@@ -88,6 +90,7 @@ export class PeerTransport implements Peers {
       id: options.localId,
       clusterId: options.clusterId,
       urls: options.localUrls,
+      instanceId: options.instanceId,
     };
     const client = new HttpClient({
       clock,
@@ -96,6 +99,7 @@ export class PeerTransport implements Peers {
       tls,
       localAddress,
       redirect,
+      headers: instanceHeaders(options.instanceId),
     });
     this.#client = client;
     // Every request names this cluster, so that a foreign member at a reused address rejects it.

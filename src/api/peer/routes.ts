@@ -7,6 +7,7 @@ import { backupPositionPath, handleBackupPosition } from "./backup-position.ts";
 import {
   clusterIdMismatch,
   isForOtherCluster,
+  isOwnRequest,
   type LocalIdentity,
   namesThisCluster,
 } from "./cluster-headers.ts";
@@ -74,6 +75,8 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   const route = (exchange: Exchange): void | Promise<void> => {
     const { path } = exchange;
     if (transport.isStopped) return exchange.destroy();
+    if (isOwnRequest(exchange, local))
+      return exchange.sendError(421, "the address leads to the caller itself");
 
     // These handlers decide for themselves how to treat a request for another cluster.
     if (path === pipelinePath) return handlePipeline(transport, exchange, logger);

@@ -1,5 +1,6 @@
 /** Constructs the peer transport and peer listener from the configuration. */
 
+import { instanceHeaders } from "../../api/peer/cluster-headers.ts";
 import { defaultPeerLimits } from "../../api/peer/limits.ts";
 import type { LocalMember } from "../../api/peer/local-member.ts";
 import { PeerServer } from "../../api/peer/peer-server.ts";
@@ -14,6 +15,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
+import { randomU64 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../../replication/raft/start/join-cluster.ts";
@@ -50,9 +52,13 @@ export const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: 
 });
 
 /** Creates a client that queries the members of an existing cluster. */
-export function finderOf(options: DialOptions, signal: AbortSignal | undefined): ClusterFinder & AutoClient {
+export function finderOf(
+  options: DialOptions,
+  signal: AbortSignal | undefined,
+  instanceId?: string,
+): ClusterFinder & AutoClient {
   const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("bootstrap"), signal });
-  return clusterFinder({ ...dialSettingsOf(options), names, signal });
+  return clusterFinder({ ...dialSettingsOf(options), names, signal, headers: instanceHeaders(instanceId) });
 }
 
 /**
@@ -62,6 +68,7 @@ export function finderOf(options: DialOptions, signal: AbortSignal | undefined):
 export class PeerPort {
   readonly #options: PeerPortOptions;
   readonly #snapshots: SnapshotDir;
+  readonly #instanceId = randomU64().toString(16);
   #transport: PeerTransport | undefined;
   #port: PeerServer | undefined;
 
@@ -78,7 +85,7 @@ export class PeerPort {
 
   /** A client that queries existing members during bootstrap. */
   get finder(): ClusterFinder & AutoClient {
-    return finderOf(this.#options, this.#options.signal);
+    return finderOf(this.#options, this.#options.signal, this.#instanceId);
   }
 
   /** Creates the transport once the member and cluster IDs are known. */
@@ -89,6 +96,7 @@ export class PeerPort {
       ...ids,
       ...dialSettingsOf(this.#options),
       localUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      instanceId: this.#instanceId,
       snapshots: this.#snapshots,
       metrics,
       limits: {

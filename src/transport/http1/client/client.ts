@@ -30,6 +30,8 @@ export interface HttpClientOptions {
   /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
   readonly redirect?: Redirect | undefined;
+  /** Sent with every request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
 interface Idle {
@@ -168,7 +170,7 @@ export class HttpClient {
   #bytesOf(url: EtcdUrl, request: ClientRequest): Uint8Array {
     const { body } = request;
     const length = body === undefined ? {} : { "Content-Length": String(body.length) };
-    const headers = { Host: hostPort(url), ...request.headers, ...length };
+    const headers = { Host: hostPort(url), ...this.#options.headers, ...request.headers, ...length };
     const head = writeHead(`${request.method} ${request.path} HTTP/1.1`, headers);
     return body === undefined || body.length === 0 ? head : Buffer.concat([head, body]);
   }
