@@ -46,6 +46,8 @@ export interface ReportQuery {
 }
 
 export interface PeerQueries {
+  /** Whether a member has connected to this one, which has not reached it since. */
+  isInboundOnly?(id: MemberId): boolean;
   /** Rejects if the member is unreachable. */
   versions(member: Member): Promise<MemberVersions>;
   /** Fetches a member's status report. Rejects if it is unreachable. */

@@ -221,6 +221,19 @@ export class PeerTransport implements Peers {
     return this.#peers.get(id)?.status.checkingSeenMs;
   }
 
+  isUnreached(): boolean {
+    let reachesPeer = false;
+    for (const peer of this.#peers.values()) {
+      if (peer.hasAcceptedStream) return false;
+      reachesPeer ||= peer.hasDialedStream;
+    }
+    return reachesPeer;
+  }
+
+  isInboundOnly(id: MemberId): boolean {
+    return this.#peers.get(id)?.isInboundOnly === true;
+  }
+
   versions(member: Member): Promise<MemberVersions> {
     return fetchVersions(this.#routed(member), this.#requestOptions);
   }

@@ -60,6 +60,8 @@ export class Peer {
   readonly #snapshots: SnapshotUploader;
   #prober: Prober;
   #sendsSnapshot = false;
+  /** Whether data has arrived on a stream that this member opened, since the peer last opened one. */
+  #hasReadSinceAttach = false;
 
   constructor(id: MemberId, urls: readonly string[], series: PeerSeries, environment: PeerEnvironment) {
     const { clock, logger, limits, local, client, dialTimeoutMs, onMessages, onLocalRemoved } = environment;
@@ -90,6 +92,7 @@ export class Peer {
     const writer = (type: StreamType) => new StreamWriter({ ...shared, type, localId: local.id });
     this.#writers = { append: writer("append"), message: writer("message") };
     const onData = (isPartial: boolean) => {
+      this.#hasReadSinceAttach = true;
       this.#writers.append.peerIsAlive();
       this.#writers.message.peerIsAlive();
       if (isPartial) environment.onReceiving(id);
@@ -109,6 +112,21 @@ export class Peer {
     this.#readers.append.start();
     this.#readers.message.start();
     this.#logger.info("started remote peer", { "remote-peer-id": formatId(id) });
+  }
+
+  /** Whether a stream that this member has opened is connected. */
+  get hasDialedStream(): boolean {
+    return this.#readers.append.isConnected || this.#readers.message.isConnected;
+  }
+
+  /** Whether a stream that the peer has opened is connected. That of a dead host can be so for minutes. */
+  get hasAcceptedStream(): boolean {
+    return this.#writers.append.isWorking || this.#writers.message.isWorking;
+  }
+
+  /** Whether the peer has connected to this member, which has not reached it since. */
+  get isInboundOnly(): boolean {
+    return this.hasAcceptedStream && !this.hasDialedStream && !this.#hasReadSinceAttach;
   }
 
   /** Never blocks. If the queue is full, the message is dropped and reported to Raft. */
@@ -148,6 +166,7 @@ export class Peer {
   /** Attaches a stream that the peer has opened. */
   attach(type: StreamType, stream: OutgoingStream): void {
     this.#writers[type].attach(stream);
+    this.#hasReadSinceAttach = false;
     // The peer is up, so redial it without further backoff.
     this.#readers.append.wake();
     this.#readers.message.wake();

@@ -3,6 +3,7 @@
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { PeerCheckingError } from "../../replication/raft/peer-check.ts";
+import { cannotReachText } from "../../replication/raft/stale-address.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { announcesCheck } from "./checking.ts";
 import type { PeerContext } from "./peer-context.ts";
@@ -98,8 +99,9 @@ export class Prober {
     const { problems } = this.#logger;
     if (problems === undefined) return;
 
-    const subject = formatId(this.#options.peerId);
-    problems.set({ kind: "peer", subject, text: error && `cannot reach member ${subject}: ${error}` });
+    const { peerId } = this.#options;
+    const subject = formatId(peerId);
+    problems.set({ kind: "peer", subject, text: error && `${cannotReachText(peerId)}: ${error}` });
 
     const drift = `its clock differs by ${Math.round(driftMs / 1000)} s from that of member ${subject}`;
     problems.set({ kind: "clock", subject, text: driftMs > driftMaxMs ? drift : undefined });

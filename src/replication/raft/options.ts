@@ -5,6 +5,7 @@ import type { ByteLimit } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Problem } from "../../lib/problems.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
@@ -100,6 +101,8 @@ export interface RaftPeers {
    * never has. A checking member repeats that about once a second. @see isChecking in peer-check.ts
    */
   checkingSeenMs(id: MemberId): number | undefined;
+  /** Whether this member has a stream open to a peer, while no peer has one open to it. */
+  isUnreached?(): boolean;
   /** Fetches a member's progress. Rejects if it is unreachable. */
   report(member: Member): Promise<PeerProgress>;
   /**
@@ -114,7 +117,10 @@ export interface RaftPeers {
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
 }
 
-/** A peer's apply progress. `status` is absent if the peer is an etcd member. */
+/** A peer's apply progress and problems. `status` is absent if the peer is an etcd member. */
 export interface PeerProgress {
   readonly status?: { readonly raftAppliedIndex?: bigint | undefined };
+  /** Why it cannot replicate; empty if no reason is known. */
+  readonly problem?: string;
+  readonly problems?: readonly Problem[];
 }

@@ -46,6 +46,7 @@ import { BumpRequiredError } from "./revision-bump.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./snapshot/receive-snapshot.ts";
 import { SnapshotSender } from "./snapshot/send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot/snapshot-space.ts";
+import { StaleAddressMonitor } from "./stale-address.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 import { Witness } from "./witness/witness.ts";
 
@@ -83,6 +84,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly #departure: Departure;
   readonly #peerSet: PeerSet;
   readonly #walStall: WalStallMonitor;
+  readonly #staleAddress: StaleAddressMonitor;
   readonly #lostTail: LostTailStatus;
   readonly #reconciler: MembershipReconciler | undefined;
   /** Replaced together with the store when a snapshot is installed. */
@@ -137,6 +139,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       tickMs: settings.tickMs,
       transferLeadership: (ownMs, followersMs) =>
         void this.#transfer.onWalStalled(ownMs, followersMs, timeoutMs),
+    });
+    this.#staleAddress = new StaleAddressMonitor({
+      ...shared,
+      transferLeadership: (candidates) => this.#transfer.onUnreached(candidates, timeoutMs),
     });
     const leaderCalls = this.#leaderCalls;
     const witness = new Witness({ ...shared, loop, revision, changes: () => this.reconfiguration });
@@ -573,6 +579,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#reconciler?.tick();
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
+    this.#staleAddress.tick(nowMs, this.#leadership.unchangedMs(nowMs));
     this.#lostTail.tick(nowMs);
     this.witness.tick(nowMs);
   }

@@ -81,6 +81,10 @@ export class StreamReader {
     });
   }
 
+  get isConnected(): boolean {
+    return this.#stream !== undefined;
+  }
+
   start(): void {
     this.#log("info", "started stream reader with remote peer");
     void this.#run();
