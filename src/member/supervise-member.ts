@@ -32,6 +32,7 @@ import type {
 import type { SurveyWal } from "../recovery/survey-once.ts";
 import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recovery/ways-out.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
+import { DuplicateMemberError } from "../replication/raft/duplicate-member.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
 import {
   type HistoryState,
@@ -392,6 +393,13 @@ class MemberHost implements RecoveryHost<RunningMember> {
 
     const { error, forMs, needsDatabase, shortage } = step;
     const { signal } = this;
+    if (error instanceof DuplicateMemberError) {
+      const { waitForOriginal } = await import("./startup/wait-for-original.ts");
+      const redirect = this.#options.faults?.redirect;
+      await waitForOriginal({ config: this.#config, logger: this.logger, redirect, signal }, error);
+      return "timed out";
+    }
+
     const file = fileOf(error);
     const mayStart = async () =>
       !needsDatabase || (file !== undefined && (await exists(file).catch(() => false)));

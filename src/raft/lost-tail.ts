@@ -37,6 +37,7 @@ export function recordTerm({ lostTail }: Raft, { from, reject, term }: Message):
  */
 export function handleLostTail(raft: Raft, { from, commit }: Message): void {
   raft.config.logger.warn(`${raft.name} has acknowledged entry ${commit}, but its disk has lost it`);
+  raft.falseCredits++;
   raft.lostTail = new LostTail(raft.lostTail?.end);
   becomeFollower(raft, (raft.term + 1) as Term, noMember);
   raft.send({ type: MessageType.appResp, to: from });

@@ -91,6 +91,8 @@ export class Raft {
 
   /** Set while this member may lack entries or a vote that it has acknowledged. */
   lostTail: LostTail | undefined;
+  /** How often a leader has credited this member with entries that it lacks. */
+  falseCredits = 0;
   /** What this member knows of entries that no voter has any more. */
   readonly knownLoss: KnownLoss;
   /** The latest committed entry that a vote rejection has named. No log that ends before it may lead. */

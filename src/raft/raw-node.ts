@@ -76,6 +76,10 @@ export class RawNode {
   get isRecovering(): boolean {
     return this.raft.lostTail !== undefined;
   }
+  /** How often a leader has credited this member with entries that it lacks. */
+  get falseCredits(): number {
+    return this.raft.falseCredits;
+  }
   /** Whether `prepareToStop` has been called. */
   get isStopping(): boolean {
     return this.raft.isStopping;

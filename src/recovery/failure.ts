@@ -2,6 +2,7 @@
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
 import { LostEntriesError } from "../lib/assert.ts";
 import { LostDataError, RepairWantedError, UnusableFilesError } from "../lib/lost-data-error.ts";
+import { DuplicateMemberError } from "../replication/raft/duplicate-member.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { CorruptTailError } from "../replication/raft/start/wal-tail.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
@@ -39,6 +40,7 @@ export function failedWith(caught: unknown, wasServing: boolean): Failed {
 
 function kindOf(error: Error): Failed["kind"] {
   if (error instanceof BumpRequiredError) return "needs bump";
+  if (error instanceof DuplicateMemberError) return "duplicate";
 
   // An inconsistent copy of the backend is a deployment error, like a wrong flag. The disk will not recover
   // from it.

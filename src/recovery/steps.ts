@@ -152,6 +152,8 @@ export interface HaltStep {
   readonly shortage?: Shortage;
   /** Set if `error` is only a lack of disk space, and no corruption. */
   readonly lacksOnlySpace?: true;
+  /** Set if `error` is a DuplicateMemberError. The halt then lasts for as long as the original responds. */
+  readonly awaitsOriginal?: true;
 }
 
 /**

@@ -38,6 +38,8 @@ export interface LocalRaftLog {
   reportReceiving?(id: MemberId): void;
   /** Called when the member `id` has closed a stream and refuses a new connection. */
   reportDown?(id: MemberId): void;
+  /** Called when a peer has ended a stream, while none has a stream open to this member. */
+  reportDisplaced?(): void;
   /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;

@@ -122,6 +122,9 @@ export class PeerTransport implements Peers {
       onMessages: (messages) => this.#onMessages(messages),
       onReceiving: (id) => this.reportReceiving(id),
       onDown: (id) => this.#member?.log.reportDown?.(id),
+      onStreamEnded: () => {
+        if (!this.#hasAcceptedStream) this.#member?.log.reportDisplaced?.();
+      },
       onUnreachable: (id) => this.#lost.add(id),
       onLocalRemoved: () => this.#onLocalRemoved(),
     };
@@ -222,12 +225,13 @@ export class PeerTransport implements Peers {
   }
 
   isUnreached(): boolean {
-    let reachesPeer = false;
-    for (const peer of this.#peers.values()) {
-      if (peer.hasAcceptedStream) return false;
-      reachesPeer ||= peer.hasDialedStream;
-    }
-    return reachesPeer;
+    return !this.#hasAcceptedStream && [...this.#peers.values()].some((peer) => peer.hasDialedStream);
+  }
+
+  /** Read at every tick, so it allocates no list. */
+  get #hasAcceptedStream(): boolean {
+    for (const peer of this.#peers.values()) if (peer.hasAcceptedStream) return true;
+    return false;
   }
 
   isInboundOnly(id: MemberId): boolean {

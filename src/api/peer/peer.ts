@@ -38,6 +38,7 @@ export interface PeerEnvironment {
   readonly onMessages: (messages: readonly Message[]) => void;
   readonly onReceiving: (id: MemberId) => void;
   readonly onDown: (id: MemberId) => void;
+  readonly onStreamEnded: () => void;
   readonly onUnreachable: (id: MemberId) => void;
   readonly onLocalRemoved: () => void;
 }
@@ -105,6 +106,7 @@ export class Peer {
         onMessages,
         onData,
         onDown: () => environment.onDown(id),
+        onEnded: environment.onStreamEnded,
       });
     this.#readers = { append: reader("append"), message: reader("message") };
     this.#snapshots = new SnapshotUploader(shared);

@@ -92,8 +92,21 @@ const resolveHost = (host: string) => lookupHost(withoutBrackets(host)).catch(()
 export async function isLocalHost(host: string): Promise<boolean> {
   if (host === hostname() || isLoopback(host)) return true;
 
+  return (await ownAddressesOf(host)).length > 0;
+}
+
+/**
+ * As `isLocalHost`, but the host's name proves nothing, also if it resolves to a loopback address. A copy of
+ * the disk has the same name.
+ */
+export async function hasAddressOf(host: string): Promise<boolean> {
+  return isLoopback(host) || (await ownAddressesOf(host)).some((address) => !isLoopback(address));
+}
+
+/** Returns the addresses of `host` that an interface of this host has. */
+async function ownAddressesOf(host: string): Promise<string[]> {
   const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
-  return (await resolveHost(host)).some(({ address }) => own.includes(address));
+  return (await resolveHost(host)).map(({ address }) => address).filter((address) => own.includes(address));
 }
 
 /** Returns the members that have an address of this host. */

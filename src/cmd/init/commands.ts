@@ -88,6 +88,9 @@ There, --address moves the member, and needs no token.`,
     long: `Removes this host's member from the cluster, and then deletes the host's configuration, secret and context. The data
 directory stays. With NAME, it only removes that member, which must be down.
 
+The member is removed only if it runs on this host, or is stopped and this host has its address. So on a copy of
+another host's disk, the command deletes only the copy's files.
+
 It refuses if the remaining members would have no quorum. A host that was stolen needs "etclite rotate --evict" instead.`,
     checkArgs: (args) => (args.length > 1 ? `accepts at most 1 arg(s), received ${args.length}` : undefined),
     flags: [configFile],

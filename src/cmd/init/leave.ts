@@ -5,8 +5,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
 import * as methods from "../../client/methods/cluster.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import type { ClusterStateResponse } from "../../codec/gen/plain.ts";
+import type { ClusterStateResponse, MemberState } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
@@ -17,10 +18,12 @@ import {
   endpointsOf,
   type HostConfig,
   knownMembers,
+  listOf,
   localMemberOf,
   readHostConfig,
 } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { hasAddressOf } from "./addresses.ts";
 import { configFileOf } from "./configure-host.ts";
 import { connectAsRoot, stateAt } from "./connect.ts";
 import { removeContext } from "./context.ts";
@@ -40,6 +43,9 @@ const afterLeavingPair =
   'Keep the witness running until "etclite ctl status" on the remaining host reports "no witness is in use". ' +
   "Then add another host, or delete the witness settings there and restart the member.\n";
 
+/** "elsewhere": the member has this host's name, but was kept, because nothing shows that it is here. */
+type Outcome = "removed" | "no member" | "elsewhere";
+
 /** The cluster as one member with a leader sees it. */
 interface View {
   readonly endpoint: string;
@@ -58,13 +64,9 @@ export async function leave(call: CommandCall): Promise<void> {
   const [name = host.name] = args;
   if (name !== host.name) return removeDeadHost(host, name, call);
 
-  if (!isResumed) {
-    const wasMember = await removeMember(host, name);
-    output.err(
-      wasMember
-        ? `Removed ${name} from the cluster.\n`
-        : `The cluster has no member ${name} at this host's address.\n`,
-    );
+  const outcome = isResumed ? undefined : await removeMember(host, name);
+  if (outcome !== undefined) {
+    output.err(describeOutcome(outcome, name));
     await rename(configFile, leftFile);
     await nodeDisk.syncDir(dirname(configFile));
   }
@@ -76,15 +78,33 @@ export async function leave(call: CommandCall): Promise<void> {
   await rm(leftFile);
   output.err(
     `Deleted this host's configuration and secret. Its data stays in ${host.settings["data-dir"]}.\n` +
-      'Update the endpoints of clients, and store the output of "etclite utl join-token" from another host.\n' +
       'The secret stays valid. If a copy of it or of a token may remain on this host, run "etclite rotate" on another.\n',
+  );
+  if (outcome === "elsewhere") return;
+
+  output.err(
+    'Update the endpoints of clients, and store the output of "etclite utl join-token" from another host.\n',
   );
   if (host.settings["witness"]) output.err(afterLeavingPair);
 }
 
+function describeOutcome(outcome: Outcome, name: string): string {
+  switch (outcome) {
+    case "removed":
+      return `Removed ${name} from the cluster.\n`;
+    case "no member":
+      return `The cluster has no member ${name}.\n`;
+    case "elsewhere":
+      return (
+        `${name} stays in the cluster, because it may belong to another host, of which this one is a copy. ` +
+        `To remove it, stop it, and run "etclite leave ${name}" on another member's host.\n`
+      );
+  }
+}
+
 async function removeDeadHost(host: HostConfig, name: string, { output }: CommandCall): Promise<void> {
-  const wasMember = await removeMember(host, name);
-  if (!wasMember) {
+  const outcome = await removeMember(host, name);
+  if (outcome === "no member") {
     const names = (await knownMembers(host)).map((member) => member.name);
     output.err(`${name} is not a member of the cluster. This host knows: ${names.join(", ")}.\n`);
     if (names.includes(name))
@@ -105,19 +125,14 @@ async function removeDeadHost(host: HostConfig, name: string, { output }: Comman
   if (host.settings["witness"]) output.err(afterLeavingPair);
 }
 
-/**
- * Resolves with false if the cluster has no such member. @throws Error with a remedy if the removal is unsafe
- * or fails.
- */
-async function removeMember(host: HostConfig, name: string): Promise<boolean> {
+/** @throws Error with a remedy if the removal is unsafe or fails. */
+async function removeMember(host: HostConfig, name: string): Promise<Outcome> {
   const { endpoint, state } = await findView(host, name);
   const leaving = state.members.find(({ member }) => member!.name === name);
-  if (leaving === undefined) return false;
+  if (leaving === undefined) return "no member";
 
-  // Another host may have replaced this one, or this one may still be waiting to replace it.
-  const ownUrls = localMemberOf(host).peerUrls;
-  const isOtherHost = !leaving.member!.peerURLs.some((url) => ownUrls.includes(url));
-  if (name === host.name && isOtherHost) return false;
+  const isElsewhere = name === host.name && !(await isOnThisHost(host, leaving));
+  if (isElsewhere) return "elsewhere";
 
   if (name !== host.name && leaving.status !== undefined)
     throw new Error(`${name} is running: run \`etclite leave\` on that host, which also deletes its secret`);
@@ -126,10 +141,43 @@ async function removeMember(host: HostConfig, name: string): Promise<boolean> {
   const client = await connectAsRoot(host.clusterSecretFile, [endpoint]);
   try {
     await requestRemoval(client, leaving.member!.ID, name);
-    return true;
+    return "removed";
   } finally {
     client.close();
   }
+}
+
+/**
+ * Whether the member runs on this host, or is stopped and has this host's address. The configuration alone
+ * does not show that: this host may be a copy of the member's, may have been replaced, or may be waiting to
+ * replace it.
+ */
+async function isOnThisHost(
+  host: HostConfig,
+  { member, is_serving: isServing }: MemberState,
+): Promise<boolean> {
+  const query = (endpoint: string) => stateAt(host.clusterSecretFile, endpoint);
+  const localStates = await Promise.all((await localEndpointsOf(host)).map(query));
+  if (localStates.some((state) => state?.header!.member_id === member!.ID)) return true;
+
+  // A copy may have the same fixed address. A member that does not serve may have closed its client ports.
+  if (isServing) return false;
+
+  const ownUrls = localMemberOf(host).peerUrls;
+  const sharedUrls = member!.peerURLs.filter((url) => ownUrls.includes(url));
+  const verdicts = await Promise.all(sharedUrls.map((url) => hasAddressOf(parseEtcdUrl(url).hostname)));
+  return verdicts.includes(true);
+}
+
+/** Returns endpoints of the configured client listeners that cannot lead to another host. */
+async function localEndpointsOf({ settings }: HostConfig): Promise<string[]> {
+  const endpoints: string[] = [];
+  for (const url of listOf(settings["listen-client-urls"])) {
+    const endpoint = url.replace(/\/\/(0\.0\.0\.0|\[::\]):/, "//localhost:");
+    const isLocal = await hasAddressOf(parseEtcdUrl(endpoint).hostname);
+    if (isLocal) endpoints.push(endpoint);
+  }
+  return endpoints;
 }
 
 /**

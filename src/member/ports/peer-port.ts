@@ -6,6 +6,7 @@ import type { LocalMember } from "../../api/peer/local-member.ts";
 import { PeerServer } from "../../api/peer/peer-server.ts";
 import { PeerTransport } from "../../api/peer/peer-transport.ts";
 import { clusterFinder } from "../../api/peer/requests/cluster-finder.ts";
+import { originalProbe } from "../../api/peer/requests/original.ts";
 import { createPeerRoutes, isFromMember } from "../../api/peer/routes.ts";
 import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../../config/config.ts";
@@ -18,6 +19,7 @@ import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
 import { randomU64 } from "../../lib/runtime/random.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
+import type { OriginalProbe } from "../../replication/raft/duplicate-member.ts";
 import type { ClusterFinder } from "../../replication/raft/start/join-cluster.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { Redirect } from "../../transport/http1/client/dial.ts";
@@ -86,6 +88,10 @@ export class PeerPort {
   /** A client that queries existing members during bootstrap. */
   get finder(): ClusterFinder & AutoClient {
     return finderOf(this.#options, this.#options.signal, this.#instanceId);
+  }
+
+  get originalProbe(): OriginalProbe {
+    return originalProbe({ ...dialSettingsOf(this.#options), headers: instanceHeaders(this.#instanceId) });
   }
 
   /** Creates the transport once the member and cluster IDs are known. */

@@ -18,6 +18,7 @@ import type {
   JoinResponse,
   MembershipAudit,
 } from "./auto/protocol.ts";
+import type { OriginalProbe } from "./duplicate-member.ts";
 import type { ClaimFile, WitnessStatus, WitnessStore } from "./witness/store.ts";
 
 export interface RaftSettings extends Timing {
@@ -53,6 +54,8 @@ export interface RaftEnvironment {
   readonly witnessStore?: WitnessStore | undefined;
   /** Undefined for a member without a data directory. */
   readonly claimFile?: ClaimFile | undefined;
+  /** Undefined for a member without a peer port, and with `--force-new-cluster`. */
+  readonly probeOriginal?: OriginalProbe | undefined;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
 }

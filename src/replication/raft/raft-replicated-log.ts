@@ -31,6 +31,7 @@ import { PeerSet } from "../peer-set.ts";
 import { LearnerAdmission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
 import { BaseSender } from "./base/send-base.ts";
+import { DuplicateCheck } from "./duplicate-member.ts";
 import { healthyLagMsMax } from "./lag-probe.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { RaftLeadership } from "./leadership.ts";
@@ -85,6 +86,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   readonly #peerSet: PeerSet;
   readonly #walStall: WalStallMonitor;
   readonly #staleAddress: StaleAddressMonitor;
+  readonly #duplicates: DuplicateCheck | undefined;
   readonly #lostTail: LostTailStatus;
   readonly #reconciler: MembershipReconciler | undefined;
   /** Replaced together with the store when a snapshot is installed. */
@@ -92,6 +94,8 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   #retainedAfter = 0 as RaftIndex;
   /** The commit index, and the last tick at which it had advanced or no entry was waiting for it. */
   #commitProgress = { index: 0, atMs: 0 };
+  /** `RawNode.falseCredits` at the last tick. */
+  #falseCredits = 0;
   #isStopped = false;
   #isRemoved = false;
 
@@ -144,6 +148,9 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       ...shared,
       transferLeadership: (candidates) => this.#transfer.onUnreached(candidates, timeoutMs),
     });
+    const probe = options.probeOriginal;
+    this.#duplicates =
+      probe && new DuplicateCheck({ cluster, probe, onFound: (error) => listener.failed(error) });
     const leaderCalls = this.#leaderCalls;
     const witness = new Witness({ ...shared, loop, revision, changes: () => this.reconfiguration });
     this.witness = witness;
@@ -372,6 +379,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#isStopped = true;
     this.#loop.stop();
     this.#leaderCalls.stop();
+    this.#duplicates?.stop();
     void this.#trimmer.stop();
     this.#reads.failAll(errors.stopped());
   }
@@ -411,6 +419,14 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   /** Reports that member `id` has closed its connections and refuses new ones. */
   reportDown(id: MemberId): void {
     this.#loop.withNode((node) => node.reportDown(id));
+  }
+
+  /**
+   * Reports that a peer has ended a stream, and that none has a stream open to this member. A peer keeps only
+   * the latest stream of each member ID, so a second process may have opened one.
+   */
+  reportDisplaced(): void {
+    void this.#duplicates?.suspect();
   }
 
   /** Reports that a message to member `id` was lost. */
@@ -582,6 +598,10 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     this.#staleAddress.tick(nowMs, this.#leadership.unchangedMs(nowMs));
     this.#lostTail.tick(nowMs);
     this.witness.tick(nowMs);
+
+    // A second process with this member's ID may have acknowledged those entries.
+    if (node.falseCredits > this.#falseCredits) void this.#duplicates?.suspect();
+    this.#falseCredits = node.falseCredits;
   }
 
   #failed(error: Error): void {

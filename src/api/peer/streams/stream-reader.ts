@@ -27,6 +27,8 @@ export interface StreamReaderOptions extends PeerContext {
   readonly onMessages: (messages: readonly Message[]) => void;
   /** Called at the first refused connection after a stream has ended. */
   readonly onDown?: () => void;
+  /** Called when the peer has closed the stream cleanly. */
+  readonly onEnded?: () => void;
   /** Called on every read. `isPartial` means that it was part of a large message. */
   readonly onData: (isPartial: boolean) => void;
 }
@@ -181,7 +183,8 @@ export class StreamReader {
     this.#log("warn", "lost TCP streaming connection with remote peer", { error: error?.message ?? "EOF" });
     // A cleanly closed stream means that the peer has replaced it or is stopping.
     this.#isReplacing = error === undefined;
-    if (error !== undefined) status.deactivate({ source: name, action: "read" }, error.message);
+    if (error === undefined) this.#options.onEnded?.();
+    else status.deactivate({ source: name, action: "read" }, error.message);
   }
 
   /** Opens the stream. Rejects if the dial fails or the peer rejects the request. */

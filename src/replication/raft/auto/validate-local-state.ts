@@ -16,6 +16,7 @@ import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../../state/membership/member.ts";
 import type { WalContents } from "../../../storage/wal/wal.ts";
+import { ownMemberSteps } from "../duplicate-member.ts";
 import { checkingText } from "../peer-check.ts";
 import { revisionBound } from "../revision-bump.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
@@ -293,7 +294,7 @@ function decide(
 }
 
 /** The other member of `--initial-cluster` whose data directory this is a copy of, if any. */
-function originOf({ cluster, localId }: LocalState, flags: AutoFlags): string | undefined {
+export function originOf({ cluster, localId }: LocalState, flags: AutoFlags): string | undefined {
   const name = cluster.members().find(({ id }) => id === localId)?.name;
   if (name === undefined || name === flags.name) return undefined;
   return flags.urlsByName.has(name) ? name : undefined;
@@ -368,8 +369,10 @@ function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict 
   }
 
   const isIdInUse = members.some(({ status }) => status.caller.isConnected);
-  if (isIdInUse) return { kind: "wait", reason: "the peers are still connected to a member with this ID" };
-  return { kind: "start" };
+  if (!isIdInUse) return { kind: "start" };
+
+  const fields = { remedy: `wait; only if this host is a copy of a running member, ${ownMemberSteps}` };
+  return { kind: "wait", reason: "the peers are still connected to a member with this ID", fields };
 }
 
 /**
