@@ -23,6 +23,16 @@ const after = (
 ) => attemptsAfter(factsOf(from, { attempts, nowMs }), step, to, nowMs + 1_000);
 
 describe("attemptsAfter", () => {
+  it("does not hide a later failure behind the halt of a copy", () => {
+    const duplicate = failed({ kind: "duplicate" });
+    const halt = decide(factsOf(duplicate, { policy: { mayRepair: true, mayLose: true, mayRejoin: true } }));
+    assert.equal(halt.action, "halt");
+
+    const attempts = after(halt, duplicate);
+    const portInUse = failed({ kind: "other", wasServing: false });
+    assert.equal(decide(factsOf(portInUse, { attempts })).action, "exit");
+  });
+
   it("does not hide a later failure behind a lack of space", () => {
     const halted = after(
       { action: "halt", error, forMs: 0, needsDatabase: false, lacksOnlySpace: true },

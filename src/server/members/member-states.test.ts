@@ -23,6 +23,20 @@ const cluster = {
 } as unknown as Cluster;
 
 describe("MemberStates", () => {
+  it("names the stale address of a peer that has connected, and the command that corrects it", async () => {
+    const peers = {
+      report: () => Promise.reject(new Error("i/o timeout")),
+      auditLines: async () => [],
+      isInboundOnly: (id: MemberId) => id === 3n,
+    };
+    const states = new MemberStates({ cluster, peers, own: () => ({ problem: "" }) });
+    const [, down, moved] = withAllProblems(await states.all()).map(({ problems }) => problems[0]);
+
+    assert.match(down!.remedy, /^start the member/);
+    assert.match(moved!.text, /at http:\/\/m3:2380/);
+    assert.match(moved!.remedy, /etclite join --address/);
+  });
+
   it("queries each peer once for concurrent callers", async () => {
     const queried: string[] = [];
     const report = async ({ name }: Member): Promise<MemberReport> => {

@@ -289,3 +289,19 @@ it("reports split brain with an unlisted member only if there is a cluster secre
   assert.match((await splitBrainWith(true)) ?? "", /^a .* has other data/);
   assert.equal(await splitBrainWith(false), undefined);
 });
+
+it("a member whose peer's address leads to itself reports no split brain", async () => {
+  const clock = new FakeClock();
+  const cluster = { ...own.cluster, id: own.clusterId, localId: own.localId } as Cluster;
+  const monitor = new SplitBrainMonitor({
+    server: { cluster, hasLeader: true },
+    flags,
+    client: { status: async () => joined({ name: flags.name, memberId: own.localId }) },
+    clock,
+    logger: silentLogger,
+    onFatal: assert.ifError,
+  });
+
+  await clock.advance(30_000);
+  assert.equal(monitor.splitBrain, undefined);
+});
