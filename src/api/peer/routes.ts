@@ -75,8 +75,6 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   const route = (exchange: Exchange): void | Promise<void> => {
     const { path } = exchange;
     if (transport.isStopped) return exchange.destroy();
-    if (isOwnRequest(exchange, local))
-      return exchange.sendError(421, "the address leads to the caller itself");
 
     // These handlers decide for themselves how to treat a request for another cluster.
     if (path === pipelinePath) return handlePipeline(transport, exchange, logger);
@@ -90,6 +88,11 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   };
 
   return (exchange) => {
+    if (isOwnRequest(exchange, local)) {
+      exchange.sendError(421, "the address leads to the caller itself");
+      return;
+    }
+
     const handled = route(exchange);
     handled?.catch((error: unknown) => {
       logger.error("peer request handler failed", {

@@ -158,7 +158,7 @@ async function isOnThisHost(
 ): Promise<boolean> {
   const query = (endpoint: string) => stateAt(host.clusterSecretFile, endpoint);
   const localStates = await Promise.all((await localEndpointsOf(host)).map(query));
-  if (localStates.some((state) => state?.header!.member_id === member!.ID)) return true;
+  if (localStates.some((state) => state?.header?.member_id === member!.ID)) return true;
 
   // A copy may have the same fixed address. A member that does not serve may have closed its client ports.
   if (isServing) return false;

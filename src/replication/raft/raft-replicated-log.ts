@@ -146,7 +146,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     });
     this.#staleAddress = new StaleAddressMonitor({
       ...shared,
-      transferLeadership: (candidates) => this.#transfer.onUnreached(candidates, timeoutMs),
+      transferLeadership: (candidates) => this.#transfer.onUnreached(candidates, requestTimeoutMs(settings)),
     });
     const probe = options.probeOriginal;
     this.#duplicates =
