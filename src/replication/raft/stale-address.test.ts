@@ -23,6 +23,8 @@ class UnreachedLeader {
   isUnreached = true;
   leaderAgeMs = 60_000;
   queries = 0;
+  /** Reports arrive when this has resolved. */
+  responding = Promise.resolve();
   /** By the ID of each connected peer. */
   readonly reports = new Map<number, PeerProgress | Error>();
   readonly matches = new Map<MemberId, { match: number }>();
@@ -63,6 +65,7 @@ class UnreachedLeader {
         activeSinceMs: (id) => (this.reports.has(Number(id)) ? 0 : undefined),
         report: async ({ id }) => {
           this.queries++;
+          await this.responding;
           const report = this.reports.get(Number(id))!;
           if (report instanceof Error) throw report;
           return report;
@@ -124,6 +127,18 @@ describe("a leader that no peer reaches", () => {
       assert.deepEqual(await leader.run(10_000), []);
     });
   }
+
+  it("stays the leader if a peer has reached it while the reports were on their way", async () => {
+    const leader = new UnreachedLeader();
+    const held = Promise.withResolvers<void>();
+    leader.responding = held.promise;
+    await leader.run(3_000);
+
+    leader.isUnreached = false;
+    await leader.run(tickMs);
+    held.resolve();
+    assert.deepEqual(await leader.run(1_000), []);
+  });
 
   it("stays the leader unless the connected voters could elect another", async () => {
     const leader = new UnreachedLeader(5);
