@@ -15,6 +15,7 @@ import {
   type BackupTarget,
   BackupTargetError,
   checkedContent,
+  type OutageWait,
   type ReadOptions,
 } from "./target.ts";
 import { readTimelineFile } from "./timeline-file.ts";
@@ -59,14 +60,15 @@ export class EncryptedTarget implements BackupTarget {
     content: BackupContent,
     totalBytes: number,
     signal?: AbortSignal,
+    wait?: OutageWait,
   ): Promise<void> {
     if (this.#keys === undefined || parseName(name)?.kind === "metadata") {
-      return this.inner.create(name, content, totalBytes, signal);
+      return this.inner.create(name, content, totalBytes, signal, wait);
     }
     const source = inSlices(checkedContent(content, totalBytes, signal));
     try {
       const encrypted = await this.#keys.encrypter.encrypt(streamOf(source));
-      await this.inner.create(name, encrypted, encrypted.size(totalBytes), signal);
+      await this.inner.create(name, encrypted, encrypted.size(totalBytes), signal, wait);
     } finally {
       // Streams read ahead, and the caller may close the content as soon as this call has failed.
       await source.return();

@@ -25,8 +25,15 @@ export interface BackupTarget {
   /**
    * Resolves when the complete file is durable. An incomplete file is never visible. `content` must have
    * `totalBytes`. Rejects with `NameTakenError` if the name exists, and leaves that file unchanged.
+   * @param wait Lets an upload in several parts keep the finished ones through an outage.
    */
-  create(name: string, content: BackupContent, totalBytes: number, signal?: AbortSignal): Promise<void>;
+  create(
+    name: string,
+    content: BackupContent,
+    totalBytes: number,
+    signal?: AbortSignal,
+    wait?: OutageWait,
+  ): Promise<void>;
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
   has(name: string): Promise<boolean>;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { openTarget } from "../open-target.ts";
-import { type BackupTarget, BackupTargetError, NameTakenError, readAll } from "../target.ts";
+import { type BackupTarget, BackupTargetError, NameTakenError, type OutageWait, readAll } from "../target.ts";
 import { setS3Variables } from "../testing/aws-environment.ts";
-import { errorResponse, type S3Fault, SmallS3 } from "../testing/small-s3.ts";
+import { errorResponse, type S3Fault, type S3Request, SmallS3 } from "../testing/small-s3.ts";
 import { listAll, targetSuite } from "../testing/target-suite.ts";
 
 /** Two parts. */
@@ -73,6 +73,58 @@ describe("S3 target", () => {
     assert.deepEqual(ranges.map(Boolean), [false, true]);
     assert.deepEqual(waitedBytes, [1000, 1000, 0, 0]);
     await assert.rejects(readAll(target, "a/missing"), { isMissing: true });
+  });
+
+  for (const [step, isStep] of [
+    ["a part", ({ query }) => query.get("partNumber") === "2"],
+    ["its completion", ({ method, query }) => method === "POST" && query.has("uploadId")],
+  ] as [string, (request: S3Request) => boolean][]) {
+    it(`repeats only ${step} of an upload after an outage`, async () => {
+      const target = await fresh();
+      let isDown = true;
+      let firstParts = 0;
+      s3.fault = (request) => {
+        if (request.query.get("partNumber") === "1") firstParts++;
+        return isDown && isStep(request) ? errorResponse(502, "BadGateway", "testsecret") : undefined;
+      };
+
+      const reasons: string[] = [];
+      await target.create(
+        "a/file",
+        [contentOf(multipartBytes)],
+        multipartBytes,
+        undefined,
+        async (reason) => {
+          reasons.push(reason);
+          isDown = false;
+        },
+      );
+      await assertContent(target, "a/file", multipartBytes);
+      assert.equal(firstParts, 1);
+      assert.deepEqual(reasons, ["the server responded 502 BadGateway: [redacted]"]);
+    });
+  }
+
+  it("aborts an upload that is given up, or of which another part is rejected", async () => {
+    const target = await fresh();
+    const upload = (wait: OutageWait) =>
+      target.create("a/file", [contentOf(multipartBytes)], multipartBytes, undefined, wait);
+    const unavailable = errorResponse(502, "BadGateway");
+
+    s3.fault = ({ query }) => (query.get("partNumber") === "2" ? unavailable : undefined);
+    await assert.rejects(
+      upload(() => Promise.reject(new Error("given up"))),
+      /given up/,
+    );
+    assert.equal(s3.multiparts.size, 0);
+
+    const responses: Record<string, S3Fault> = { 1: errorResponse(403, "AccessDenied"), 2: unavailable };
+    s3.fault = ({ query }) => responses[query.get("partNumber") ?? ""];
+    await assert.rejects(
+      upload(async () => {}),
+      /AccessDenied/,
+    );
+    assert.equal(s3.multiparts.size, 0);
   });
 
   it("aborts only its own abandoned multipart uploads, on every page", async () => {

@@ -14,9 +14,11 @@ import {
   type ListedFile,
   type ListOptions,
   NameTakenError,
+  type OutageWait,
 } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
 import { listPages } from "./listing.ts";
+import { redacting } from "./outlast-outages.ts";
 import { codeOf, reasonOf, type Secrets, statusOf } from "./s3-error.ts";
 import { KeyTakenError, type ServerFeatures, Upload } from "./upload.ts";
 
@@ -111,6 +113,7 @@ export class S3Target implements BackupTarget {
     content: BackupContent,
     totalBytes: number,
     signal?: AbortSignal,
+    wait?: OutageWait,
   ): Promise<void> {
     // Errors of `content` are not the target's and propagate unchanged.
     let contentError: unknown;
@@ -122,8 +125,9 @@ export class S3Target implements BackupTarget {
         throw error;
       }
     };
+    const control = { signal, wait: wait && redacting(this.#secrets, wait) };
     try {
-      await new Upload(this.#client, this.#features, this.#key(name), signal).send(watched(), totalBytes);
+      await new Upload(this.#client, this.#features, this.#key(name), control).send(watched(), totalBytes);
     } catch (error) {
       signal?.throwIfAborted();
       if (error === contentError) throw error;

@@ -12,7 +12,9 @@ import {
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { concatBytes } from "../../lib/bytes.ts";
+import type { OutageWait } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
+import { repeatDuringOutage } from "./outlast-outages.ts";
 import { digest } from "./payload-digests.ts";
 import { mayBeUnsupportedHeader } from "./s3-error.ts";
 
@@ -34,6 +36,12 @@ export interface ServerFeatures {
 type Stored = Pick<HeadObjectCommandOutput, "ETag" | "ServerSideEncryption">;
 type Condition = { readonly IfNoneMatch?: "*" };
 
+interface UploadControl {
+  readonly signal: AbortSignal | undefined;
+  /** Without it, an outage fails a multipart upload. */
+  readonly wait: OutageWait | undefined;
+}
+
 /** Another object has the key. */
 export class KeyTakenError extends Error {}
 
@@ -42,16 +50,19 @@ export class Upload {
   readonly #features: ServerFeatures;
   readonly #key: ObjectKey;
   readonly #options: { readonly abortSignal?: AbortSignal };
+  readonly #wait: OutageWait | undefined;
   readonly #metadata = { [idKey]: randomUUID() };
   /** The MD5 of each part in order, in hexadecimal. */
   readonly #partMd5s: string[] = [];
   #hasEtagMismatch = false;
+  #hasFailed = false;
 
-  constructor(client: S3Client, features: ServerFeatures, key: ObjectKey, signal: AbortSignal | undefined) {
+  constructor(client: S3Client, features: ServerFeatures, key: ObjectKey, { signal, wait }: UploadControl) {
     this.#client = client;
     this.#features = features;
     this.#key = key;
     this.#options = signal === undefined ? {} : { abortSignal: signal };
+    this.#wait = wait;
   }
 
   /**
@@ -87,7 +98,9 @@ export class Upload {
         await sent.at(-concurrentParts);
         const PartNumber = sent.length + 1;
         const sending = this.#sendBody(PartNumber, part, (body) =>
-          this.#client.send(new UploadPartCommand({ ...upload, ...body, PartNumber }), this.#options),
+          this.#keepingParts(part.length, () =>
+            this.#client.send(new UploadPartCommand({ ...upload, ...body, PartNumber }), this.#options),
+          ),
         ).then(({ ETag }) => ({ PartNumber, ETag }));
         // A rejection is handled when the part is awaited, which may be later.
         sending.catch(() => {});
@@ -95,17 +108,31 @@ export class Upload {
       }
       const MultipartUpload = { Parts: await Promise.all(sent) };
       await this.#commit((condition) =>
-        this.#client.send(
-          new CompleteMultipartUploadCommand({ ...upload, ...condition, MultipartUpload }),
-          this.#options,
+        this.#keepingParts(0, () =>
+          this.#client.send(
+            new CompleteMultipartUploadCommand({ ...upload, ...condition, MultipartUpload }),
+            this.#options,
+          ),
         ),
       );
     } catch (error) {
+      this.#hasFailed = true;
       await Promise.allSettled(sent);
       // If the abort fails too, `removeUnfinished` aborts the upload later.
       await this.#client.send(new AbortMultipartUploadCommand(upload)).catch(() => {});
       throw error;
     }
+  }
+
+  /** Sends a request of a multipart upload, and repeats it during an outage unless the upload has failed. */
+  #keepingParts<T>(bytes: number, request: () => Promise<T>): Promise<T> {
+    const wait = this.#wait;
+    if (wait === undefined) return request();
+
+    return repeatDuringOutage(request, bytes, async (reason, ...attempt) => {
+      if (this.#hasFailed) throw new Error(reason);
+      await wait(reason, ...attempt);
+    });
   }
 
   /**

@@ -32,7 +32,7 @@ export interface TimelineContext {
   readonly savePosition: (position: BackupPosition) => Promise<void>;
   /** Runs before each upload. Rejects if nothing may be written to the target. */
   readonly prepareTarget: (startsTimeline: boolean) => Promise<void>;
-  /** Called when an upload has made no progress for too long. */
+  /** Called when an upload waits for an outage to end, or has made no progress for too long. */
   readonly onStall: (error: Error) => void;
   /** Called when announced entries may be uploaded. */
   readonly onRelease: () => void;
@@ -133,16 +133,25 @@ export class CurrentTimeline {
 
   /**
    * Call it just after the snapshot's announcement, for whose release it waits.
+   * @param onStall Replaces that of the context.
    * @throws the error of the target or the content, or the signal's reason.
    */
-  async addSnapshot(file: SnapshotFile, content: BackupContent, signal: AbortSignal): Promise<void> {
+  async addSnapshot(
+    file: SnapshotFile,
+    content: BackupContent,
+    signal: AbortSignal,
+    onStall: Upload["onStall"],
+  ): Promise<void> {
     await this.announcements.whenReleased();
     signal.throwIfAborted();
-    await this.#upload({ name: file.name, content, totalBytes: file.bytes, signal });
+    await this.#upload({ name: file.name, content, totalBytes: file.bytes, signal }, onStall);
   }
 
-  #upload(file: Pick<Upload, "name" | "content" | "totalBytes" | "after" | "signal">): Promise<void> {
-    const { deps, onStall, prepareTarget } = this.#context;
+  #upload(
+    file: Pick<Upload, "name" | "content" | "totalBytes" | "after" | "signal">,
+    onStall = this.#context.onStall,
+  ): Promise<void> {
+    const { deps, prepareTarget } = this.#context;
     const prepare = () => prepareTarget(this.#state === "new");
     return upload({ ...file, target: deps.target, clock: deps.clock, prepare, onStall });
   }

@@ -9,6 +9,9 @@ import { BackupKeyError } from "../read-files.ts";
 const backoffMsMax = 60_000;
 const logIntervalMsMax = 60 * 60_000;
 
+/** The delay before the next attempt, after `failures` in a row. */
+export const backoffMs = (failures: number): number => Math.min(1000 * 2 ** (failures - 1), backoffMsMax);
+
 export class Failures {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -44,7 +47,7 @@ export class Failures {
     if (this.#count === 0) this.#sinceMs = nowMs;
     this.#count++;
     this.#counter.inc();
-    this.#retryAtMs = nowMs + Math.min(1000 * 2 ** (this.#count - 1), backoffMsMax);
+    this.#retryAtMs = nowMs + backoffMs(this.#count);
     if (nowMs < this.#logAtMs) return;
     this.#logIntervalMs = Math.min(Math.max(this.#logIntervalMs * 2, backoffMsMax), logIntervalMsMax);
     this.#logAtMs = nowMs + this.#logIntervalMs;

@@ -430,9 +430,14 @@ export class TimelineWriter {
     points.record({ ...point, recordedMs: takenMs });
     await this.#announce();
 
+    // Otherwise the next round without an error would end the problem, although the snapshot is still missing.
+    const onStall = (error: Error) => {
+      if (this.#snapshot.state === "uploading") this.#snapshot = { ...this.#snapshot, isRetry: true };
+      this.#context.onStall(error);
+    };
     const send = async () => {
       try {
-        await this.#timeline.addSnapshot(file, snapshotContent(server, snapshot, signal), signal);
+        await this.#timeline.addSnapshot(file, snapshotContent(server, snapshot, signal), signal, onStall);
 
         this.#snapshot = { state: "uploaded", index };
         this.#chain = { state: "intact", snapshot: file, earlier: [], startIndex };

@@ -1,6 +1,14 @@
 /** Uploads a file and detects a stalled target. */
 import type { Clock } from "../../lib/clock.ts";
-import { type BackupContent, type BackupTarget, BackupTargetError, NameTakenError } from "../target.ts";
+import { sleep } from "../../lib/sleep.ts";
+import {
+  type BackupContent,
+  type BackupTarget,
+  BackupTargetError,
+  NameTakenError,
+  type OutageWait,
+} from "../target.ts";
+import { backoffMs } from "./failures.ts";
 
 /** Base timeout for an upload that makes no progress. */
 const baseTimeoutMs = 60_000;
@@ -31,7 +39,10 @@ export interface Upload {
   readonly prepare?: () => Promise<void>;
   /** Aborts the upload. */
   readonly signal: AbortSignal;
-  /** Called as soon as the timeout expires, because a call to a hung file system may never return. */
+  /**
+   * Called at the first outage that the upload waits for, and as soon as the timeout expires, because a call
+   * to a hung file system may never return.
+   */
   readonly onStall: (error: Error) => void;
 }
 
@@ -58,13 +69,23 @@ export async function upload(options: Upload): Promise<void> {
       yield chunk;
     }
   }
+
+  // The timeout also limits these waits, because the target reads no content while it repeats a part.
+  const ended = AbortSignal.any([signal, stall.signal]);
+  let hasWaited = false;
+  const wait: OutageWait = (reason, _bytes, failures) => {
+    if (!hasWaited) onStall(new BackupTargetError(`${target.location}: could not write ${name}: ${reason}`));
+    hasWaited = true;
+    return sleep(clock, backoffMs(failures), ended);
+  };
+
   try {
     await options.prepare?.();
     if (after !== undefined) {
       const hasPredecessor = await target.has(after);
       if (!hasPredecessor) throw new FileGoneError(after);
     }
-    await target.create(name, watched(), totalBytes, AbortSignal.any([signal, stall.signal]));
+    await target.create(name, watched(), totalBytes, ended, wait);
   } catch (error) {
     // Names are unique to this member, so an earlier attempt that appeared to fail created the file.
     if (!(error instanceof NameTakenError)) throw error;
