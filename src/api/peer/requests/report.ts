@@ -29,8 +29,7 @@ export async function fetchReport(
     ? { [absenceHeader]: `${absence.reason} ${encodeURIComponent(absence.member)}` }
     : {};
   const request = { method: "GET", path: reportPath, headers };
-  // The handshakes take two more round trips.
-  const wait = { reconnects, timeoutMs: (reconnects ? 3 : 1) * timeoutMs, maxBodyBytes: responseBytesMax };
+  const wait = { reconnects, timeoutMs, maxBodyBytes: responseBytesMax };
 
   return atFirstUrl(member.peerUrls, async (url) => {
     const response = await options.client.request(parseEtcdUrl(url), request, wait);

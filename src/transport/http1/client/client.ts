@@ -13,7 +13,10 @@ import { bufferResponse, openResponse, type ResponseStream } from "./response-st
 import { type UploadBody, upload } from "./upload.ts";
 
 export interface WaitOptions {
-  /** Covers the entire request, from dialing to the last byte. */
+  /**
+   * Covers the request and its complete response. A dial takes up to three round trips, and so has its own
+   * timeout.
+   */
   readonly timeoutMs: number;
   /** A longer body is an error. */
   readonly maxBodyBytes: number;
@@ -52,12 +55,16 @@ export class HttpClient {
 
   /** Sends a small request and buffers the complete response. */
   async request(url: EtcdUrl, request: ClientRequest, options: WaitOptions): Promise<ClientResponse> {
-    const deadlineMs = this.#options.clock.monotonicMs() + options.timeoutMs;
     if (options.reconnects) this.forget(url);
 
+    const { clock } = this.#options;
+    let deadlineMs = clock.monotonicMs() + options.timeoutMs;
     for (;;) {
       const kept = this.#takeIdle(url);
+      const dialStartMs = clock.monotonicMs();
       const connection = kept ?? (await this.#connect(url, options.signal));
+      deadlineMs += clock.monotonicMs() - dialStartMs;
+
       try {
         const response = await this.#exchange(connection, url, request, options, deadlineMs);
         this.#release(url, connection);
@@ -71,7 +78,7 @@ export class HttpClient {
         if (!wasStale || request.isOnce) throw error;
 
         const isAborted = this.#isClosed || options.signal?.aborted;
-        const isLate = this.#options.clock.monotonicMs() >= deadlineMs;
+        const isLate = clock.monotonicMs() >= deadlineMs;
         if (isAborted || isLate) throw error;
       }
     }
