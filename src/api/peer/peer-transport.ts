@@ -29,6 +29,7 @@ import { requestMaintenance } from "./maintenance.ts";
 import { Peer, type PeerEnvironment } from "./peer.ts";
 import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
+import { fetchAddresses } from "./requests/addresses.ts";
 import { fetchAuditLines } from "./requests/audit-lines.ts";
 import type { RequestOptions } from "./requests/cluster.ts";
 import { fetchHash } from "./requests/hash-kv.ts";
@@ -61,12 +62,18 @@ export interface PeerTransportOptions {
   readonly localAddress?: string | undefined;
   readonly redirect?: Redirect | undefined;
   readonly limits?: Partial<PeerLimits>;
+  /**
+   * Whether a peer is also dialed at the URLs that it or another peer reports. Every connection in both
+   * directions must then be authenticated. Default: false.
+   */
+  readonly followsMoves?: boolean | undefined;
 }
 
 export class PeerTransport implements Peers {
   readonly local: LocalIdentity;
   readonly limits: PeerLimits;
   readonly snapshots: SnapshotDir;
+  readonly followsMoves: boolean;
   readonly #client: HttpClient;
   readonly #requestOptions: RequestOptions;
   readonly #logger: Logger;
@@ -86,6 +93,7 @@ export class PeerTransport implements Peers {
     this.#logger = logger;
     this.limits = { ...defaultPeerLimits, ...options.limits };
     this.snapshots = options.snapshots;
+    this.followsMoves = options.followsMoves ?? false;
     this.local = {
       id: options.localId,
       clusterId: options.clusterId,
@@ -238,6 +246,29 @@ export class PeerTransport implements Peers {
     return this.#peers.get(id)?.isInboundOnly === true;
   }
 
+  async locatePeers(): Promise<boolean> {
+    if (!this.followsMoves) return this.activePeers > 0;
+
+    // After a swap, a peer's URL leads to another member, so each URL is queried by itself.
+    const urls = new Set([...this.#peers.values()].flatMap((peer) => peer.urls));
+    const responses = await Promise.all([...urls].map((url) => this.#learnAddressesAt(url)));
+    return responses.includes(true);
+  }
+
+  /** Resolves with whether a peer has responded at `url`. Never rejects. */
+  async #learnAddressesAt(url: string): Promise<boolean> {
+    const found = await fetchAddresses(url, this.local.clusterId, this.#requestOptions).catch(
+      () => undefined,
+    );
+    if (found === undefined || !this.#peers.has(found.responder)) return false;
+
+    for (const [id, urls] of found.urlsById) {
+      const peer = this.#peers.get(id);
+      peer?.setReportedUrls([...urls, ...peer.reportedUrls]);
+    }
+    return true;
+  }
+
   versions(member: Member): Promise<MemberVersions> {
     return fetchVersions(this.#routed(member), this.#requestOptions);
   }
@@ -363,6 +394,11 @@ export class PeerTransport implements Peers {
 
   peer(id: MemberId): Peer | undefined {
     return this.#peers.get(id);
+  }
+
+  /** The URLs that have been reported for each peer, and that the membership lacks. */
+  reportedUrls(): [MemberId, readonly string[]][] {
+    return [...this.#peers].map(([id, peer]) => [id, peer.reportedUrls]);
   }
 
   isRemoved(id: MemberId): boolean {

@@ -184,6 +184,25 @@ export class Peer {
     this.#prober = new Prober({ ...shared, client, limits, clock, logger });
   }
 
+  /** Every URL at which the peer is dialed. */
+  get urls(): readonly string[] {
+    return this.#picker.urls.map(({ href }) => href);
+  }
+
+  /** Those of `urls` that neither the membership nor the configuration has. */
+  get reportedUrls(): readonly string[] {
+    return this.#picker.reported;
+  }
+
+  /** Sets where the peer may have moved to, until the next `update`. The source must be authenticated. */
+  setReportedUrls(urls: readonly string[]): void {
+    const added = this.#picker.report(urls);
+    if (added.length === 0) return;
+
+    const fields = { "remote-peer-id": formatId(this.id), "reported-peer-urls": added };
+    this.#logger.info("a peer may have moved; also dialing its reported URLs", fields);
+  }
+
   /**
    * Replaces the idle connections, and makes the peer open new streams. The pipeline carries the messages in
    * the meantime.

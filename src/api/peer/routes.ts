@@ -34,6 +34,7 @@ import { handleMaintenance, maintenancePath } from "./maintenance.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { pipelinePath } from "./pipeline.ts";
 import { probingPath } from "./prober.ts";
+import { addressHeaders } from "./requests/addresses.ts";
 import { snapshotPath } from "./snapshot/snapshot-uploader.ts";
 import { handleWitness, witnessPath } from "./witness.ts";
 
@@ -112,7 +113,8 @@ function routeWithinCluster(exchange: Exchange, options: PeerRoutesOptions): voi
 
   if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
   if (path.startsWith(maintenancePath)) return handleMaintenance(exchange, local, member);
-  if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);
+  if (path.startsWith(statusPath))
+    return handleStatus(exchange, member.log, addressHeaders(transport.reportedUrls()));
   if (path === basePath && member.log.bases) return handleBaseRequest(exchange, member.log.bases);
   if (path === witnessPath && member.log.witness) return handleWitness(exchange, local, member.log.witness);
 

@@ -96,7 +96,7 @@ export class PeerPort {
 
   /** Creates the transport once the member and cluster IDs are known. */
   connect(ids: { readonly localId: MemberId; readonly clusterId: ClusterId }): PeerTransport {
-    const { config, metrics } = this.#options;
+    const { config, metrics, tls } = this.#options;
     const memory = memoryBudgetOf(config);
     this.#transport = new PeerTransport({
       ...ids,
@@ -105,6 +105,8 @@ export class PeerPort {
       instanceId: this.#instanceId,
       snapshots: this.#snapshots,
       metrics,
+      // Without `auto`, the advertised URLs are ignored after the first start, and so may be wrong.
+      followsMoves: tls?.isRequired === true && config.initialClusterState === "auto",
       limits: {
         // A message must fit at least one entry of the maximum request size.
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),

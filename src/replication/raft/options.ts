@@ -106,6 +106,11 @@ export interface RaftPeers {
   checkingSeenMs(id: MemberId): number | undefined;
   /** Whether this member has a stream open to a peer, while no peer has one open to it. */
   isUnreached?(): boolean;
+  /**
+   * Queries the reachable peers for the addresses of the others, if peers are authenticated, and dials those
+   * too. Resolves with whether any peer is reachable. Never rejects.
+   */
+  locatePeers?(): Promise<boolean>;
   /** Fetches a member's progress. Rejects if it is unreachable. */
   report(member: Member): Promise<PeerProgress>;
   /**

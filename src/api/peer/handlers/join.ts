@@ -2,6 +2,7 @@
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import type { BootstrapStatus } from "../../../replication/raft/auto/protocol.ts";
+import type { HeaderFields } from "../../../transport/http.ts";
 import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../exchange.ts";
 import {
@@ -20,6 +21,7 @@ const protobuf = { "Content-Type": protobufType };
 export function handleStatus(
   exchange: Exchange,
   member: { bootstrapStatus(caller: MemberId): BootstrapStatus | undefined },
+  headers: HeaderFields = {},
 ): void {
   if (!exchange.allows("GET")) return;
   const caller = parseId(exchange.path.slice(statusPath.length));
@@ -29,7 +31,7 @@ export function handleStatus(
   }
   const status = member.bootstrapStatus(caller as MemberId);
   if (status === undefined) exchange.sendError(404, "404 page not found");
-  else exchange.respond(200, protobuf, encodeStatus(status));
+  else exchange.respond(200, { ...protobuf, ...headers }, encodeStatus(status));
 }
 
 export async function handleJoin(

@@ -8,20 +8,24 @@ import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { fromRemovedMember, toMismatchMember } from "../post-response.ts";
-
-/** Maximum peer URLs accepted per member. */
-const urlsMax = 16;
+import { reportedUrlsMax } from "../url-picker.ts";
 
 /** The sender's ID from the request header; undefined if it is missing or malformed. */
 export function senderOf(exchange: Exchange): MemberId | undefined {
   return parseId(exchange.header("x-server-from")) as MemberId | undefined;
 }
 
+/** The peer URLs that the sender advertises. */
+export function urlsOfSender(exchange: Exchange): string[] {
+  const urls = exchange.header("x-peerurls");
+  return urls === "" ? [] : urls.split(",", reportedUrlsMax);
+}
+
 /** Records the peer URLs of a sender that is not a known member yet, so that replies can reach it. */
 export function rememberSender(transport: PeerTransport, exchange: Exchange, id = senderOf(exchange)): void {
-  const urls = exchange.header("x-peerurls");
-  if (id === undefined || urls === "") return;
-  transport.addRemote(id, urls.split(",").slice(0, urlsMax));
+  const urls = urlsOfSender(exchange);
+  if (id === undefined || urls.length === 0) return;
+  transport.addRemote(id, urls);
 }
 
 /**

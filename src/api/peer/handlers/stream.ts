@@ -7,7 +7,7 @@ import { checkCompatible, parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { type StreamType, streamTypes } from "../streams/stream-type.ts";
-import { rememberSender } from "./sender.ts";
+import { rememberSender, urlsOfSender } from "./sender.ts";
 
 export const streamPrefix = "/raft/stream/";
 
@@ -59,6 +59,7 @@ export function handleStream(transport: PeerTransport, exchange: Exchange, logge
     exchange.sendError(412, "to field mismatch", headers);
     return;
   }
+  if (transport.followsMoves) peer.setReportedUrls(urlsOfSender(exchange));
   peer.attach(type, exchange.stream(200, headers));
 }
 
