@@ -16,7 +16,7 @@ export interface Placement {
   readonly peerPort: number;
 }
 
-export const defaultPeerPort = 2380;
+const defaultPeerPort = 2380;
 
 /** Parses NAME=HOST[:PORT], where PORT is the client port. */
 export function parsePlacement(arg: string): Placement {
@@ -33,6 +33,16 @@ export function parsePlacement(arg: string): Placement {
   }
   return { name, host, peerPort };
 }
+
+/** Parses HOST[:PORT] for the member `name`. Without PORT, a `known` member keeps its ports. */
+export function placementAt(name: string, address: string, known: Placement | undefined): Placement {
+  const hasPort = /:\d+$/.test(address);
+  const clientPort = (known?.peerPort ?? defaultPeerPort) - 1;
+  return parsePlacement(hasPort ? `${name}=${address}` : `${name}=${address}:${clientPort}`);
+}
+
+export const peersOf = ({ name }: Pick<Placement, "name">, members: readonly Placement[]): Placement[] =>
+  members.filter((member) => member.name !== name);
 
 /** Parses a value of `initial-cluster`. */
 export const placementsIn = (initialCluster: string): Placement[] =>

@@ -59,17 +59,19 @@ With --from-token, it rebuilds a lost cluster from its token and its backup, at 
     run: action(() => import("./init.ts"), "init"),
   },
   {
-    use: "join",
+    use: "join [PEER=HOST[:PORT]]...",
     short: "Makes this host match the token on standard input",
     long: `A new --name adds a member, and that of a dead host replaces it. A host that the token does not list at its address only
 joins a running cluster, and never bootstraps one.
 
 On a configured host, it applies the token's secret and shared settings, and keeps the data and the host's own settings.
-There, --address moves the member, and needs no token.`,
+There, --address moves the member, and needs no token. The member finds its peers through any one that it reaches. If all of
+them have moved too, list their new addresses, or pass the token of a host that has already moved.`,
     example:
-      "  etclite join --start\n  etclite join --name node4 --start\n  etclite join --address 10.0.0.33 --start",
+      "  etclite join --start\n  etclite join --name node4 --start\n  etclite join --address 10.0.0.33 --start\n" +
+      "  etclite join --address 10.1.0.1 node2=10.1.0.2 node3=10.1.0.3 --start",
     checkArgs: (args) =>
-      args.length > 0
+      args.some((arg) => !/^[\w.-]+=/.test(arg))
         ? "expected the join token on standard input, because all users can see a command's arguments"
         : undefined,
     flags: [

@@ -3,6 +3,7 @@
 import { isatty } from "node:tty";
 import { isLoopback } from "../../lib/loopback.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { applyEdits, formatMembers, readMembersRecord } from "../../server/known-members.ts";
 import {
   type ClusterSetup,
   currentSetup,
@@ -13,7 +14,6 @@ import type { HostConfig } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
 import {
   checkDistinct,
-  defaultPeerPort,
   describeMembers,
   formatPlacements,
   isIpAddress,
@@ -22,6 +22,8 @@ import {
   localMembers,
   type Placement,
   parsePlacement,
+  peersOf,
+  placementAt,
   placementsOf,
   routedHost,
 } from "./addresses.ts";
@@ -29,11 +31,17 @@ import { configFileOf, configureHost } from "./configure-host.ts";
 import { printToken, uncarriedFiles } from "./current-token.ts";
 import { readTokenText } from "./input.ts";
 import { decodeJoinToken } from "./join-token.ts";
+import { describeKnownPeers, findMovedPeers, withMoves } from "./moved-peers.ts";
 import { checkStartFlag, startMember } from "./start-member.ts";
 import { placementOf, readConfiguredHost, updateHost } from "./update-host.ts";
 
 export async function join(call: CommandCall): Promise<void> {
   checkStartFlag(call);
+  if (call.args.length > 0 && !isMove(call))
+    throw new Error(
+      "the addresses of peers apply only to a configured host that moves: set --address, or omit them",
+    );
+
   const given = await readOptionalToken(call);
   const host = readConfiguredHost(given, call);
 
@@ -71,13 +79,15 @@ async function withoutOutdatedSettings(
 
 export const joinToken = (call: CommandCall): Promise<void> => printToken(call);
 
+const isMove = (call: CommandCall): boolean =>
+  call.flags.string("address") !== "" && existsBlocking(configFileOf(call));
+
 /** Undefined only if a configured host changes its address. */
 async function readOptionalToken(call: CommandCall): Promise<ClusterSetup | undefined> {
-  const isMove = call.flags.string("address") !== "" && existsBlocking(configFileOf(call));
-  if (isMove && isatty(0)) return undefined;
+  if (isMove(call) && isatty(0)) return undefined;
 
   const text = await readTokenText();
-  return isMove && text.trim() === "" ? undefined : decodeJoinToken(text);
+  return isMove(call) && text.trim() === "" ? undefined : decodeJoinToken(text);
 }
 
 async function joinNewHost(setup: ClusterSetup, call: CommandCall): Promise<void> {
@@ -98,6 +108,7 @@ async function joinNewHost(setup: ClusterSetup, call: CommandCall): Promise<void
   }
 
   const local = await choosePlacement(name, listed, members, flags.string("address"));
+  checkDistinct([...peersOf(local, members), local]);
   if (isLocalOnly && !isLoopback(local.host)) throw localOnlyError();
 
   // The cluster may have grown since the token was printed, and no listed peer would keep this host from
@@ -125,21 +136,27 @@ async function joinConfiguredHost(
 ): Promise<boolean> {
   const { flags, output } = call;
   const [name, address] = [flags.string("name"), flags.string("address")];
-  const setup = given ?? (await currentSetup(host));
+  const setup = given ?? (await setupWithEdits(host));
   const old = placementOf(host);
 
   // An address that is not local may be translated, so a token alone never moves a member.
   const mayMove = name !== "" || address !== "";
   const local = mayMove ? await choosePlacement(name || host.name, old, placementsOf(setup), address) : old;
 
+  const members = placementsOf(setup);
+  const movedPeers = mayMove ? await findMovedPeers(members, old, local, call.args) : [];
+
   // Without a token, the host keeps the right to bootstrap that its own list gives it.
-  const moved = given ?? withPlacement(setup, local);
-  const needsRestart = await updateHost(host, moved, local, call);
+  const keepsToken = given !== undefined && movedPeers.length === 0;
+  const moved = keepsToken ? given : withPlacements(setup, [local, ...movedPeers]);
+  const hasMoves = !isSamePlacement(old, local) || movedPeers.length > 0;
+  const needsRestart = await updateHost(host, moved, local, call, { isMove: hasMoves });
 
   if (!isSamePlacement(old, local)) {
     output.err(
       `${local.name} moves to ${local.host}. Update its clients, and store the new output of "etclite utl join-token".\n`,
     );
+    output.err(describeKnownPeers(local, placementsOf(moved)));
     return needsRestart;
   }
 
@@ -152,9 +169,21 @@ async function joinConfiguredHost(
   return needsRestart;
 }
 
-function withPlacement(setup: ClusterSetup, local: Placement): ClusterSetup {
-  const members = placementsOf(setup).map((member) => (member.name === local.name ? local : member));
-  return { ...setup, settings: { ...setup.settings, "initial-cluster": formatPlacements(members) } };
+/** The operator may have entered the new addresses of peers in `initial-cluster`. */
+async function setupWithEdits(host: HostConfig): Promise<ClusterSetup> {
+  const setup = await currentSetup(host);
+  const record = await readMembersRecord(host);
+  const edited = applyEdits(record, String(host.settings["initial-cluster"] ?? ""));
+  return withMembers(setup, formatMembers(edited));
+}
+
+const withMembers = (setup: ClusterSetup, initialCluster: string): ClusterSetup => ({
+  ...setup,
+  settings: { ...setup.settings, "initial-cluster": initialCluster },
+});
+
+function withPlacements(setup: ClusterSetup, moved: readonly Placement[]): ClusterSetup {
+  return withMembers(setup, formatPlacements(withMoves(placementsOf(setup), moved)));
 }
 
 /**
@@ -180,16 +209,11 @@ async function choosePlacement(
   members: readonly Placement[],
   address: string,
 ): Promise<Placement> {
-  const peers = members.filter((member) => member.name !== name);
+  const peers = peersOf({ name }, members);
   const routeTargets = peers.length > 0 ? peers : members;
   const host = address || (await defaultHost(known, routeTargets));
 
-  const hasPort = /:\d+$/.test(host);
-  const clientPort = (known?.peerPort ?? defaultPeerPort) - 1;
-  const local = parsePlacement(hasPort ? `${name}=${host}` : `${name}=${host}:${clientPort}`);
-
-  checkDistinct([...peers, local]);
-  return local;
+  return placementAt(name, host, known);
 }
 
 async function defaultHost(known: Placement | undefined, members: readonly Placement[]): Promise<string> {

@@ -12,6 +12,7 @@ import { isLoopback } from "../../lib/loopback.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { readText } from "../../lib/runtime/files/read-text.ts";
 import {
+  applyEdits,
   formatMembers,
   hasMember,
   membersFileOf,
@@ -102,7 +103,7 @@ export async function updateHost(
   setup: ClusterSetup,
   local: Placement,
   { output }: CommandCall,
-  { isRebuild = false } = {},
+  { isRebuild = false, isMove = false } = {},
 ): Promise<boolean> {
   if (local.name !== host.name) {
     throw new Error(
@@ -119,7 +120,9 @@ export async function updateHost(
     ...sharedSettings(host, setup),
     ...addressSettings(host, local),
     ...Object.fromEntries(newFiles.map(({ key, path }) => [key, path])),
-    "initial-cluster": takesList ? initialClusterFor(setup, local) : await mergedMembers(host, setup, local),
+    "initial-cluster": takesList
+      ? initialClusterFor(setup, local)
+      : await mergedMembers(host, setup, local, isMove),
   };
   const changes = Object.entries(wanted).filter(
     ([key, value]) => !isDeepStrictEqual(host.settings[key], value),
@@ -137,8 +140,9 @@ export async function updateHost(
 
   for (const file of files) notes.push(await writeCarriedFile(host, file));
   if (changes.length > 0) await replaceOwnedFile(host.file, text);
-  // Members without data bootstrap only if their lists are equal.
-  if (takesList) await rm(membersFileOf(host), { force: true });
+  // Members without data bootstrap only if their lists are equal. After a move, the list has all recorded
+  // members, at addresses that the record must not override.
+  if (takesList || isMove) await rm(membersFileOf(host), { force: true });
 
   if (changedKeys.length > 0)
     notes.push(`Changed ${changedKeys.join(", ")} in ${host.file}, which takes a restart.`);
@@ -154,7 +158,7 @@ export async function updateHost(
 
   // A running member reloads only the secret.
   const hasOtherFile = files.some(({ key }) => key !== secretKey);
-  const hasNewList = takesList && changes.length > 0;
+  const hasNewList = (takesList || isMove) && changes.length > 0;
   return hasNewList || changedKeys.length > 0 || hasOtherFile;
 }
 
@@ -219,14 +223,20 @@ function addressSettings(host: HostConfig, local: Placement): Record<string, str
  * Returns `initial-cluster` for a member with data. The token may be older than what the member knows, so it
  * deletes no member.
  */
-async function mergedMembers(host: HostConfig, setup: ClusterSetup, local: Placement): Promise<string> {
+async function mergedMembers(
+  host: HostConfig,
+  setup: ClusterSetup,
+  local: Placement,
+  isMove: boolean,
+): Promise<string> {
   const configuredText = String(host.settings["initial-cluster"]);
   const configured = parseMembers(configuredText);
   const offered = parseMembers(String(setup.settings["initial-cluster"]));
 
   const known = await knownMembers(host);
+  const recorded = applyEdits(await readMembersRecord(host), configuredText);
   const remaining = configured.filter(({ name }) => hasMember(known, name));
-  const listed = mergeMembers(remaining, offered);
+  const listed = mergeMembers(isMove ? recorded : remaining, offered);
 
   // This host's address may be newer than either list's.
   const own = hasMember(listed, local.name) ? parseMembers(formatPlacements([local])) : [];

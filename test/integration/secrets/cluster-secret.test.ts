@@ -15,8 +15,17 @@ import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { readHostConfig } from "../../../src/cmd/etcdctl/host-config.ts";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
+import { decodeJoinToken } from "../../../src/cmd/init/join-token.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import {
+  applyEdits,
+  formatMembers,
+  parseMembers,
+  readMembersRecord,
+  writeMembersRecord,
+} from "../../../src/server/known-members.ts";
 import {
   encodeChecked,
   generateSecret,
@@ -183,6 +192,68 @@ describe("init and join", () => {
         "listen-metrics-urls: http://127.0.0.1:2381",
       ],
     );
+  });
+
+  describe("on a host that moves", () => {
+    const listOf = (host: string) => /^initial-cluster: (.*)$/m.exec(read(host, "etclite.yml"))![1]!;
+    const listAt = (...hosts: string[]) =>
+      hosts.map((host, at) => `${"abcd"[at]}=https://${host}:2380`).join();
+    const oldHosts = ["192.0.2.1", "127.0.0.1", "192.0.2.3"];
+
+    /** Configures the member `a`, with data, as if it had last seen its cluster at `recordedHosts`. */
+    async function configure(host: string, recordedHosts = oldHosts): Promise<string> {
+      const { stdout: token } = await run(host, "init a=192.0.2.1 b=127.0.0.1 c=192.0.2.3 --name a");
+      mkdirSync(join(root, host, "a.etcd/member/snap/etclite/store"), { recursive: true });
+      writeFileSync(join(root, host, "a.etcd/member/snap/etclite/store/store.db"), "keys");
+
+      const config = readHostConfig(join(root, host, "etclite.yml"));
+      const members = parseMembers(listAt(...recordedHosts));
+      const { initialClusterToken } = config;
+      await writeMembersRecord(config, { initialClusterToken, initialCluster: listOf(host), members });
+      return token;
+    }
+
+    /** The members that the next start dials, which the next token must carry too. */
+    async function requireMembers(host: string, expected: string): Promise<void> {
+      const record = await readMembersRecord(readHostConfig(join(root, host, "etclite.yml")));
+      assert.equal(formatMembers(applyEdits(record, listOf(host))), expected);
+
+      const { stdout: token } = await run(host, "utl join-token");
+      assert.equal(decodeJoinToken(token).settings["initial-cluster"], expected);
+    }
+
+    it("accept a peer's address only if this host has it, and keep that peer", {
+      timeout: 120_000,
+    }, async () => {
+      await configure("swap");
+      const { stderr } = await run("swap", "join --address 192.0.2.3");
+      assert.match(stderr, /listed twice.*add PEER=HOST/);
+
+      await run("swap", "join --address 127.0.0.1");
+      await requireMembers("swap", listAt("127.0.0.1", "192.0.2.1", "192.0.2.3"));
+    });
+
+    it("take the addresses of peers, even those that they had before", { timeout: 120_000 }, async () => {
+      await configure("site", ["192.0.2.1", "192.0.2.12", "192.0.2.13", "192.0.2.14"]);
+      assert.match((await run("site", "join --address 192.0.2.9 e=192.0.2.5")).stderr, /e is no peer/);
+      assert.match((await run("site", "join c=192.0.2.5")).stderr, /set --address/);
+
+      const { stderr } = await run("site", "join --address 192.0.2.9 c=192.0.2.3");
+      assert.match(stderr, /must reach one of b \(192.0.2.12\), c \(192.0.2.3\).*new addresses.*token/);
+      await requireMembers("site", listAt("192.0.2.9", "192.0.2.12", "192.0.2.3", "192.0.2.14"));
+    });
+
+    it("keep an edited address, and a member that the token lacks", { timeout: 120_000 }, async () => {
+      const token = await configure("edited", [...oldHosts, "192.0.2.4"]);
+      await run("edited", "join --address 192.0.2.9", token);
+      await requireMembers("edited", listAt("192.0.2.9", "127.0.0.1", "192.0.2.3", "192.0.2.4"));
+
+      await configure("by-hand");
+      const edited = read("by-hand", "etclite.yml").replace("c=https://192.0.2.3", "c=https://192.0.2.13");
+      writeFileSync(join(root, "by-hand/etclite.yml"), edited);
+      await run("by-hand", "join --address 192.0.2.11");
+      await requireMembers("by-hand", listAt("192.0.2.11", "127.0.0.1", "192.0.2.13"));
+    });
   });
 
   it("never let a token with one member start that member again", { timeout: 120_000 }, async () => {

@@ -126,6 +126,46 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     for (const host of [first, replacement]) await requireVoters(host, "node1=1 node2=5 node3=33");
   },
 
+  async "two hosts move, then two swap their addresses, and then the whole site moves"(site) {
+    const hosts = await site.start();
+    const [first, second, third] = hosts;
+    await first.must("etclite ctl put owner first");
+    const memberIds = () => first.must("etclite ctl member list | cut -d , -f 1,3");
+    const idsBefore = await memberIds();
+
+    const stopAndReplug = async (...octets: number[]) => {
+      for (const [at, octet] of octets.entries()) {
+        await hosts[at]!.must(
+          `systemctl kill etclite; ip address flush eth0; ip address add 10.0.0.${octet}/24 dev eth0`,
+        );
+      }
+      for (const host of hosts) await host.must("ip neighbour flush all");
+    };
+
+    await stopAndReplug(11, 12);
+    await first.must("etclite join --address 10.0.0.11 --start");
+    await eventually("node1 has moved", async () => {
+      const { stdout } = await third.run("etclite ctl member list");
+      return stdout.includes("10.0.0.11:2380");
+    });
+    await second.must("etclite join --address 10.0.0.12 --start");
+    await requireVoters(second, "node1=11 node2=12 node3=3");
+
+    await stopAndReplug(12, 11);
+    await second.must("etclite join --address 10.0.0.11 --start");
+    await first.must("etclite join --address 10.0.0.12 --start");
+    await requireVoters(third, "node1=12 node2=11 node3=3");
+
+    await stopAndReplug(21, 22, 23);
+    await first.must("etclite join --address 10.0.0.21 --start");
+    await second.must("etclite join --address 10.0.0.22 node1=10.0.0.21 --start");
+    await third.must("etclite join --address 10.0.0.23 --start", await tokenOf(first));
+    for (const host of hosts) await requireVoters(host, "node1=21 node2=22 node3=23");
+
+    assert.equal(await memberIds(), idsBefore);
+    assert.equal(await readKey(third, "owner"), "first");
+  },
+
   async "a member of a pair is moved, and the other is replaced"(site) {
     const [first, second] = await startPair(site);
     await second.must("ip address flush eth0; ip address add 10.0.0.22/24 dev eth0");
