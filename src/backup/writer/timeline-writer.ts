@@ -430,7 +430,7 @@ export class TimelineWriter {
     points.record({ ...point, recordedMs: takenMs });
     await this.#announce();
 
-    // Otherwise the next round without an error would end the problem, although the snapshot is still missing.
+    // Otherwise the next round without an error would end the problem while the snapshot is still missing.
     const onStall = (error: Error) => {
       if (this.#snapshot.state === "uploading") this.#snapshot = { ...this.#snapshot, isRetry: true };
       this.#context.onStall(error);

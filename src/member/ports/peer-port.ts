@@ -53,6 +53,15 @@ export const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: 
   redirect,
 });
 
+/**
+ * Whether the addresses that peers report can be trusted. Without `auto`, a member's advertised URLs are
+ * ignored after its first start, and so may be wrong.
+ */
+export const followsMoves = (
+  config: Pick<Config, "initialClusterState">,
+  tls: Pick<TlsIdentity, "isRequired"> | undefined,
+): boolean => tls?.isRequired === true && config.initialClusterState === "auto";
+
 /** Creates a client that queries the members of an existing cluster. */
 export function finderOf(
   options: DialOptions,
@@ -105,8 +114,7 @@ export class PeerPort {
       instanceId: this.#instanceId,
       snapshots: this.#snapshots,
       metrics,
-      // Without `auto`, the advertised URLs are ignored after the first start, and so may be wrong.
-      followsMoves: tls?.isRequired === true && config.initialClusterState === "auto",
+      followsMoves: followsMoves(config, tls),
       limits: {
         // A message must fit at least one entry of the maximum request size.
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
