@@ -3,7 +3,13 @@
 import { isatty } from "node:tty";
 import { isLoopback } from "../../lib/loopback.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { applyEdits, formatMembers, readMembersRecord } from "../../server/known-members.ts";
+import {
+  applyEdits,
+  formatMembers,
+  mergeMembers,
+  parseMembers,
+  readMembersRecord,
+} from "../../server/known-members.ts";
 import {
   type ClusterSetup,
   currentSetup,
@@ -24,6 +30,7 @@ import {
   parsePlacement,
   peersOf,
   placementAt,
+  placementsIn,
   placementsOf,
   routedHost,
 } from "./addresses.ts";
@@ -136,19 +143,20 @@ async function joinConfiguredHost(
 ): Promise<boolean> {
   const { flags, output } = call;
   const [name, address] = [flags.string("name"), flags.string("address")];
-  const setup = given ?? (await setupWithEdits(host));
+  const setup = given ?? (await currentSetup(host));
+  const members = await listedMembers(host, given);
   const old = placementOf(host);
 
   // An address that is not local may be translated, so a token alone never moves a member.
   const mayMove = name !== "" || address !== "";
-  const local = mayMove ? await choosePlacement(name || host.name, old, placementsOf(setup), address) : old;
+  const local = mayMove ? await choosePlacement(name || host.name, old, members, address) : old;
 
-  const members = placementsOf(setup);
   const movedPeers = mayMove ? await findMovedPeers(members, old, local, call.args) : [];
+  const movedMembers = withMoves(members, [local, ...movedPeers]);
 
   // Without a token, the host keeps the right to bootstrap that its own list gives it.
   const keepsToken = given !== undefined && movedPeers.length === 0;
-  const moved = keepsToken ? given : withPlacements(setup, [local, ...movedPeers]);
+  const moved = keepsToken ? given : withMembers(setup, movedMembers);
   const hasMoves = !isSamePlacement(old, local) || movedPeers.length > 0;
   const needsRestart = await updateHost(host, moved, local, call, { isMove: hasMoves });
 
@@ -156,7 +164,7 @@ async function joinConfiguredHost(
     output.err(
       `${local.name} moves to ${local.host}. Update its clients, and store the new output of "etclite utl join-token".\n`,
     );
-    output.err(describeKnownPeers(local, placementsOf(moved)));
+    output.err(describeKnownPeers(local, movedMembers));
     return needsRestart;
   }
 
@@ -169,21 +177,19 @@ async function joinConfiguredHost(
   return needsRestart;
 }
 
-/** The operator may have entered the new addresses of peers in `initial-cluster`. */
-async function setupWithEdits(host: HostConfig): Promise<ClusterSetup> {
-  const setup = await currentSetup(host);
+/**
+ * Returns the members that this host knows, including its operator's edits of `initial-cluster`, and those of
+ * the token. The token may be older than a member.
+ */
+async function listedMembers(host: HostConfig, given: ClusterSetup | undefined): Promise<Placement[]> {
   const record = await readMembersRecord(host);
-  const edited = applyEdits(record, String(host.settings["initial-cluster"] ?? ""));
-  return withMembers(setup, formatMembers(edited));
+  const known = applyEdits(record, String(host.settings["initial-cluster"] ?? ""));
+  const offered = parseMembers(String(given?.settings["initial-cluster"] ?? ""));
+  return placementsIn(formatMembers(mergeMembers(known, offered)));
 }
 
-const withMembers = (setup: ClusterSetup, initialCluster: string): ClusterSetup => ({
-  ...setup,
-  settings: { ...setup.settings, "initial-cluster": initialCluster },
-});
-
-function withPlacements(setup: ClusterSetup, moved: readonly Placement[]): ClusterSetup {
-  return withMembers(setup, formatPlacements(withMoves(placementsOf(setup), moved)));
+function withMembers(setup: ClusterSetup, members: readonly Placement[]): ClusterSetup {
+  return { ...setup, settings: { ...setup.settings, "initial-cluster": formatPlacements(members) } };
 }
 
 /**

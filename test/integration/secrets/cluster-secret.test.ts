@@ -248,6 +248,10 @@ describe("init and join", () => {
       await run("edited", "join --address 192.0.2.9", token);
       await requireMembers("edited", listAt("192.0.2.9", "127.0.0.1", "192.0.2.3", "192.0.2.4"));
 
+      const earlyToken = await configure("later", ["192.0.2.1", "192.0.2.2", "192.0.2.3", "127.0.0.4"]);
+      await run("later", "join --address 127.0.0.4", earlyToken);
+      await requireMembers("later", listAt("127.0.0.4", "127.0.0.1", "192.0.2.3", "192.0.2.1"));
+
       await configure("by-hand");
       const edited = read("by-hand", "etclite.yml").replace("c=https://192.0.2.3", "c=https://192.0.2.13");
       writeFileSync(join(root, "by-hand/etclite.yml"), edited);
