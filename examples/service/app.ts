@@ -11,6 +11,7 @@ import { Hono } from "hono";
 import { basicAuth } from "hono/basic-auth";
 import { bodyLimit } from "hono/body-limit";
 import { HTTPException } from "hono/http-exception";
+import { mount } from "hono/mount";
 import { z } from "zod";
 
 const { NAME: name = "a", PORT: port = "3000", PEERS: peers, ADMIN_PASSWORD: password } = process.env;
@@ -115,7 +116,7 @@ app.put("/config", async (context) => {
 // The console and etcd's HTTP API can read and change every key.
 if (password) {
   app.use("/etcd/*", basicAuth({ username: "admin", password }));
-  app.mount("/etcd", etcd.fetch);
+  app.all("/etcd/*", mount(etcd.fetch));
 }
 
 app.onError((error, context) => {
@@ -124,7 +125,7 @@ app.onError((error, context) => {
   return context.json({ error: error.message, mayBeApplied: error instanceof OutcomeUnknownError }, 503);
 });
 
-// On Bun and Deno, `app.mount` fails with the server's replacement for the global `Request`.
+// On Bun and Deno, `mount` fails with the server's replacement for the global `Request`.
 const server = serve({ fetch: app.fetch, port: Number(port), overrideGlobalObjects: false }, (address) =>
   console.log(`${name} serves http://localhost:${address.port}`),
 );

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { Hono } from "hono";
 import { compress } from "hono/compress";
+import { mount } from "hono/mount";
 import { freePort } from "../../test/framework/ports.ts";
 import { scratchDir } from "../../test/framework/scratch.ts";
 import { auth, cluster } from "../client/entry/methods.ts";
@@ -119,7 +120,7 @@ describe("the client port of the library", () => {
 describe("Etcd.fetch", () => {
   it("serves below a prefix, and its watch passes compression middleware", slow, async () => {
     await using etcd = await Etcd.start({ memory: true });
-    const app = new Hono().use(compress()).mount("/etcd", etcd.fetch);
+    const app = new Hono().use(compress()).all("/etcd/*", mount(etcd.fetch));
     const events = await post(app, "/etcd/v3/watch", { body: watch, headers: { "accept-encoding": "gzip" } });
     assert.equal(events.headers.get("content-encoding"), null);
     await post(app, "/etcd/v3/kv/put", { body: put });

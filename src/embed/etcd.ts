@@ -107,8 +107,9 @@ export class Etcd implements AsyncDisposable {
 
   /**
    * A standard fetch handler for the JSON gateway, gRPC-web, Connect, health checks, metrics and the console,
-   * as in `app.mount("/etcd", etcd.fetch)`. It grants whatever the store grants, so put authentication in
-   * front of it. It accepts any host name, and pages only from its own origin and those named in `cors`.
+   * as in `app.all("/etcd/*", mount(etcd.fetch))` with `hono/mount`. It grants whatever the store grants, so
+   * put authentication in front of it. It accepts any host name, and pages only from its own origin and those
+   * named in `cors`.
    * A request waits during a recovery or a takeover, and gets status 503 once the server has stopped, or
    * while takeovers fail.
    * @throws TypeError if the request's body has been read.

@@ -40,7 +40,7 @@ export async function checkFrameworks(report: Report): Promise<void> {
 }
 
 async function checkExpress(commands: readonly string[][]): Promise<void> {
-  const cwd = await projectWith("express@5", "express-basic-auth@1", "@hono/node-server@2", "hono@4");
+  const cwd = await projectWith("express@5", "express-basic-auth@1", "@hono/node-server@2", "hono@5");
   write(cwd, { "express-app.mjs": guide.take("// express-app.mjs") });
   await deployInTurn(cwd, "express-app.mjs", commands);
 }

@@ -19,6 +19,7 @@ import { auth } from "etclite/methods";
 import { Hono } from "hono";
 import { basicAuth } from "hono/basic-auth";
 import { compress } from "hono/compress";
+import { mount } from "hono/mount";
 
 const etcd = await Etcd.start({ dataDir: "app.etcd", bcryptCost: 4 });
 await etcd.client.kv.put("greeting", "hello");
@@ -31,7 +32,7 @@ const app = new Hono();
 app.get("/client.js", (context) => context.body(script, 200, { "Content-Type": "text/javascript" }));
 app.get("/metrics", (context) => context.text(etcd.metrics()));
 app.use("/admin/*", compress(), basicAuth({ username: "admin", password: "secret" }));
-app.mount("/admin/etcd", etcd.fetch);
+app.all("/admin/etcd/*", mount(etcd.fetch));
 
 const port = Number(process.env.PORT);
 const ready = () => console.log("ready");
@@ -58,12 +59,15 @@ export async function checkMounted(report: Report): Promise<void> {
     Deno: [await fetchBinary(deno), "run", "-A"],
   };
   for (const [name, command] of Object.entries(commands)) {
-    await report.check(`mounted in Hono on ${name}`, () => checkRuntime(command), 300_000);
+    for (const major of [4, 5]) {
+      const check = () => checkRuntime(command, `hono@${major}`);
+      await report.check(`mounted in Hono ${major} on ${name}`, check, 300_000);
+    }
   }
 }
 
-async function checkRuntime([command, ...args]: readonly string[]): Promise<void> {
-  const cwd = await projectWith("hono@4", "@hono/node-server@2");
+async function checkRuntime([command, ...args]: readonly string[], hono: string): Promise<void> {
+  const cwd = await projectWith(hono, "@hono/node-server@2");
   writeFileSync(join(cwd, "app.mjs"), application);
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
