@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, describe, it } from "node:test";
 import { scratchDir } from "../../test/framework/scratch.ts";
 import { putWithGrant } from "../client/api/timed-put.ts";
-import { connect, type EtcdClient } from "../client/entry/client.ts";
+import { connect, type EtcdClient, op } from "../client/entry/client.ts";
 import { auth, lease } from "../client/entry/methods.ts";
 import { eventually } from "../lib/testing/eventually.ts";
 import { Lessor } from "../state/lease/lessor.ts";
@@ -230,6 +230,8 @@ describe("a put with a TTL in an embedded store", () => {
     await written(startMs, async (client, etcd) => {
       await client.kv.put("k", "first", { ttlSeconds: 600 });
       const first = (await client.kv.get("k"))!.lease!;
+      // Otherwise, the server would revoke the lease as soon as the key leaves it.
+      await client.kv.put("other", "", { lease: first });
 
       const unary = client.raw.unary.bind(client.raw);
       client.raw.unary = async (method, ...rest) => {
@@ -250,6 +252,23 @@ describe("a put with a TTL in an embedded store", () => {
       }
     });
     assert.deepEqual(await keysAfterStart(dataDir, startMs + 30 * minuteMs), []);
+  });
+
+  it("leaves no lease after a deletion, also by prefix or in a transaction", slow, async () => {
+    const dataDir = await written(startMs, async (client) => {
+      const { kv } = client;
+      const keys = ["one", "in txn", "kept", ...Array.from({ length: 1500 }, (_, at) => `many/${at}`)];
+      await Promise.all(keys.map((key) => kv.put(key, "v", { ttlSeconds: 600 })));
+
+      const ID = BigInt(`0x${(await kv.get("one"))!.lease}`);
+      await kv.delete("one");
+      assert.equal((await client.raw.unary(lease.leaseTimeToLive, { ID })).TTL, -1n);
+
+      await kv.txn().then(op.delete("in txn")).commit();
+      await kv.delete("many/", { prefix: true });
+      assert.equal(await leaseCountOf(client), 1);
+    });
+    assert.deepEqual(await keysAfterStart(dataDir, startMs + minuteMs), ["kept"]);
   });
 
   it("works repeatedly for a user who may only write", slow, async () => {

@@ -190,6 +190,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       scheduler: machine.scheduler,
       isSoleVoter: () => cluster.voters().length === 1,
       forwardRenewal: (id, done) => this.leaseCalls.renew(id, done),
+      onPoll: () => void this.keyLeases?.revokeRetired(),
       onFatal: (error) => this.#failed(error),
     });
     this.leaseCalls = new LeaseCalls({ ...shared, manager: this.leases });
@@ -363,8 +364,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       return;
     }
 
-    // The request could otherwise attach a key to a replaced lease, whose revocation would then delete it.
-    void this.keyLeases?.revokeRetired();
+    if (this.keyLeases) done = this.keyLeases.proposing(request, done);
 
     const { kind } = request;
     const addedBytes = kind.addedBytes(request.request);

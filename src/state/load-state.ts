@@ -32,12 +32,17 @@ export interface LoadedState extends InMemoryState {
   readonly confState: ConfState;
 }
 
+export interface StoreSettings extends CacheLimits {
+  /** Set for an embedded server, whose deletions retire the key's own lease. */
+  readonly hasExpiryTimes?: boolean | undefined;
+}
+
 export interface OpenStateOptions {
   readonly clusterId: ClusterId;
   readonly localId: MemberId;
   readonly maxLearners: number;
   readonly minLeaseTtlSeconds: number;
-  readonly settings: CacheLimits;
+  readonly settings: StoreSettings;
   readonly logger: Logger;
 }
 
@@ -49,9 +54,14 @@ export function* openState(backend: Backend, options: OpenStateOptions): Steps<L
   const lessor = new Lessor({ minTtlSeconds: options.minLeaseTtlSeconds });
   const cluster = new Cluster(options.clusterId, options.localId, options.maxLearners);
   const state = { cluster, lessor, alarms: new Alarms(), auth: new AuthState() };
-  const store = new MvccStore({ ...options.settings, backend, leases: lessor });
+  const store = createStore(backend, lessor, options.settings);
   const confState = (yield* loadState(store, state, options.logger)) ?? emptyConfState;
   return { ...state, store, confState };
+}
+
+export function createStore(backend: Backend, lessor: Lessor, settings: StoreSettings): MvccStore {
+  const ownLeases = settings.hasExpiryTimes ? lessor : undefined;
+  return new MvccStore({ ...settings, backend, leases: lessor, ownLeases });
 }
 
 /**

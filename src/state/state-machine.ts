@@ -22,10 +22,10 @@ import { type Proposal, Proposals } from "./apply/proposal.ts";
 import type { AuthState } from "./auth/auth-state.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
 import type { Lessor } from "./lease/lessor.ts";
-import { type LoadedState, loadConfirmed, loadState } from "./load-state.ts";
+import { createStore, type LoadedState, loadConfirmed, loadState } from "./load-state.ts";
 import type { Cluster } from "./membership/cluster.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
-import { MvccStore } from "./mvcc/store.ts";
+import type { MvccStore } from "./mvcc/store.ts";
 import { WatchHub } from "./mvcc/watch/watch-hub.ts";
 import type { DiskSpaceMonitor } from "./persistence/disk-space-monitor.ts";
 import {
@@ -50,6 +50,8 @@ export interface StateMachineSettings extends PersistentStoreSettings {
   readonly prevKvBytesMax?: ByteLimit;
   /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
+  /** See `StoreSettings`. */
+  readonly hasExpiryTimes?: boolean | undefined;
 }
 
 export interface StateMachineOptions {
@@ -387,7 +389,7 @@ export class StateMachine {
     if (this.#isStopped) return;
     stores.useNext();
     const { current: backend } = stores;
-    const store = new MvccStore({ ...settings, backend, leases: state.lessor });
+    const store = createStore(backend, state.lessor, settings);
     try {
       await loadConfirmed(backend, this.#options.clock, () => loadState(store, state, logger));
     } catch (error) {

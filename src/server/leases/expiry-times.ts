@@ -92,7 +92,10 @@ export class ExpiryTimes {
     return expired;
   }
 
-  /** Resolves with those of `ids` that a put with a TTL has granted for their only key. Never rejects. */
+  /**
+   * Resolves with those of `ids` that a put with a TTL has granted for their only key, or for one that has
+   * been deleted. Never rejects.
+   */
   async selectKeyLeases(ids: readonly LeaseId[]): Promise<LeaseId[]> {
     const selected: LeaseId[] = [];
     await this.#run(this.#collectKeyLeases(ids, selected));
@@ -123,7 +126,8 @@ export class ExpiryTimes {
   *#collectKeyLeases(ids: readonly LeaseId[], selected: LeaseId[]): Steps<void> {
     for (const id of ids) {
       const key = yield* this.#options.store().soleKeyOfLease(id);
-      if (key !== undefined && belongsToKey(key, id)) selected.push(id);
+      const isKeyLease = key === undefined ? this.#options.lessor.isRetired(id) : belongsToKey(key, id);
+      if (isKeyLease) selected.push(id);
       yield;
     }
   }

@@ -33,7 +33,7 @@ const pollIntervalMs = 500;
  * No further expired leases are fetched while this many revocations are in flight. The lessor also limits the
  * rate.
  */
-const revocationsMax = 512;
+export const revocationsMax = 512;
 /** The revocations in flight that are exempt from the rate limit. The rest is left to the other leases. */
 const exemptRevocationsMax = revocationsMax / 2;
 /** Checkpoints in one log entry, as in etcd. */
@@ -59,6 +59,8 @@ export interface LeaseManagerOptions {
   readonly random64: () => bigint;
   /** Forwards a renewal to the current leader. */
   readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
+  /** Called on the leader at each check for expired leases. */
+  readonly onPoll: () => void;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -198,12 +200,12 @@ export class LeaseManager {
   }
 
   /**
-   * Lets leases expire now, and resolves when they are revoked or a revocation has failed. Only the sole
-   * voter may call it.
+   * Lets leases expire now. Resolves with true when they are revoked, and with false if a revocation fails.
+   * It does not confirm leadership, so only a sole voter may call it for a reason that depends on time.
    */
-  async expire(ids: readonly LeaseId[]): Promise<void> {
+  expire(ids: readonly LeaseId[]): Promise<boolean> {
     for (const id of ids) this.#options.lessor.shorten(id, this.nowMs());
-    await this.#revokeAll(ids);
+    return this.#revokeAll(ids);
   }
 
   /** Resolves with false at the first failure. The lessor returns the remaining leases as usual. */
@@ -251,6 +253,7 @@ export class LeaseManager {
     this.#renewWaiting();
     this.#expiryTimes?.poll();
     this.#revokeExpired(nowMs);
+    this.#options.onPoll();
     if (this.#expiryTimes && !this.#isRevokingDelayed) void this.#revokeDelayed(this.#expiryTimes);
     this.#checkpoint(nowMs);
   }

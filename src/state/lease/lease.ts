@@ -8,6 +8,8 @@ export interface Lease {
   readonly ttlSeconds: number;
   /** The remaining TTL from the last applied checkpoint; 0 means the full TTL. */
   remainingTtlSeconds: number;
+  /** The lease has had a key that its ID does not name. Not stored. See `Lessor.testOwnKey`. */
+  isOrdinary: boolean;
 
   // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
   // epoch. After a re-election, the next epoch starts from `deadlineMs`.
@@ -28,6 +30,7 @@ export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds
     id,
     ttlSeconds,
     remainingTtlSeconds,
+    isOrdinary: false,
     epoch: 0,
     deadlineMs: 0,
     expiry: undefined,

@@ -8,11 +8,13 @@
 
 import { errors } from "../../codec/errors/table.ts";
 import type { LeaseCheckpoint, LeaseGrantRequest } from "../../codec/lease.ts";
+import { belongsToKey } from "../../codec/lease-id.ts";
 import { decodeLeaseRow, encodeLeaseRow, leaseIdOfRowKey, leaseRowKey } from "../../codec/lease-row.ts";
+import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { type LeaseId, noLease } from "../../lib/ids.ts";
 import { sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { MetaChange } from "../../storage/backend/backend.ts";
+import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
 import { createLease, type Lease } from "./lease.ts";
 import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions } from "./primary.ts";
 
@@ -24,6 +26,8 @@ export const maxLeaseTtlSeconds = 9_000_000_000;
 export const leaseCheckpointMs = 300_000;
 /** Leases processed between two yields. */
 const leasesPerStep = 1000;
+/** The remaining TTL in the row of a retired lease: the shortest that a checkpoint can record. */
+const retiredTtlSeconds = 1;
 
 export interface LessorOptions extends Partial<PrimaryOptions> {
   /** Shorter TTLs are raised to this value. See `minLeaseTtlSeconds`. */
@@ -70,6 +74,8 @@ export class Lessor {
   readonly #minTtlSeconds: number;
   readonly #primaryOptions: PrimaryOptions;
   readonly #leases = new Map<LeaseId, Lease>();
+  /** The retired leases that `takeRetired` has not returned yet. */
+  readonly #retired = new Set<LeaseId>();
   #primary: Primary | undefined;
   /** The number of promotions so far. */
   #epoch = 0;
@@ -151,6 +157,7 @@ export class Lessor {
   *load(rows: Iterable<readonly [key: string, value: Uint8Array]>): Steps<void> {
     this.#primary = undefined;
     this.#leases.clear();
+    this.#retired.clear();
     for (const [key, value] of rows) {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
@@ -183,6 +190,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw errors.leaseNotFound();
     this.#leases.delete(id);
+    this.#retired.delete(id);
     this.#primary?.untrack(lease);
     return { bucket: leaseBucket, key: leaseRowKey(id), value: undefined };
   }
@@ -203,6 +211,69 @@ export class Lessor {
       rows.push(rowOf(lease));
     }
     return rows;
+  }
+
+  // The leases of deleted keys, in an embedded store.
+
+  /**
+   * Whether a put of `key` with a TTL has granted the lease. After one mismatch, the result stays false for
+   * that lease, because each further key would be another chance to mistake an ordinary one.
+   */
+  testOwnKey(id: LeaseId, key: BinaryKey): boolean {
+    const lease = this.#leases.get(id);
+    if (lease === undefined || lease.isOrdinary) return false;
+
+    lease.isOrdinary = !belongsToKey(fromBinaryKey(key), id);
+    return !lease.isOrdinary;
+  }
+
+  /**
+   * Queues an existing lease without keys for its revocation. If the process ends first, the row makes the
+   * lease expire after the next start.
+   */
+  retire(id: LeaseId): MetaChange {
+    this.#retired.add(id);
+    return this.#setRemainingTtl(id, retiredTtlSeconds);
+  }
+
+  /** Undoes `retire`, because a key was attached to the lease. */
+  reinstate(id: LeaseId): MetaChange {
+    this.#retired.delete(id);
+    return this.#setRemainingTtl(id, 0);
+  }
+
+  /**
+   * Also true for an ordinary lease that was checkpointed in its last second, which its row does not
+   * distinguish. The result must therefore never shorten a lease.
+   */
+  isRetired(id: LeaseId): boolean {
+    return this.#retired.has(id) || this.#leases.get(id)?.remainingTtlSeconds === retiredTtlSeconds;
+  }
+
+  /** Whether `takeRetired` may return any lease. */
+  get hasRetired(): boolean {
+    return this.#primary !== undefined && this.#retired.size > 0;
+  }
+
+  /** Removes up to `limit` leases that pass `test` from the queue. The caller must revoke them. */
+  takeRetired(limit: number, test: (id: LeaseId) => boolean): LeaseId[] {
+    const taken: LeaseId[] = [];
+    if (!this.hasRetired) return taken;
+
+    for (const id of this.#retired) {
+      if (taken.length === limit) break;
+      if (!test(id)) continue;
+
+      this.#retired.delete(id);
+      taken.push(id);
+    }
+    return taken;
+  }
+
+  #setRemainingTtl(id: LeaseId, seconds: number): MetaChange {
+    const lease = this.#leases.get(id)!;
+    lease.remainingTtlSeconds = seconds;
+    return rowOf(lease);
   }
 
   // Leader-only operations.

@@ -21,7 +21,7 @@ import type {
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { currentBytes } from "../../lib/byte-limit.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import type { DiskSteps, Steps } from "../../lib/steps.ts";
+import { type DiskSteps, finish, type Steps } from "../../lib/steps.ts";
 import type {
   BackendPosition,
   BinaryKey,
@@ -56,16 +56,19 @@ import { type ReadPin, ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { type MeasuredLevel, measureLevel, type SizesRequest } from "./read/sizes.ts";
 import { oldestRevisionOf, type TxnReadOptions, TxnReads } from "./read/txn-reads.ts";
-import type { ChangeSlice, LeaseLookup, RevisionHash, RevokedKeys } from "./types.ts";
+import type { ChangeSlice, LeaseLookup, OwnLeases, RevisionHash, RevokedKeys } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { writeLeaseRevoke } from "./write/apply-lease-revoke.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
 import { PrevKvLimit } from "./write/prev-kv-limit.ts";
+import { VacatedLeases } from "./write/vacated-leases.ts";
 
 export interface StoreOptions extends CacheLimits {
   readonly backend: ReadableBackend;
   readonly leases: LeaseLookup;
+  /** If set, a write retires the leases that it leaves without their own key. */
+  readonly ownLeases?: OwnLeases | undefined;
 }
 
 /**
@@ -81,6 +84,7 @@ export interface StoreOptions extends CacheLimits {
 export class MvccStore {
   readonly #layers: Layers;
   readonly #leases: LeaseLookup;
+  readonly #vacated: VacatedLeases | undefined;
   readonly #pins: ReadPins;
   readonly #keyCount: KeyCount;
   readonly #hashes: SharedHashes;
@@ -88,7 +92,8 @@ export class MvccStore {
   #sealedIndex: RaftIndex;
 
   constructor(options: StoreOptions) {
-    this.#layers = new Layers(options.backend, options);
+    this.#vacated = options.ownLeases && new VacatedLeases(options.ownLeases);
+    this.#layers = new Layers(options.backend, options, this.#vacated);
     this.#leases = options.leases;
     this.#pins = new ReadPins(this.#layers);
     this.#hashes = new SharedHashes(this.#layers, this.#pins);
@@ -376,6 +381,7 @@ export class MvccStore {
     try {
       checkPut(layers, this.#leases, request);
       response = writePut(layers, request);
+      if (this.#vacated?.hasChanges) finish(this.#vacated.update(layers));
     } catch (error) {
       layers.cancel(index, term, error);
       throw error;
@@ -420,6 +426,7 @@ export class MvccStore {
     let failure: unknown;
     try {
       const result = yield* start();
+      if (this.#vacated?.hasChanges) yield* this.#vacated.update(layers);
       isFinished = true;
       return result;
     } catch (error) {

@@ -2,12 +2,20 @@
 
 import type { KeyValue } from "../../codec/kv.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
-import type { BinaryKey, Version } from "../../storage/backend/backend.ts";
+import type { BinaryKey, MetaChange, Version } from "../../storage/backend/backend.ts";
 import type { BackendCorruptError } from "../../storage/backend/errors.ts";
 
 /** The part of the lessor that the store needs to apply writes. */
 export interface LeaseLookup {
   has(lease: LeaseId): boolean;
+}
+
+/** The part of the lessor that an embedded store needs to retire the lease of a deleted key. */
+export interface OwnLeases {
+  testOwnKey(lease: LeaseId, key: BinaryKey): boolean;
+  isRetired(lease: LeaseId): boolean;
+  retire(lease: LeaseId): MetaChange;
+  reinstate(lease: LeaseId): MetaChange;
 }
 
 /** One change within a revision. Changes are ordered as in their transaction. */

@@ -24,9 +24,9 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
     const id = request.ID as LeaseId;
     await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
 
-    // The ID of a replaced lease would otherwise seem taken, and its former key about to expire.
-    const mayBeReplaced = server.lessor.isExpired(id, server.leases.nowMs());
-    if (mayBeReplaced) await server.keyLeases?.revokeRetired();
+    // The ID of a retired lease would otherwise seem taken, and its former key about to expire.
+    const mayBeRetired = server.lessor.isRetired(id) || server.lessor.isExpired(id, server.leases.nowMs());
+    if (mayBeRetired) await server.keyLeases?.revokeRetired();
 
     try {
       const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseCalls.times(id, request.keys);
@@ -58,7 +58,7 @@ export const leasesMethod: RpcMethod<LeaseSource> = {
 
 function leasesHandler(server: LeaseSource): SingleRequestHandler {
   return unaryList(server, "LeaseLeasesRequest", "LeaseLeasesResponse", async (_request, call) => {
-    // The put that has replaced such a lease has been acknowledged.
+    // The write that has retired such a lease has been acknowledged.
     await server.keyLeases?.revokeRetired();
     await server.leaseCalls.catchUp();
     const ids = await stepped(server, call, server.lessor.list());

@@ -66,8 +66,17 @@ export interface CacheLimits {
   readonly prevKvBytesMax?: ByteLimit;
 }
 
+/** Follows the keys that a request attaches to leases or takes from them. A revocation reports nothing. */
+export interface LeaseObserver {
+  /** A transaction starts. */
+  begin(): void;
+  /** `from` is `noLease` for a new key, and `to` for a deleted one. The two differ. */
+  keyMoved(key: BinaryKey, from: LeaseId, to: LeaseId): void;
+}
+
 export class Layers {
   readonly backend: ReadableBackend;
+  readonly leaseObserver: LeaseObserver | undefined;
   readonly cache: HotCache;
   readonly replaced: ReplacedVersions;
   readonly rows: RowCache;
@@ -111,9 +120,10 @@ export class Layers {
   /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
   #broken = false;
 
-  constructor(backend: ReadableBackend, limits: CacheLimits = {}) {
+  constructor(backend: ReadableBackend, limits: CacheLimits = {}, leaseObserver?: LeaseObserver) {
     const { position } = backend;
     this.backend = backend;
+    this.leaseObserver = leaseObserver;
     this.cache = new HotCache(limits.cacheBytes);
     this.replaced = new ReplacedVersions(scaledLimit(limits.cacheBytes ?? hotCacheBytesDefault, 1 / 2));
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
@@ -220,6 +230,7 @@ export class Layers {
       throw new Error(`mvcc: cannot apply entry ${index}: entry ${this.appliedIndex} is already applied`);
     }
     this.writing = true;
+    this.leaseObserver?.begin();
   }
 
   /** Adds a put to the transaction in progress. */
@@ -233,6 +244,7 @@ export class Layers {
       this.#pendingKeys++;
       this.liveCounts.add(key, 1);
     }
+    this.reportMove(key, isLive ? metadata.lease : noLease, lease);
 
     if (chain === undefined) {
       const below = this.#unlessDeleted(stored, active.baseRevision);
@@ -248,6 +260,11 @@ export class Layers {
       value,
     });
     this.rows.recordChange(version);
+  }
+
+  /** @see LeaseObserver.keyMoved */
+  reportMove(key: BinaryKey, from: LeaseId, to: LeaseId): void {
+    if (this.leaseObserver !== undefined && from !== to) this.leaseObserver.keyMoved(key, from, to);
   }
 
   /** Adds the deletion of a live key to the transaction in progress. */

@@ -36,7 +36,10 @@ export function* writeDeleteRange(
   for (;;) {
     const rows: Version[] = [];
     scan.fill(rows, keysPerStep, stepBytes);
-    for (const row of rows) remover.remove(row.key);
+    for (const row of rows) {
+      layers.reportMove(row.key, row.lease, noLease);
+      remover.remove(row.key);
+    }
     if (request.prevKv) yield* limit.collect(request, prevKvs, rows);
     if (scan.done) break;
     yield;
@@ -51,6 +54,7 @@ function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): De
   const latest = request.prevKv ? previous : layers.metadataWritten(key);
   if (latest === undefined || latest.version === 0) return { deleted: 0, prevKvs: [] };
 
+  layers.reportMove(key, latest.lease, noLease);
   layers.remove(key, request.key);
   return { deleted: 1, prevKvs: previous ? [toKeyValue(previous, request.key)] : [] };
 }
