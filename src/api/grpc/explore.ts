@@ -6,6 +6,7 @@ import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Size } from "../../lib/level-sizes.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { WorkSlots } from "../../server/work-slots.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
@@ -123,6 +124,10 @@ const sizeFields = ({ keys, bytes, versions, historyBytes }: Size) => ({
 /** Maximum number of keys returned per call. */
 const keysMax = 1_000;
 
+/** A running search holds a value, a copy of it and its pattern's table, which no memory budget counts. */
+const searchesRunningMax = 2;
+const searchesWaitingMax = 1_024;
+
 /**
  * Explore.FindKeys: searches keys and values by substring. Requires read permission on the range. The work
  * per call is bounded and scheduled together with other long reads.
@@ -135,6 +140,10 @@ const findKeysMethod: RpcMethod = {
 };
 
 function findKeysHandler(server: ServerView): SingleRequestHandler {
+  // A search in keys does not wait for those in values, which take far longer.
+  const keySlots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
+  const valueSlots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
+
   return unaryList(server, "FindKeysRequest", "FindKeysResponse", async (request, call) => {
     const { part, key, rangeEnd, limit, serializable, inValues, revision } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -142,16 +151,17 @@ function findKeysHandler(server: ServerView): SingleRequestHandler {
     if (limit < 0n) throw invalid("limit cannot be negative");
 
     if (!serializable) await linearized(server);
-    const query = {
-      span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
-      substring: toBinaryKey(part),
-      inValues,
-      limit: Math.min(Number(limit) || keysMax, keysMax),
-      scannedMax,
+    const start = () => {
+      const query = {
+        span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
+        substring: toBinaryKey(part),
+        inValues,
+        limit: Math.min(Number(limit) || keysMax, keysMax),
+        scannedMax,
+      };
+      return server.store.findKeys(query, Number(revision));
     };
-    const found = await readPermitted(server, call, request, () =>
-      server.store.findKeys(query, Number(revision)),
-    );
+    const found = await readPermitted(server, call, request, start, inValues ? valueSlots : keySlots);
     return {
       header: responseHeader(server, found.revision),
       keys: found.keys.map(fromBinaryKey),
@@ -240,18 +250,29 @@ export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
   auditLinesMethod,
 ];
 
-/** Runs a read of a key range, if the caller may read all of it. */
+/** Runs a read of a key range, if the caller may read all of it. With `slots`, it first waits for one. */
 function readPermitted<T>(
   server: ServerView,
   call: GrpcCall,
   { key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
   start: () => Steps<T>,
+  slots?: WorkSlots,
 ): Promise<T> {
+  const run = () => stepped(server, call, start());
+
   return asCaller(server, call, async (caller) => {
     checkRange(server.auth.state, caller, key, rangeEnd);
-    const read = await stepped(server, call, start());
+    const read = await (slots ? slots.run(() => untilCancelled(call, run)) : run());
     checkNotStale(server, caller);
     return read;
+  });
+}
+
+/** Rejects if the call is cancelled. The promise of `stepped` then stays pending, and would keep its slot. */
+function untilCancelled<T>(call: GrpcCall, run: () => Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    call.onCancel(() => reject(new EtcdError(GrpcCode.canceled, "context canceled")));
+    if (!call.cancelled) run().then(resolve, reject);
   });
 }
 
