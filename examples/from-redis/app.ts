@@ -28,11 +28,12 @@ const store = new SessionStore(client.namespace("sessions/").kv, 30 * 60);
 const limits = client.namespace("limits/").kv;
 const reports = new JobQueue<{ user: string }>(client, "reports");
 
-void reports.work(async ({ id, data, attempt, signal }) => {
+const stop = new AbortController();
+const working = reports.work(async ({ id, data, attempt, signal }) => {
   console.log(`attempt ${attempt} of report ${id}`);
   await sleep(200, undefined, { signal });
   return [op.put(`results/${data.user}/${id}`, `a report for ${data.user}`)];
-});
+}, stop.signal);
 
 const app = express();
 app.use(session({ store, secret, resave: false, saveUninitialized: false, cookie: { sameSite: "lax" } }));
@@ -74,5 +75,9 @@ const server = app.listen(Number(port), "127.0.0.1", (error) => {
   console.log(`serves http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
 
-// A job that is interrupted goes to another worker.
-process.once("SIGTERM", () => server.close(() => void etcd.close()));
+// The store closes last, because the running job and the open requests need it.
+process.once("SIGTERM", async () => {
+  stop.abort();
+  await Promise.all([working, new Promise((resolve) => server.close(resolve))]);
+  await etcd.close();
+});

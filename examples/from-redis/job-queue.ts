@@ -8,7 +8,7 @@ import { compare, type EtcdClient, type HeldLease, type KeyValue, type Operation
 export interface Job<Data> {
   readonly id: string;
   readonly data: Data;
-  /** From 1. An earlier attempt has thrown an error, or its worker has ended. */
+  /** From 1. An earlier attempt has thrown an error, or its worker has ended without a `stop`. */
   readonly attempt: number;
   /** Aborts if this worker has lost its claim. Another one may then run the job. */
   readonly signal: AbortSignal;
@@ -40,13 +40,18 @@ export class JobQueue<Data> {
     return id;
   }
 
-  /** Does one job at a time until the client is closed. Call it several times to do more at once. */
-  async work(handler: Handler<Data>): Promise<void> {
-    for (;;) {
+  /**
+   * Does one job at a time. Call it several times to do more at once. Once `stop` aborts, it finishes its job
+   * and resolves. It also resolves when the client is closed.
+   */
+  async work(handler: Handler<Data>, stop = new AbortController().signal): Promise<void> {
+    while (!stop.aborted) {
       try {
-        await this.#workWithLease(handler);
+        await this.#workWithLease(handler, stop);
       } catch (error) {
-        if (this.#client.state === "closed") return;
+        const isStopped = stop.aborted && error === stop.reason;
+        if (isStopped || this.#client.state === "closed") return;
+
         console.error(`a worker of ${this.#name} starts again:`, error);
         await sleep(1_000);
       }
@@ -54,13 +59,21 @@ export class JobQueue<Data> {
   }
 
   /** Any error of the store ends the lease, which also frees a claim whose outcome is unknown. */
-  async #workWithLease(handler: Handler<Data>): Promise<never> {
+  async #workWithLease(handler: Handler<Data>, stop: AbortSignal): Promise<never> {
     const lease = await this.#client.lease.hold(claimTtlSeconds);
+    const signal = AbortSignal.any([lease.signal, stop]);
     try {
       for (;;) {
-        const stored = await this.#nextUnclaimed(lease.signal);
-        const isClaimed = await this.#claim(stored, lease);
-        if (isClaimed) await this.#run(stored, lease, handler);
+        const stored = await this.#nextUnclaimed(signal);
+        const attempt = await this.#claim(stored, lease);
+        if (attempt === undefined) continue;
+
+        const excuse = () => void this.#excuseAttempt(idOf(stored), lease);
+        if (stop.aborted) excuse();
+        stop.addEventListener("abort", excuse);
+        await this.#run(stored, attempt, lease, handler).finally(() =>
+          stop.removeEventListener("abort", excuse),
+        );
       }
     } finally {
       await lease.release();
@@ -87,36 +100,48 @@ export class JobQueue<Data> {
     }
   }
 
-  /** Returns false if another worker was faster. A claim puts the job, so its version counts attempts. */
-  async #claim(stored: KeyValue, lease: HeldLease): Promise<boolean> {
+  /** Returns the number of the attempt, or undefined if another worker was faster. */
+  async #claim(stored: KeyValue, lease: HeldLease): Promise<number | undefined> {
     const claim = this.#key("claims", idOf(stored));
-    const { succeeded } = await this.#client.kv
+    const stops = this.#key("stops", idOf(stored));
+    const { succeeded, results } = await this.#client.kv
       .txn()
       .if(compare.modRevision(stored.key, "=", stored.modRevision))
-      .then(op.put(claim, "", { lease: lease.id }), op.put(stored.key, stored.value))
+      .then(op.get(stops), op.put(claim, "", { lease: lease.id }), op.put(stored.key, stored.value))
       .commit();
-    return succeeded;
+
+    // Each claim puts the job, and each stop its key in `stops/`, so their versions count them.
+    return succeeded ? stored.version - (results[0]?.version ?? 0) : undefined;
   }
 
-  async #run(stored: KeyValue, lease: HeldLease, handler: Handler<Data>): Promise<void> {
+  /** Keeps the running attempt from counting, because a deployment may kill this worker before it ends. */
+  async #excuseAttempt(id: string, lease: HeldLease): Promise<void> {
+    const put = op.put(this.#key("stops", id), "");
+    await this.#whileClaimed(id, lease).then(put).commit().catch(console.error);
+  }
+
+  /** A worker that was paused may have lost its claim without noticing, so the store checks it. */
+  #whileClaimed(id: string, lease: HeldLease) {
+    return this.#client.kv.txn().if(compare.lease(this.#key("claims", id), "=", lease.id));
+  }
+
+  async #run(stored: KeyValue, attempt: number, lease: HeldLease, handler: Handler<Data>): Promise<void> {
     const id = idOf(stored);
     const claim = this.#key("claims", id);
-    const removal = [op.delete(stored.key), op.delete(claim)];
+    const removal = [op.delete(stored.key), op.delete(claim), op.delete(this.#key("stops", id))];
+    const whileClaimed = this.#whileClaimed(id, lease);
 
-    // A worker that was paused may have lost its claim without noticing, so the store checks it.
-    const whileClaimed = this.#client.kv.txn().if(compare.lease(claim, "=", lease.id));
-
-    if (stored.version > attemptsMax) {
+    if (attempt > attemptsMax) {
       await whileClaimed.then(op.put(this.#key("failed", id), stored.value), ...removal).commit();
       return;
     }
 
     let operations: readonly Operation<unknown>[];
     try {
-      const job = { id, data: stored.json<Data>(), attempt: stored.version, signal: lease.signal };
+      const job = { id, data: stored.json<Data>(), attempt, signal: lease.signal };
       operations = (await handler(job)) ?? [];
     } catch (error) {
-      console.error(`attempt ${stored.version} of job ${id} has failed:`, error);
+      console.error(`attempt ${attempt} of job ${id} has failed:`, error);
 
       // The claim moves to a lease that nothing renews, and delays the next attempt until that expires.
       const delay = await this.#client.lease.grant(retryDelaySeconds);
@@ -126,7 +151,7 @@ export class JobQueue<Data> {
     await whileClaimed.then(...operations, ...removal).commit();
   }
 
-  #key(kind: "jobs" | "claims" | "failed", id: string): string {
+  #key(kind: "jobs" | "claims" | "stops" | "failed", id: string): string {
     return `${this.#name}/${kind}/${id}`;
   }
 }

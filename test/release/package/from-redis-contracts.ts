@@ -121,9 +121,42 @@ async function checkQueue() {
   await working;
 }
 
+async function checkStops() {
+  const queue = new JobQueue(client, "s");
+  const id = await queue.add("long");
+  nowMs++;
+  const next = await queue.add("next");
+
+  // Each worker is stopped during the job. All but the last then lose their claim, as if they were killed.
+  for (let worker = 1; worker <= 7; worker++) {
+    const stop = new AbortController();
+    const isKilled = worker < 7;
+    const runs = [];
+    await queue.work(async ({ data, attempt }) => {
+      runs.push(data + " " + attempt);
+      const stops = await client.watch("s/stops/" + id);
+      stop.abort();
+      for await (const _put of stops) break;
+
+      if (isKilled) await kv.delete("s/claims/" + id);
+      return [op.put("done/long", String(worker))];
+    }, stop.signal);
+    assert.deepEqual(runs, ["long 1"]);
+  }
+  assert.equal((await kv.get("done/long")).value, "7");
+  assert.deepEqual((await kv.list("s/")).map(({ key }) => key), ["s/jobs/" + next]);
+
+  const stop = new AbortController();
+  const idle = queue.work(async () => [op.put("done/next", "")], stop.signal);
+  await untilPut("done/next");
+  stop.abort();
+  await idle;
+}
+
 await checkCommands();
 await checkSessions();
 await checkLimiter();
+await checkStops();
 await checkQueue();
 console.log("ok");
 `;

@@ -1,4 +1,4 @@
-/** Runs docs/clients/from-redis.md, and its recipes on each runtime while their workers are killed. */
+/** Runs docs/clients/from-redis.md, and its recipes on each runtime while workers are killed or replaced. */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
@@ -17,7 +17,7 @@ import { contractsSample } from "./from-redis-contracts.ts";
 const timeoutMs = 300_000;
 const slowWait = { timeoutMs: 120_000 };
 const workerCount = 4;
-const killCount = 8;
+const roundCount = 8;
 /** The limit of examples/from-redis/app.ts, per user and second. */
 const requestsMax = 3;
 /** Together they order more reports than the workers complete, so a kill usually interrupts one. */
@@ -61,6 +61,7 @@ export async function checkFromRedis(report: Report): Promise<void> {
       assert.equal(stdout, "ok\n", stderr);
     });
     await check(`killed workers lose nothing on ${name}`, () => checkKills(binary!, flags, cwd));
+    await check(`deployments interrupt nothing on ${name}`, () => checkDeployments(binary!, flags, cwd));
   }
 }
 
@@ -135,7 +136,34 @@ class Load {
   }
 }
 
+type EndWorker = (worker: Worker) => Promise<void> | void;
+
 async function checkKills(binary: string, flags: readonly string[], cwd: string): Promise<void> {
+  const output = await replaceWorkers(binary, flags, cwd, (worker) => worker[Symbol.dispose]());
+  assert.match(output, /^attempt 2 /m, "no kill has interrupted a job");
+}
+
+async function checkDeployments(binary: string, flags: readonly string[], cwd: string): Promise<void> {
+  const output = await replaceWorkers(binary, flags, cwd, async (worker) => {
+    await worker[Symbol.asyncDispose]();
+    assert.equal(worker.status, 0, worker.output);
+  });
+  const started = output.match(/^attempt .*/gm)!;
+  assert.equal(
+    new Set(started.map((line) => line.split(" ").at(-1))).size,
+    started.length,
+    "a job ran twice",
+  );
+  assert.doesNotMatch(output, /error|starts again/i);
+}
+
+/** Replaces holders and guests under load, and checks the recipes. Resolves with all workers' output. */
+async function replaceWorkers(
+  binary: string,
+  flags: readonly string[],
+  cwd: string,
+  end: EndWorker,
+): Promise<string> {
   const dataDir = join(cwd, "app.etcd");
   rmSync(dataDir, { recursive: true, force: true });
 
@@ -149,15 +177,15 @@ async function checkKills(binary: string, flags: readonly string[], cwd: string)
   const cookies = await Promise.all(users.map(async (user) => (await load.post(`/login/${user}`))!.cookie!));
   const clients = [load.logInAndOut(), ...users.map((user, at) => load.orderReports(user, cookies[at]!))];
   try {
-    for (let kill = 0; kill < killCount; kill++) {
+    for (let round = 0; round < roundCount; round++) {
       const target = load.reportCount + 30;
       await eventually("more reports", () => load.reportCount >= target, slowWait);
 
-      const killsHolder = kill % 2 === 0;
+      const endsHolder = round % 2 === 0;
       const holderPid = holderPidOf(dataDir);
-      const victim = workers.find(({ url, pid }) => url && (pid === holderPid) === killsHolder)!;
+      const victim = workers.find(({ url, pid }) => url && (pid === holderPid) === endsHolder)!;
       victim.url = undefined;
-      victim[Symbol.dispose]();
+      await end(victim);
 
       workers.push(start());
       await workers.at(-1)!.ready();
@@ -172,10 +200,11 @@ async function checkKills(binary: string, flags: readonly string[], cwd: string)
   checkLimits(load.orders);
   await checkReports(dataDir, load.orders);
 
-  const repeatedCount = workers.flatMap(({ output }) => output.match(/^attempt 2 /gm) ?? []).length;
-  assert.ok(repeatedCount > 0, "no kill has interrupted a job");
+  const output = workers.map((worker) => worker.output).join("");
+  const repeatedCount = output.match(/^attempt 2 /gm)?.length ?? 0;
   const counts = { requests: load.orders.length, reports: load.reportCount, repeatedCount };
   console.log(`  ${JSON.stringify({ ...counts, logouts: load.loggedOut.length })}`);
+  return output;
 }
 
 /** The record has the tag of the holder's owner: `NAMESPACE-PID-RANDOM`. */
