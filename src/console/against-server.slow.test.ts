@@ -9,9 +9,10 @@ import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
 import { cluster } from "./cluster.ts";
+import { deletionsOf, findLargestDeletion } from "./deletions.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { resolvePast } from "./past.ts";
-import { findExisting, readKeys } from "./selection.ts";
+import { findExisting, rangeOf, readKeys } from "./selection.ts";
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
 import { KeyWriter, planWrites } from "./write-keys.ts";
 
@@ -64,7 +65,7 @@ describe("a time that the member has no record of", () => {
 
   it("may have an hour of one digit", async () => {
     await assert.rejects(resolvePast("2001-02-03 9:05", ""), /no record of 2001-02-03 09:05:00/);
-    const outcome = await resolvePast("9:05", "").then(String, String);
+    const outcome = await resolvePast("9:05", "").then(({ revision }) => String(revision), String);
     assert.match(outcome, /^\d+$|no record of .*09:05:00/);
   });
 });
@@ -174,6 +175,72 @@ describe("writing many keys", () => {
       await new KeyWriter().write((await planWrites([{ key: "/plan/lock", ...source }])).different);
       const { value, lease } = (await getKey("/plan/lock"))!;
       assert.deepEqual([value, lease], [source.value, 2n]);
+    }
+  });
+});
+
+describe("the deletions of past keys", () => {
+  const directory = (key: string) => ({ key, isDirectory: true });
+  const put = async (...keys: string[]) => {
+    const success = keys.map((key) => ({ request_put: { key: fromBinaryKey(key) } }));
+    return Number((await call(kv.txn, { success })).header!.revision);
+  };
+  const remove = async (key: string) =>
+    Number((await call(kv.deleteRange, rangeOf(directory(key)))).header!.revision);
+
+  it("count each key with its latest one, in all selected ranges", async () => {
+    const revision = await put("/undo/a/1", "/undo/a/2", "/undo/a/again", "/undo/b", "/undo/other");
+    const mistake = await remove("/undo/a/");
+    await remove("/undo/other");
+    const later = await remove("/undo/b");
+    await put("/undo/a/again");
+    const latest = await remove("/undo/a/again");
+
+    const selected = [directory("/undo/a/"), { key: "/undo/b", isDirectory: false }];
+    const keys = ["/undo/a/1", "/undo/a/2", "/undo/a/again", "/undo/b"];
+    const deletions = await deletionsOf(keys, [{ selected, revision }]);
+    assert.deepEqual(
+      deletions.map(({ revision, keys }) => [revision, keys]),
+      [
+        [mistake, ["/undo/a/1", "/undo/a/2"]],
+        [later, ["/undo/b"]],
+        [latest, ["/undo/a/again"]],
+      ],
+    );
+    assert.ok(deletions.every(({ time }) => time!.time_ms > 0n));
+
+    await assert.rejects(deletionsOf(["/undo/unknown"], [{ selected, revision }]), /Try again/);
+    await compact(latest);
+    await assert.rejects(deletionsOf(keys, [{ selected, revision }]), { reason: "compacted" });
+  });
+
+  it("lead from an empty prefix to the largest one, not to an earlier or later one", async () => {
+    assert.equal(await findLargestDeletion("/queue/"), undefined);
+
+    await put("/queue/done", "/queue/lost/1", "/queue/lost/2");
+    await remove("/queue/done");
+    const revision = await remove("/queue/");
+    await put("/queue/next");
+    await remove("/queue/next");
+    assert.deepEqual(await findLargestDeletion("/queue/"), { revision, earlierCount: 1 });
+  });
+
+  it("lead to the start of a loop, which a pause separates from earlier ones", async () => {
+    const { now } = Date;
+    let nowMs = now() + 10_000;
+    Date.now = () => nowMs;
+    try {
+      await put("/loop/old", "/loop/1", "/loop/2", "/loop/3");
+      await remove("/loop/old");
+
+      nowMs += 5_000;
+      const revision = await remove("/loop/1");
+      await remove("/loop/2");
+      nowMs += 1_000;
+      await remove("/loop/3");
+      assert.deepEqual(await findLargestDeletion("/loop/"), { revision, earlierCount: 1 });
+    } finally {
+      Date.now = now;
     }
   });
 });

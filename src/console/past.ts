@@ -13,13 +13,25 @@ import { clockTime, dateAndTime } from "./times.ts";
 /** A member records the time of at most one revision per second. */
 const resolutionMs = 1_000;
 
+/** A time at which the member may have missed writes. One of these revisions was then the current one. */
+export interface Doubt {
+  readonly timeMs: number;
+  readonly first: number;
+  readonly last: number;
+}
+
+export interface Past {
+  readonly revision: number;
+  readonly doubt?: Doubt;
+}
+
 /**
  * Resolves a revision or a time that the user has typed. A time of day is today's. `readable` is any key that
  * the user may read.
  * @throws Error that names the earliest revision and its time, if the history does not reach back that far.
  */
-export async function resolvePast(text: string, readable: string): Promise<number> {
-  if (/^[1-9]\d{0,14}$/.test(text)) return checkRevision(Number(text), readable);
+export async function resolvePast(text: string, readable: string): Promise<Past> {
+  if (/^[1-9]\d{0,14}$/.test(text)) return { revision: await checkRevision(Number(text), readable) };
 
   const nowMs = Date.now();
   const [today] = dateAndTime(nowMs).split(" ");
@@ -28,7 +40,7 @@ export async function resolvePast(text: string, readable: string): Promise<numbe
   if (timeMs === undefined) throw new Error(`expected a revision, a time such as 14:05, ${timeFormatHint}`);
 
   try {
-    return Number((await call(explore.revisionAt, { time_ms: BigInt(timeMs) })).revision);
+    return await pastAt(timeMs);
   } catch (error) {
     const isOutOfRange = error instanceof ClientError && error.code === GrpcCode.outOfRange;
     if (!isOutOfRange) throw error;
@@ -41,6 +53,25 @@ export async function resolvePast(text: string, readable: string): Promise<numbe
     const wayOut = "Enter a time closer to now, or a revision.";
     throw new Error(`This member has no record of ${clockTime(timeMs)}. ${wayOut}`, { cause: error });
   }
+}
+
+async function pastAt(timeMs: number): Promise<Past> {
+  let found = await call(explore.revisionAt, { time_ms: BigInt(timeMs) });
+  const revision = Number(found.revision);
+  if (!found.is_uncertain) return { revision };
+
+  // Follows the member's record to the end of the revisions that it received late.
+  while (found.is_uncertain) {
+    const next = Number(found.latest_revision) + 1;
+    const time_ms = (await timesOf([next])).get(next)!.time_ms;
+    found = await call(explore.revisionAt, { time_ms });
+
+    // Behind a load balancer, the two calls can reach members with different records.
+    if (found.latest_revision < next) break;
+  }
+
+  const last = Math.max(revision + 1, Number(found.latest_revision));
+  return { revision, doubt: { timeMs, first: revision, last } };
 }
 
 /** Resolves to `revision` if it can be read. Throws like `resolvePast`. */

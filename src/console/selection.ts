@@ -60,7 +60,7 @@ class AdaptiveBatchSize {
   }
 }
 
-const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
+export const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
   key: rangeStart(key),
   ...(isDir && { range_end: fromBinaryKey(prefixEnd(key)) }),
 });

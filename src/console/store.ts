@@ -8,9 +8,10 @@ import { range, txn } from "../client/methods/kv.ts";
 import { watch as watchMethod } from "../client/methods/watch.ts";
 import { grpcWebResponses } from "../client/web/grpc-web.ts";
 import { hasReason } from "../codec/errors/etcd-error.ts";
-import type { KeyValue, RevisionTime } from "../codec/gen/plain.ts";
+import type { KeyValue, RevisionTime, WatchCreateRequest } from "../codec/gen/plain.ts";
 import { Compare_CompareTarget, Permission_Type } from "../codec/gen/services.ts";
 import { decode, encode } from "../codec/messages.ts";
+import type { PlainInit } from "../codec/services.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { call, connection, explained, pending, serverUrl, session } from "./api.ts";
 import { prefixEnd, rangeStart } from "./bytes.ts";
@@ -158,17 +159,33 @@ export async function* watch(
   }
 }
 
+type WatchInit = PlainInit<WatchCreateRequest>;
+
+/** Like `pastEvents`, from the earliest revision that the history has. */
+export async function* retainedEvents(watch: WatchInit, start_revision = 1n): AsyncGenerator<Version[]> {
+  try {
+    yield* pastEvents([{ ...watch, start_revision }]);
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
+    yield* retainedEvents(watch, BigInt(error.compactRevision!));
+  }
+}
+
 /**
- * Yields the retained events of a key. A progress request marks their end, and the client cannot send one
- * after its watch has started where WebSockets are unavailable, so this call carries both requests.
+ * Yields the events of at least one watch up to the present. A progress request marks their end, and the
+ * client cannot send one after its watch has started where WebSockets are unavailable, so this call carries
+ * all requests.
+ * @throws CompactedError
  */
-async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Version[]> {
+export async function* pastEvents(watches: readonly WatchInit[]): AsyncGenerator<Version[]> {
+  const [first, ...more] = watches.map((create_request) => encode(watchMethod.request, { create_request }));
   const done = new AbortController();
   const signal = pending(done.signal);
   const headers = session.token === null ? [] : [["token", session.token] as const];
   const responses = grpcWebResponses(
     { url: serverUrl(), path: watchMethod.path, headers, timeoutMs: undefined, signal },
-    encode(watchMethod.request, { create_request: { key: fromBinaryKey(key), start_revision } }),
+    first!,
+    ...more,
     encode(watchMethod.request, { progress_request: {} }),
   );
   try {
@@ -177,13 +194,13 @@ async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Ver
         watchMethod.response,
         message,
       );
-      if (compact_revision !== 0n) return yield* pastEvents(key, compact_revision);
+      if (compact_revision !== 0n) throw new CompactedError(Number(compact_revision));
       if (canceled) throw new Error(cancel_reason || "the server canceled the watch");
       if (watch_id === -1n) return;
       yield events.map(({ kv }) => versionOf(kv!));
     }
   } catch (error) {
-    throw explained(error, signal);
+    throw error instanceof CompactedError ? error : explained(error, signal);
   } finally {
     done.abort();
   }
@@ -192,7 +209,7 @@ async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Ver
 /** Returns the retained versions of a key, latest first. `onRead` receives the number read so far. */
 export async function historyOf(key: string, onRead = (_count: number) => {}): Promise<Version[]> {
   const versions: Version[] = [];
-  for await (const events of pastEvents(key)) {
+  for await (const events of retainedEvents({ key: fromBinaryKey(key) })) {
     versions.push(...events);
     onRead(versions.length);
   }

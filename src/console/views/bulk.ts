@@ -3,6 +3,7 @@
  */
 import { messageOf } from "../../lib/caught.ts";
 import { displayKey, parseKey } from "../bytes.ts";
+import { findLargestDeletion } from "../deletions.ts";
 import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
 import { fileLines, type KeyAndValue, parseKeyFile } from "../key-file.ts";
@@ -69,21 +70,45 @@ const countOf = (deletions: readonly Deletion[]): number =>
 /** Reports a deletion in a notification, whose button restores the keys from the history. */
 export function offerUndo(deletions: readonly Deletion[], onChange: () => void): void {
   const undo = async () => {
+    const undoes = deletions.map(({ selected, revision }) => ({ selected, revision: revision - 1 }));
     const keys = new Map<string, KeyAndValue>();
-    for (const { selected, revision } of deletions) {
-      for (const one of await readAll(selected, revision - 1)) keys.set(one.key, one);
+    for (const { selected, revision } of undoes) {
+      for (const one of await readAll(selected, revision)) keys.set(one.key, one);
     }
 
     const { revision } = deletions[0]!;
     const source = `Before revision ${revision}`;
+    const past = { revision: revision - 1, undoes, upTo: deletions.at(-1)!.revision };
     const isDone = await confirmAndWrite(
-      await preview({ verb: "Restore", source, revision: revision - 1, keys: [...keys.values()] }),
+      await preview({ verb: "Restore", source, keys: [...keys.values()], ...past }),
     );
     if (isDone) onChange();
     return isDone;
   };
   const offer = deletions.length > 0 ? { button: "Undo", run: undo } : undefined;
   notifyUntilClosed(`Deleted ${keysText(countOf(deletions))}.`, offer);
+}
+
+/** Previews the restore of a prefix that has no keys, as it was before its largest deletion. */
+export async function undoPrefixDeletion(prefix: string, onChange: () => void): Promise<void> {
+  const deletion = await findLargestDeletion(prefix);
+  if (deletion === undefined) {
+    throw new Error("The history has no deletion in this prefix. Import an export, or restore a backup.");
+  }
+
+  const { earlierCount } = deletion;
+  const revision = deletion.revision - 1;
+  const selected = [{ key: prefix, isDirectory: true }];
+  const keys = await readAll(selected, revision);
+  const source = `${displayKey(prefix)} at revision ${revision}`;
+  const wayOut = 'If the mistake started earlier, enter a revision before it in "As of", and use "Copy to…".';
+  const remark =
+    earlierCount > 0 ? `Not included: ${keysText(earlierCount)} deleted earlier. ${wayOut}` : undefined;
+
+  const isDone = await confirmAndWrite(
+    await preview({ verb: "Restore", source, revision, keys, undoes: [{ selected, revision }], remark }),
+  );
+  if (isDone) onChange();
 }
 
 /**
@@ -108,10 +133,16 @@ export async function copyPrefix(prefix: string, revision: number, onChange: () 
     button: "Preview",
     submit: async ({ to = "" }, running) => {
       const target = parseKey(to);
-      const keys = await readAll([{ key: prefix, isDirectory: true }], revision, running);
+      const selected = [{ key: prefix, isDirectory: true }];
+      const keys = await readAll(selected, revision, running);
 
       running.report(`Comparing ${keysText(keys.length)}…`);
-      const request = target === prefix ? { verb: "Restore" as const, keys } : renamed(keys, prefix, target);
+      const undo = {
+        verb: "Restore" as const,
+        keys,
+        ...(revision > 0 && { undoes: [{ selected, revision }] }),
+      };
+      const request = target === prefix ? undo : renamed(keys, prefix, target);
       const result = await preview({ source, revision, ...request });
       running.signal.throwIfAborted();
       previewed = result;

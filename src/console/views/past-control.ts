@@ -2,8 +2,9 @@
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { h, replace } from "../dom.ts";
+import type { Doubt, Past } from "../past.ts";
 import { timesOf } from "../store.ts";
-import { timeText } from "../times.ts";
+import { clockTime, timeText } from "../times.ts";
 
 export class PastControl {
   readonly field: HTMLElement;
@@ -19,6 +20,8 @@ export class PastControl {
   readonly #onChoose: (revision: number) => void;
   readonly #onCompacted: () => void;
   #revision = 0;
+  /** That of the latest time that was entered, while the view shows one of its revisions. */
+  #doubt: Doubt | undefined;
   /** Identifies the latest lookup, which supersedes any earlier one. */
   #lookups = 0;
 
@@ -42,8 +45,12 @@ export class PastControl {
     const lookup = ++this.#lookups;
     try {
       const { resolvePast } = await import("../past.ts");
-      const revision = text === "" || text === "now" ? 0 : await resolvePast(text, this.#readable);
+      const isNow = text === "" || text === "now";
+      const { revision, doubt }: Past = isNow ? { revision: 0 } : await resolvePast(text, this.#readable);
       if (lookup !== this.#lookups) return;
+
+      const isTime = text !== String(revision);
+      if (isTime) this.#doubt = doubt;
 
       if (revision === this.#revision) void this.show(revision);
       else this.#onChoose(revision);
@@ -56,6 +63,9 @@ export class PastControl {
   async show(revision: number): Promise<void> {
     const lookup = ++this.#lookups;
     this.#revision = revision;
+    const isInDoubt = this.#doubt && this.#doubt.first <= revision && revision <= this.#doubt.last;
+    if (!isInDoubt) this.#doubt = undefined;
+
     this.#input.value = revision === 0 ? "" : String(revision);
     this.#draw("");
     if (revision === 0) return;
@@ -80,7 +90,20 @@ export class PastControl {
     replace(
       this.note,
       this.#revision > 0 && h("div", { class: "row" }, h("p", { class: "grow" }, text), now),
+      this.#doubt && this.#warning(this.#doubt),
       error !== undefined && h("p", { class: "problem", role: "alert" }, messageOf(error)),
     );
+  }
+
+  #warning({ timeMs, first, last }: Doubt): HTMLElement {
+    const cause = `This member restarted or lagged after ${clockTime(timeMs)}, and may have missed writes.`;
+    const effect = `At that time, the store was at a revision from ${first} to ${last}.`;
+    const wayOut = "Enter one of them, or try that time in another member's console.";
+    const offer = (revision: number) =>
+      revision !== this.#revision &&
+      h("button", { class: "small", onclick: () => this.#onChoose(revision) }, `Show revision ${revision}`);
+
+    const text = h("p", { class: "stale grow", role: "alert" }, `${cause} ${effect} ${wayOut}`);
+    return h("div", { class: "row wrap doubt" }, text, offer(first), offer(last));
   }
 }

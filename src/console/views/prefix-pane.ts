@@ -5,13 +5,13 @@ import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Size, SizedEntry } from "../../lib/level-sizes.ts";
-import { displayKey } from "../bytes.ts";
+import { displayKey, prefixEnd } from "../bytes.ts";
 import { read } from "../cluster.ts";
 import { action, h, replace, tableHead } from "../dom.ts";
 import { explore, unavailableError } from "../extensions.ts";
 import { countText } from "../key-texts.ts";
 import { keysLink } from "../keys-link.ts";
-import { nameOf } from "../level.ts";
+import { nameOf, readLevel } from "../level.ts";
 import { parentOf, separator } from "../separator.ts";
 import { covers, type KeyRange, type Permission, rangesIn } from "../store.ts";
 import { clockTime } from "../times.ts";
@@ -83,13 +83,27 @@ export class PrefixPane {
     const mayCopy = permissions?.some(({ mayWrite }) => mayWrite) ?? true;
     const isWritable = covers(rangesIn(prefix, permissions, "mayWrite"), prefix);
     const mayDelete = isWritable && prefix !== "" && revision === 0;
-    return h(
+    const actions = h(
       "div",
       { class: "row wrap actions" },
       h("button", { onclick: exportKeys }, "Export"),
       mayCopy && h("button", { onclick: copy }, "Copy to…"),
       mayDelete && h("button", { class: "danger", onclick: remove }, "Delete"),
     );
+
+    const undo = action(async () => (await bulk()).undoPrefixDeletion(prefix, onChange));
+    const offerUndo = () =>
+      actions.prepend(h("button", { class: "primary", onclick: undo }, "Undo the deletion"));
+    if (mayDelete) void this.#isEmpty().then((isEmpty) => isEmpty && offerUndo());
+    return actions;
+  }
+
+  /** False after a failure, which the tree reports. */
+  async #isEmpty(): Promise<boolean> {
+    const { prefix } = this.#options;
+    const first = { prefix, from: prefix, end: prefixEnd(prefix), limit: 1, revision: 0 };
+    const level = await readLevel(first).catch(() => undefined);
+    return level?.entries.length === 0;
   }
 
   #toggle(): void {

@@ -2,10 +2,13 @@
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { displayKey } from "../bytes.ts";
-import { h, notify, notifyUntilClosed, showDialog } from "../dom.ts";
+import { deletionsOf, type PastKeys, type TimedDeletion } from "../deletions.ts";
+import { h, notify, notifyUntilClosed, replace, showDialog } from "../dom.ts";
 import type { KeyAndValue } from "../key-file.ts";
 import { countText, keysText, namesText } from "../key-texts.ts";
+import { explainCompacted } from "../past.ts";
 import { KeyWriter, planWrites, type SkipReason, type Write, type WritePlan } from "../write-keys.ts";
+import { DeletionChoice } from "./deletion-choice.ts";
 
 const pastTense = { Import: "Imported", Copy: "Copied", Restore: "Restored" } as const;
 
@@ -18,32 +21,64 @@ export interface WriteRequest {
   readonly keys: readonly KeyAndValue[];
   /** Leased keys that were left out of `keys`, because a copy would get another name. */
   readonly leasedElsewhere?: readonly string[];
+  /** Set for an undo: where in the history `keys` were read. */
+  readonly undoes?: readonly PastKeys[];
+  /** The last revision of the mistake, if it is known. Default: the earliest deletion. */
+  readonly upTo?: number;
+  /** A further paragraph. */
+  readonly remark?: string | undefined;
 }
 
 export interface Preview extends WriteRequest {
   readonly plan: WritePlan;
+  /** When the plan's absent keys were deleted. Empty unless this is an undo. */
+  readonly deletions: readonly TimedDeletion[];
 }
 
-export const preview = async (request: WriteRequest): Promise<Preview> => ({
-  ...request,
-  plan: await planWrites(request.keys),
-});
+export async function preview(request: WriteRequest): Promise<Preview> {
+  const { keys, undoes } = request;
+  const plan = await planWrites(keys);
+  if (undoes === undefined) return { ...request, plan, deletions: [] };
+
+  // Only now does the history have the deletion of every key that the plan found absent.
+  const absent = plan.absent.map(({ key }) => key);
+  const deletions = await deletionsOf(absent, undoes).catch((error: unknown) =>
+    explainCompacted(error, absent[0]!),
+  );
+  return { ...request, plan, deletions };
+}
 
 /** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
 export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
-  const { verb, plan } = previewed;
+  const { verb, plan, deletions, remark, upTo = deletions[0]?.revision } = previewed;
   const hasWrites = plan.absent.length + plan.different.length > 0;
   const overwrite = overwriteChoice(plan.different);
   const writer = new KeyWriter();
   let isDone = false;
 
+  const summary = h("div", {});
+  const later = h("p", { class: "stale", role: "status" });
+  const choice = deletions.length > 0 ? new DeletionChoice(deletions, upTo!, showSummary) : undefined;
+
+  function chosenAbsent(): Write[] {
+    const laterKeys = new Set(choice?.laterKeys);
+    return plan.absent.filter(({ key }) => !laterKeys.has(key));
+  }
+
+  function showSummary(): void {
+    const paragraphs = paragraphsOf(previewed, chosenAbsent()).map((text) => h("p", {}, text));
+    replace(summary, paragraphs);
+    replace(later, laterText(choice?.laterKeys ?? []));
+  }
+
+  showSummary();
   await showDialog({
     title: hasWrites ? `${verb} these keys?` : `Nothing to ${verb.toLowerCase()}`,
-    text: paragraphsOf(previewed),
-    body: overwrite.element,
+    body: h("div", {}, summary, choice?.element, later, remark && h("p", {}, remark), overwrite.element),
     button: verb,
     submit: async (_, { signal, report }) => {
-      const wanted = [...plan.absent, ...overwrite.chosen()];
+      const wanted = [...chosenAbsent(), ...overwrite.chosen()];
+      const laterKeys = choice?.laterKeys.filter((key) => !writer.written.has(key)) ?? [];
       const progress = () => `${countText(writer.written.size)} of ${keysText(wanted.length)}`;
       const onBatch = () => {
         if (signal.aborted) throw new Error("cancelled");
@@ -61,7 +96,7 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
         throw new Error(`${text}${doubt} ${verb} again to write the rest.`, { cause: error });
       });
       isDone = true;
-      reportResult(previewed, writer);
+      reportResult(previewed, writer, laterKeys);
     },
   });
   return isDone;
@@ -75,8 +110,8 @@ function noSpaceAdvice({ verb, revision = 0 }: WriteRequest): string {
   return `${risk} ${first} Then reclaim space, and import the file.`;
 }
 
-function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview): string[] {
-  const { absent, different, sameCount, leaseEnded } = plan;
+function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview, absent: readonly Write[]): string[] {
+  const { different, sameCount, leaseEnded } = plan;
   const counts = `${countText(absent.length)} new, ${countText(sameCount)} unchanged`;
   const created = absent.map(({ key }) => key);
   const leased = [...absent, ...different].filter(({ lease }) => lease !== 0n).map(({ key }) => key);
@@ -89,11 +124,22 @@ function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview): string[]
   ];
 }
 
+function laterText(keys: readonly string[]): string[] {
+  if (keys.length === 0) return [];
+
+  const predicate = keys.length === 1 ? "was deleted later, and stays" : "were deleted later, and stay";
+  return [`${keysText(keys.length)} ${predicate} absent (${namesText(keys, 2)}).`];
+}
+
 /** Returns a sentence about `keys`, unless there are none. */
 const listed = (what: string, keys: readonly string[]): string[] =>
   keys.length === 0 ? [] : [`${what}: ${keysText(keys.length)} (${namesText(keys)}).`];
 
-function reportResult({ verb, plan, leasedElsewhere = [] }: Preview, writer: KeyWriter): void {
+function reportResult(
+  { verb, plan, leasedElsewhere = [] }: Preview,
+  writer: KeyWriter,
+  laterKeys: readonly string[],
+): void {
   const done = `${pastTense[verb]} ${keysText(writer.written.size)}.`;
   const keysWith = (reason: SkipReason) =>
     [...writer.skipped.keys()].filter((key) => writer.skipped.get(key) === reason);
@@ -103,6 +149,7 @@ function reportResult({ verb, plan, leasedElsewhere = [] }: Preview, writer: Key
     ...listed("Skipped, because you may not write all keys of their lease", keysWith("leaseDenied")),
     ...listed("Skipped, because they need a larger --max-request-bytes", keysWith("tooLarge")),
     ...listed("Skipped, because they are leased", leasedElsewhere),
+    ...laterText(laterKeys),
   ];
   if (skipped.length === 0) notify(done);
   else notifyUntilClosed([done, ...skipped].join(" "));

@@ -255,6 +255,8 @@ async function olderMember(page: Page, { suite, server }: World): Promise<void> 
   const revision = await keysOf(old).put("dir/key", "value");
   await page.route(/\/(etclitepb|etcdserverpb)\./, async (route) => {
     const url = route.request().url().replace(server.url, old.url);
+    // The response of a watch does not end.
+    if (url.endsWith("/Watch")) return route.continue({ url });
     await route.fulfill({ response: await route.fetch({ url }) });
   });
   await page.reload();

@@ -13,6 +13,7 @@ import { checkMutualTls } from "./mutual-tls.ts";
 import { checkPrefixes } from "./prefixes.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkSharedLog } from "./shared-log.ts";
+import { checkUndo } from "./undo.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 import { checkWitness } from "./witness.ts";
 
@@ -32,6 +33,7 @@ const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
 await checkLeases({ ...suite, pictures });
 await checkPrefixes({ ...suite, pictures });
+await checkUndo({ ...suite, pictures });
 await checkApiServer({ ...suite, pictures }, options["kube-bin"]);
 await checkWithoutQuorum({ ...suite, pictures });
 await checkSharedLog({ ...suite, pictures });
