@@ -36,6 +36,13 @@ const working = reports.work(async ({ id, data, attempt, signal }) => {
 }, stop.signal);
 
 const app = express();
+
+// A proxy that keeps its connections busy would otherwise keep this worker from stopping.
+app.use((_request, response, next) => {
+  if (stop.signal.aborted) response.set("Connection", "close");
+  next();
+});
+
 app.use(session({ store, secret, resave: false, saveUninitialized: false, cookie: { sameSite: "lax" } }));
 
 // A real application checks a password here.

@@ -136,7 +136,7 @@ class Load {
   }
 }
 
-type EndWorker = (worker: Worker) => Promise<void> | void;
+type EndWorker = (worker: Worker, url: string) => Promise<void> | void;
 
 async function checkKills(binary: string, flags: readonly string[], cwd: string): Promise<void> {
   const output = await replaceWorkers(binary, flags, cwd, (worker) => worker[Symbol.dispose]());
@@ -144,8 +144,17 @@ async function checkKills(binary: string, flags: readonly string[], cwd: string)
 }
 
 async function checkDeployments(binary: string, flags: readonly string[], cwd: string): Promise<void> {
-  const output = await replaceWorkers(binary, flags, cwd, async (worker) => {
+  const output = await replaceWorkers(binary, flags, cwd, async (worker, url) => {
+    // Like a proxy, these keep their connections busy for as long as the worker accepts requests.
+    const logIn = async () => (await fetch(`${url}/login/proxy`, { method: "POST" })).text();
+    const keepBusy = async () => {
+      for (;;) await logIn();
+    };
+    const connections = Promise.allSettled(Array.from({ length: 4 }, keepBusy));
+    await logIn();
+
     await worker[Symbol.asyncDispose]();
+    await connections;
     assert.equal(worker.status, 0, worker.output);
   });
   const started = output.match(/^attempt .*/gm)!;
@@ -184,8 +193,9 @@ async function replaceWorkers(
       const endsHolder = round % 2 === 0;
       const holderPid = holderPidOf(dataDir);
       const victim = workers.find(({ url, pid }) => url && (pid === holderPid) === endsHolder)!;
+      const url = victim.url!;
       victim.url = undefined;
-      await end(victim);
+      await end(victim, url);
 
       workers.push(start());
       await workers.at(-1)!.ready();
