@@ -34,6 +34,7 @@ export class PrefixPane {
   readonly #state = h("p", { class: "dim grow", role: "status" });
   readonly #button = h("button", { class: "small", onclick: () => this.#toggle() }, "Measure");
   readonly #result = h("div", {});
+  readonly #undo = h("span", { class: "undo" });
   #scan: AbortController | undefined;
 
   constructor(pane: HTMLElement, options: PrefixOptions) {
@@ -43,8 +44,13 @@ export class PrefixPane {
 
     const progress = h("div", { class: "row scan" }, this.#state, this.#button);
     replace(pane, this.#heading(), this.#actions(), progress, this.#result);
-    if (scansAtOnce) void this.#measure();
-    else this.#state.textContent = "Measuring the sizes scans these keys and their history.";
+    if (scansAtOnce) {
+      void this.#measure();
+      return;
+    }
+
+    this.#state.textContent = "Measuring the sizes scans these keys and their history.";
+    if (this.#undo.isConnected) void this.#offerUndoIfEmpty();
   }
 
   close(): void {
@@ -83,27 +89,29 @@ export class PrefixPane {
     const mayCopy = permissions?.some(({ mayWrite }) => mayWrite) ?? true;
     const isWritable = covers(rangesIn(prefix, permissions, "mayWrite"), prefix);
     const mayDelete = isWritable && prefix !== "" && revision === 0;
-    const actions = h(
+    return h(
       "div",
       { class: "row wrap actions" },
+      mayDelete && this.#undo,
       h("button", { onclick: exportKeys }, "Export"),
       mayCopy && h("button", { onclick: copy }, "Copy to…"),
       mayDelete && h("button", { class: "danger", onclick: remove }, "Delete"),
     );
-
-    const undo = action(async () => (await bulk()).undoPrefixDeletion(prefix, onChange));
-    const offerUndo = () =>
-      actions.prepend(h("button", { class: "primary", onclick: undo }, "Undo the deletion"));
-    if (mayDelete) void this.#isEmpty().then((isEmpty) => isEmpty && offerUndo());
-    return actions;
   }
 
-  /** False after a failure, which the tree reports. */
-  async #isEmpty(): Promise<boolean> {
+  /** Call when it is known that the prefix has no keys. */
+  #offerUndo(): void {
+    const { prefix, onChange } = this.#options;
+    const undo = action(async () => (await import("./bulk.ts")).undoPrefixDeletion(prefix, onChange));
+    replace(this.#undo, h("button", { class: "primary", onclick: undo }, "Undo the deletion"));
+  }
+
+  /** Takes the place of a scan. The tree reports a failure. */
+  async #offerUndoIfEmpty(): Promise<void> {
     const { prefix } = this.#options;
     const first = { prefix, from: prefix, end: prefixEnd(prefix), limit: 1, revision: 0 };
     const level = await readLevel(first).catch(() => undefined);
-    return level?.entries.length === 0;
+    if (level?.entries.length === 0) this.#offerUndo();
   }
 
   #toggle(): void {
@@ -133,7 +141,7 @@ export class PrefixPane {
     };
     try {
       const query = { prefix, separator: separator(), ranges: this.#ranges };
-      await measureSizes(
+      const { total } = await measureSizes(
         query,
         (request) =>
           read(explore.listSizes, { ...request, revision: BigInt(revision) }, signal).catch(
@@ -141,6 +149,7 @@ export class PrefixPane {
           ),
         onPage,
       );
+      if (total.keys === 0 && total.versions > 0) this.#offerUndo();
       this.#end(`Measured at ${clockTime(Date.now())}.`);
     } catch (error) {
       if (signal.aborted) return;

@@ -131,6 +131,9 @@ async function scans(page: Page, { suite, server }: World): Promise<void> {
   await page.goto(`${large.url}/console#/keys/dir/?prefix`);
   await page.getByRole("heading", { name: "dir/" }).waitFor();
   await page.getByText("Measuring the sizes scans").waitFor();
+  // A prefix without keys offers its undo all the same.
+  await button(page, "Undo the deletion").click();
+  await page.getByText("The history has no deletion in this prefix.").waitFor();
   assert.equal(calls, 6);
 
   await page.goto(`${server.url}/console`);

@@ -180,6 +180,7 @@ async function deletedPrefix(page: Page, { suite, server, store }: World): Promi
   await page.goto(`${server.url}/console#/keys/app/?prefix`);
   const row = page.getByRole("row", { name: "queue/ deleted" });
   await row.waitFor();
+  await page.getByText("Measured at").waitFor();
   assert.equal(await button(page, "Undo the deletion").count(), 0);
   await row.getByRole("link").click();
   await button(page, "Undo the deletion").waitFor();
