@@ -100,11 +100,11 @@ describe("a corrupt member that serves", () => {
     assert.match(await verdictOf([corrupt, corrupt], { base }), /no peer has an intact database/);
   });
 
-  it("is told to serve during the hashes unless a peer does", async () => {
+  it("serves during the hashes unless a peer does", async () => {
     for (const isServing of [false, true]) {
-      let isTold = false;
-      await verdictOf([{ isServing }, healthy], { onNoServingPeer: () => (isTold = true) });
-      assert.equal(isTold, !isServing);
+      let serves = false;
+      await verdictOf([{ isServing }, healthy], { onNoServingPeer: () => (serves = true) });
+      assert.equal(serves, !isServing);
     }
   });
 

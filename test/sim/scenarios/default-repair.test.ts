@@ -11,6 +11,7 @@ import type { DurableStore } from "../world/durable-store.ts";
 import { SimBackup } from "../world/sim-backup.ts";
 import type { SimCluster, SimClusterOptions } from "../world/sim-cluster.ts";
 import type { MemberHooks, SimMember } from "../world/sim-member.ts";
+import { killedRepairs } from "../world/sim-repair.ts";
 import { startedCluster } from "./cluster-client.ts";
 
 const keys = ["k0", "k1", "k2"];
@@ -289,6 +290,28 @@ describe("a member whose check has found a corrupt row", { timeout: 120_000 }, (
 
     await cluster.until("readiness", () => ready.has(member), 60_000);
     assert.ok(!member.hasUnusableData);
+  });
+
+  it("serves during those hashes if no peer serves", async () => {
+    const { cluster, leader, followers } = await started({ size: 3 });
+    const [member, other] = followers;
+    for (const peer of [leader, other]) {
+      slowDownHashes(peer);
+      Object.defineProperty(peer.server!.availability, "isFit", { value: false });
+    }
+    rebootWithCorruptRow(member);
+
+    assert.equal(await isCorruptWhenReady(cluster, member, 1_500), true);
+  });
+
+  it("does not stop if it was killed during its earlier bases", async () => {
+    const { cluster, followers, stops } = await started({ size: 3, isAuto: true });
+    killedRepairs.set(followers[0], "killed twice");
+    rebootWithCorruptRow(followers[0]);
+
+    await cluster.run(180_000);
+    assert.ok(isReady(followers[0]));
+    assert.equal(stops.length, 0);
   });
 
   it("serves its old data while a voter is missing", async () => {

@@ -49,6 +49,9 @@ export function uploadsOf(member: SimMember): Uploads | undefined {
   return { recordedIndex: async () => member.backupPosition?.index ?? 0, endIndex };
 }
 
+/** The obstacle of each member that a scenario has declared to be killed during its repairs. */
+export const killedRepairs = new WeakMap<SimMember, string>();
+
 /** As in member/repair-environment.ts. */
 export function repairEnvironmentOf(
   member: SimMember,
@@ -61,7 +64,7 @@ export function repairEnvironmentOf(
     walExtent: () => walExtentOf({ ...walFilesOf(member), disk }),
     mayLose,
     runId: String(member.process),
-    killedRepairs: async () => undefined,
+    killedRepairs: async () => killedRepairs.get(member),
     requireSpace: async () => {},
     backupEnd: uploadsOf(member)?.endIndex,
   };

@@ -52,6 +52,22 @@ it("does not block the event loop while it scans the database", { timeout: 120_0
   assert.ok(longestMs < totalMs / 5, `blocked for ${longestMs} of ${totalMs} ms`);
 });
 
+it("ends its scan when its signal aborts", async () => {
+  const storeDir = mkdtempSync(join(dir, "abort-"));
+  const history = new HistoryBuilder();
+  for (let at = 0; at < 30_000; at++) history.put(`key ${at}`, "v");
+  const store = await openLocally(storeDir);
+  await store.write(history.memtable());
+  await store.close();
+
+  const stopping = new AbortController();
+  const salvage = await Salvage.open(storeDir, stopping.signal);
+  stopping.abort(new Error("stopping"));
+  const copied = salvage.copyTo(new MemoryBackend(), { buckets: [], expendableBuckets: [] });
+
+  await assert.rejects(copied, /stopping/).finally(() => salvage.close());
+});
+
 it("copies a large revision in several memtables", async () => {
   const storeDir = mkdtempSync(join(dir, "revision-"));
   const puts = Array.from({ length: 3000 }, (_, at) => ({ put: `key ${at}`, value: "v".repeat(1000) }));
