@@ -219,6 +219,36 @@ describe("a data directory", () => {
     assert.ok(existsSync(guardPath(dataDir)));
   });
 
+  const addEtcdData = async (dir: string): Promise<void> =>
+    cpSync(await createEtcdDir(`${dir}.etcd`), dir, { recursive: true });
+
+  it("is imported if etcd has used it after a failed join", async () => {
+    const dir = join(root, "joined-by-etcd");
+    await close(await open(dir));
+    await addEtcdData(dir);
+
+    const data = await open(dir);
+    const { appliedIndex } = data.stores.current.position;
+    await close(data);
+    assert.equal(appliedIndex, 5);
+  });
+
+  it("is not imported over a database that has data or has had a WAL", async () => {
+    const [withData, withWal] = [join(root, "etcd-over-data"), join(root, "etcd-over-wal")];
+    const data = await open(withData);
+    await data.stores.current.write(new HistoryBuilder().put("key").memtable());
+    await close(data);
+
+    await openWithWal(withWal);
+    rmSync(join(withWal, "member", "wal"), { recursive: true });
+    rmSync(guardPath(withWal));
+
+    for (const dir of [withData, withWal]) {
+      await addEtcdData(dir);
+      await assert.rejects(open(dir), /contains data of both/);
+    }
+  });
+
   it("written by etcd gets a guard, even after a crash that left it at its temporary path", async () => {
     const dir = await createEtcdDir(join(root, "guarded"));
     await assertGuardedAfterStart(dir);

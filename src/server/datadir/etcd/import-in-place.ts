@@ -19,6 +19,7 @@ import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { exists, unlessMissing } from "../../../lib/runtime/files/exists.ts";
 import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
 import { fromNewDatabase } from "../../../storage/backend/errors.ts";
+import { openBackend } from "../../../storage/backend/open.ts";
 import {
   databaseIn,
   importMarker,
@@ -28,6 +29,7 @@ import {
   walDirIn,
   writeTempGuardFile,
 } from "../etcd-guard-file.ts";
+import { type LockedInventory, takeLockedInventory } from "../inventory.ts";
 import { databaseNames, etcliteSubdir, hasEtcdWal, memberDirOf, names, resolveDataPaths } from "../layout.ts";
 import { importEtcd, isUnused } from "./import-etcd.ts";
 import type { EtcdPaths } from "./open-source.ts";
@@ -62,6 +64,8 @@ export async function importInPlace(
   if (await isBeingImported(member)) await finalize(paths);
   if (!(await isEtcdMember(member))) return;
 
+  await removeUnusedDatabase(await takeLockedInventory({ dataDir, walDir }));
+
   const databases = databaseNames.map((name) => join(stores, name));
   const hasDatabase = (await existing(databases)).length > 0;
   const ownDirs = [...(hasDatabase ? [stores] : []), ...(await existing([paths.log]))];
@@ -90,6 +94,22 @@ export async function importInPlace(
     );
   }
   await copyAndCommit(paths, logger);
+}
+
+/** A failed join leaves an empty database and no guard file, so etcd may have started there since. */
+async function removeUnusedDatabase(found: LockedInventory): Promise<void> {
+  const hasJoined = found.hasRun || found.hasWal;
+  if (hasJoined || found.databases.length !== 1) return;
+
+  // SQLite would discard or corrupt the other files of such a database.
+  const { dir, hasFile } = found.databases[0]!;
+  if (!hasFile || found.leftoverWal !== undefined) return;
+
+  // A database that cannot be opened may have data, which the caller reports.
+  const backend = await openBackend({ kind: "sqlite", dir }).catch(() => undefined);
+  const isEmpty = backend?.position.appliedIndex === 0;
+  await backend?.close();
+  if (isEmpty) await rm(dir, { recursive: true });
 }
 
 async function existing(paths: readonly string[]): Promise<string[]> {
