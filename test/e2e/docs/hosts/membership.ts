@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
-import { type GuideHosts, ready } from "./guide-hosts.ts";
+import { type GuideHosts, production, ready } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 
@@ -161,6 +161,15 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     await second.must("etclite join --address 10.0.0.22 node1=10.0.0.21 --start");
     await third.must("etclite join --address 10.0.0.23 --start", await tokenOf(first));
     for (const host of hosts) await requireVoters(host, "node1=21 node2=22 node3=23");
+
+    // The guide's example: the members keep running while the site moves to another network.
+    for (const [at, host] of hosts.entries())
+      await host.must(`ip address flush eth0; ip address add 10.1.0.${at + 1}/24 dev eth0`);
+    await first.must(production.take("node2=10.1.0.2"));
+    const token = await tokenOf(first);
+    await second.must("etclite join --address 10.1.0.2 --start", token);
+    await third.must("etclite join --address 10.1.0.3 --start", token);
+    for (const host of hosts) await requireVoters(host, "node1=1 node2=2 node3=3");
 
     assert.equal(await memberIds(), idsBefore);
     assert.equal(await readKey(third, "owner"), "first");
