@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { afterEach, describe, it } from "node:test";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { noMember } from "../../lib/ids.ts";
@@ -11,6 +12,7 @@ import {
   snapshotMessage,
   TestMember,
   type TestMemberOptions,
+  untilConnected,
 } from "./testing/test-member.ts";
 
 /** The address that a member had before its move. No server listens there. */
@@ -81,7 +83,50 @@ function untilDelivered(from: TestMember, to: TestMember): Promise<unknown> {
 const sendSnapshot = (from: TestMember, to: TestMember) =>
   from.sendSnapshot(snapshotMessage(from, to, 9), [new Uint8Array(10)]);
 
+/** A route to `member`. After `silence`, its connections stay open and discard all data. */
+async function routeTo(member: TestMember) {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    const onwards = connect(member.port, "127.0.0.1");
+    for (const end of [socket, onwards]) sockets.push(end.on("error", () => {}));
+    socket.pipe(onwards).pipe(socket);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+
+  return {
+    url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    silence() {
+      for (const socket of sockets) socket.unpipe().resume();
+    },
+    stopAccepting: () => void server.close(),
+    destroy() {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+}
+
 describe("a member that has moved", () => {
+  it("is heard again, and notices its stale address, without a restart", async () => {
+    const [peer, moved] = [await start(1), await start(2, { advertises: oldUrl })];
+    const [outbound, inbound] = [await routeTo(peer), await routeTo(moved)];
+    try {
+      addAt(moved, peer, outbound.url);
+      addAt(peer, moved, inbound.url);
+      await untilConnected([peer, moved]);
+
+      inbound.stopAccepting();
+      inbound.silence();
+      outbound.silence();
+
+      await untilDelivered(moved, peer);
+      await eventually("it knows that no peer reaches it", () => moved.transport.isUnreached());
+    } finally {
+      inbound.destroy();
+      outbound.destroy();
+    }
+  });
+
   it("receives a snapshot before the membership has its address", async () => {
     const leader = await start(1, { stored: { 2: oldUrl } });
     const moved = await start(2, { stored: { 1: leader.url } });

@@ -107,6 +107,7 @@ export class Peer {
         onData,
         onDown: () => environment.onDown(id),
         onEnded: environment.onStreamEnded,
+        onSilent: () => this.#onSilent(type),
       });
     this.#readers = { append: reader("append"), message: reader("message") };
     this.#snapshots = new SnapshotUploader(shared);
@@ -235,6 +236,19 @@ export class Peer {
     for (const url of this.#picker.urls) this.#environment.client.forget(url);
     this.status.forget();
     this.#logger.info("stopped remote peer", { "remote-peer-id": formatId(this.id) });
+  }
+
+  /**
+   * Whatever has silenced the peer, such as a change of this host's address, has probably broken the other
+   * connections too. Writes to them would succeed for minutes, and a peer that cannot reach this member
+   * cannot replace its streams.
+   */
+  #onSilent(type: StreamType): void {
+    // Appends can be late merely because the link is slow.
+    if (type === "append") return;
+
+    for (const url of this.#picker.urls) this.#environment.client.forget(url);
+    for (const writer of Object.values(this.#writers)) writer.abandonStream();
   }
 
   #dropped(message: Message, queue: string): void {

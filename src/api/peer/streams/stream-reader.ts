@@ -29,6 +29,8 @@ export interface StreamReaderOptions extends PeerContext {
   readonly onDown?: () => void;
   /** Called when the peer has closed the stream cleanly. */
   readonly onEnded?: () => void;
+  /** Called when the stream has timed out. */
+  readonly onSilent?: () => void;
   /** Called on every read. `isPartial` means that it was part of a large message. */
   readonly onData: (isPartial: boolean) => void;
 }
@@ -80,6 +82,7 @@ export class StreamReader {
     this.#waitMs = options.limits.redialMinMs;
     this.#idleTimer = new IdleTimer(options.clock, options.limits.streamTimeoutMs, () => {
       this.#stream?.destroy(new Error("i/o timeout"));
+      options.onSilent?.();
     });
   }
 

@@ -86,8 +86,7 @@ export class StreamWriter {
   /** Switches to `stream` and closes the previous one. */
   attach(stream: OutgoingStream): void {
     const { type, status } = this.#options;
-    const hadOne = this.#detach((old) => old.end());
-    if (hadOne) this.#log("warn", "closed TCP streaming connection with remote peer");
+    this.abandonStream();
     this.#stream = stream;
     // The peer's decoder is reset for each stream, so the encoder must be too.
     this.#encoder = type === "append" ? new AppendEncoder() : new MessageEncoder();
@@ -121,10 +120,14 @@ export class StreamWriter {
     this.flush();
   }
 
+  /** Closes the stream at once, and discards the queued messages. */
+  abandonStream(): void {
+    const hadOne = this.#detach((stream) => stream.end());
+    if (hadOne) this.#log("warn", "closed TCP streaming connection with remote peer");
+  }
+
   stop(): void {
-    if (this.#detach((stream) => stream.end())) {
-      this.#log("warn", "closed TCP streaming connection with remote peer");
-    }
+    this.abandonStream();
     this.#log("info", "stopped TCP streaming connection with remote peer");
   }
 
