@@ -111,9 +111,17 @@ describe("a leader that no peer reaches", () => {
     });
   }
 
+  const unconfirming = { "does not confirm it": reportOf(12), "is etcd": { problem: "" } };
+  for (const [reason, report] of Object.entries(unconfirming)) {
+    it(`waits a request timeout if a peer ${reason}`, async () => {
+      const leader = new UnreachedLeader();
+      leader.reports.set(2, report);
+      assert.deepEqual(await leader.run(7_000), []);
+      assert.deepEqual(await leader.run(tickMs), [[2, 3]]);
+    });
+  }
+
   const obstacles: Record<string, (leader: UnreachedLeader) => void> = {
-    "a peer does not confirm it": ({ reports }) => reports.set(2, reportOf(12)),
-    "a peer is etcd": ({ reports }) => reports.set(2, { problem: "" }),
     "a connected peer sends no report": ({ reports }) => reports.set(2, new Error("i/o timeout")),
     "no voter is reached by the other": ({ reports }) =>
       reports.set(2, reportOf(1, 3)).set(3, reportOf(1, 2)),

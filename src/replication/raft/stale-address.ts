@@ -100,8 +100,8 @@ export class StaleAddressMonitor {
     const isUnchanged = node.role === "leader" && node.term === term && this.#unreachedSinceMs !== undefined;
     if (reports === undefined || !isUnchanged) return;
 
-    // On a slow link, a peer may still be dialing. etcd reports no problems, and so confirms nothing.
-    const isConfirmed = reports.every((report) => failsToReach(report, cluster.localId));
+    // On a slow link, a peer may still be dialing. etcd lists no problems, so only time confirms it there.
+    const isConfirmed = this.#isListed || reports.every((report) => failsToReach(report, cluster.localId));
     if (!isConfirmed) return;
 
     const { progress } = node.status();
