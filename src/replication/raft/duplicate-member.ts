@@ -4,12 +4,16 @@
  *
  * The process that responds at the member's peer URL counts as the original, because the peers dial it. Only
  * such a response is evidence: behind NAT, a member may be unable to reach its own URL.
+ *
+ * A copy that has stood in for its original may hold committed entries that the original lacks. It keeps
+ * running while the original and a lagging voter could elect a leader without those entries.
  */
 
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { ClusterId } from "../../lib/ids.ts";
+import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import { formatId, type Member } from "../../state/membership/member.ts";
 
@@ -22,8 +26,14 @@ export interface MemberIdentity {
   readonly clusterId: ClusterId;
 }
 
-/** Resolves with whether another process responds with `identity` at one of its peer URLs. Never rejects. */
-export type OriginalProbe = (identity: MemberIdentity, signal: AbortSignal) => Promise<boolean>;
+/** The state of the process that responds at the local member's peer URL. */
+export interface Original {
+  readonly hasLeader: boolean;
+  readonly commitIndex: number;
+}
+
+/** Resolves with undefined unless another process responds with `identity` at its URLs. Never rejects. */
+export type OriginalProbe = (identity: MemberIdentity, signal: AbortSignal) => Promise<Original | undefined>;
 
 /** Another process runs as this member. The local data is intact. */
 export class DuplicateMemberError extends BootstrapError {
@@ -52,9 +62,17 @@ function identityIn(cluster: Membership): MemberIdentity | undefined {
   return member && hasPeers ? { member, clusterId: cluster.id } : undefined;
 }
 
-/** Call before Raft starts. @throws DuplicateMemberError if the original responds in time. */
+/** Whether `original` has committed up to `lastIndex`, or has a leader, whose election is already over. */
+const replaces = (original: Original, lastIndex: number): boolean =>
+  original.hasLeader || original.commitIndex >= lastIndex;
+
+/**
+ * Call before Raft starts.
+ * @throws DuplicateMemberError if the original responds in time, and does not depend on the local log.
+ */
 export async function requireNoOriginal(
   cluster: Membership,
+  lastIndex: number,
   probe: OriginalProbe,
   clock: Pick<Clock, "after">,
 ): Promise<void> {
@@ -62,18 +80,20 @@ export async function requireNoOriginal(
   if (identity === undefined) return;
 
   const abort = new AbortController();
-  let isRunning = false;
-  const probing = probe(identity, abort.signal).then((result) => {
-    isRunning = result;
+  let isReplaced = false;
+  const probing = probe(identity, abort.signal).then((original) => {
+    isReplaced = original !== undefined && replaces(original, lastIndex);
   });
   await waitAtMost(clock, startWaitMsMax, probing);
   abort.abort();
 
-  if (isRunning) throw new DuplicateMemberError(identity);
+  if (isReplaced) throw new DuplicateMemberError(identity);
 }
 
 export interface DuplicateCheckOptions {
-  readonly cluster: Membership;
+  readonly cluster: Membership & Pick<Cluster, "voters">;
+  readonly node: Pick<RawNode, "role" | "leader" | "lastIndex" | "commitIndex" | "status">;
+  readonly peers: { activeSinceMs(id: MemberId): number | undefined };
   readonly probe: OriginalProbe;
   readonly onFound: (error: DuplicateMemberError) => void;
 }
@@ -90,19 +110,34 @@ export class DuplicateCheck {
 
   /** Call at any sign of a second process. Does nothing while an earlier probe is pending. */
   async suspect(): Promise<void> {
-    const { cluster, probe, onFound } = this.#options;
+    const { cluster, node, probe, onFound } = this.#options;
     const { signal } = this.#stopping;
     const identity = identityIn(cluster);
     if (identity === undefined || this.#isProbing || signal.aborted) return;
 
     this.#isProbing = true;
-    const isRunning = await probe(identity, signal);
+    const original = await probe(identity, signal);
     this.#isProbing = false;
+    if (original === undefined || signal.aborted) return;
 
-    if (isRunning && !signal.aborted) onFound(new DuplicateMemberError(identity));
+    // Otherwise both keep replacing each other's streams, which repeats this check.
+    const mayHalt = replaces(original, node.lastIndex) || this.#isReplicated();
+    if (mayHalt) onFound(new DuplicateMemberError(identity));
   }
 
   stop(): void {
     this.#stopping.abort();
+  }
+
+  /** Whether the committed entries are with another leader, or with every connected voter. */
+  #isReplicated(): boolean {
+    const { cluster, node, peers } = this.#options;
+    if (node.role !== "leader") return node.leader !== noMember;
+
+    const { progress } = node.status();
+    const isConnected = ({ id }: Member) => id !== cluster.localId && peers.activeSinceMs(id) !== undefined;
+    const isUpToDate = ({ id }: Member) => (progress.get(id)?.match ?? 0) >= node.commitIndex;
+    const connected = cluster.voters().filter(isConnected);
+    return connected.length > 0 && connected.every(isUpToDate);
   }
 }

@@ -150,7 +150,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
     });
     const probe = options.probeOriginal;
     this.#duplicates =
-      probe && new DuplicateCheck({ cluster, probe, onFound: (error) => listener.failed(error) });
+      probe && new DuplicateCheck({ ...shared, probe, onFound: (error) => listener.failed(error) });
     const leaderCalls = this.#leaderCalls;
     const witness = new Witness({ ...shared, loop, revision, changes: () => this.reconfiguration });
     this.witness = witness;

@@ -9,7 +9,7 @@ it("a member probes its own URL at a restart and after a false credit, but not w
   let probes = 0;
   const probeOriginal = async () => {
     probes++;
-    return false;
+    return undefined;
   };
   const extendOptions: MemberHooks["extendOptions"] = async (_, options) => ({ ...options, probeOriginal });
   const cluster = new SimCluster({ seed: 1, size: 3, hooks: { extendOptions } });

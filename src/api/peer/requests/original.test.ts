@@ -19,13 +19,16 @@ describe("a request to the local member's peer URL", () => {
   });
 
   before(async () => {
-    const report = () => ({ status: { header: { memberId: 1n, clusterId: 7n } }, problem: "" });
+    const report = () => ({
+      status: { header: { memberId: 1n, clusterId: 7n }, leader: 2n, raftIndex: 9n },
+      problem: "",
+    });
     const status = { versions: stubVersions, report };
     running = await TestMember.start({ id: 1, instanceId: "first", member: { status } });
   });
   after(() => running.stop());
 
-  function finds(instanceId: string, id: bigint, clusterId: bigint): Promise<boolean> {
+  function finds(instanceId: string, id: bigint, clusterId: bigint) {
     const headers = instanceHeaders(instanceId);
     const probe = originalProbe({ clock: systemClock, logger: silentLogger, dialTimeoutMs: 60_000, headers });
     const identity = { member: memberAt(id, running.url), clusterId: clusterId as ClusterId };
@@ -33,13 +36,13 @@ describe("a request to the local member's peer URL", () => {
   }
 
   it("finds another process with the same member ID and cluster ID", async () => {
-    assert.equal(await finds("second", 1n, 7n), true);
+    assert.deepEqual(await finds("second", 1n, 7n), { hasLeader: true, commitIndex: 9 });
   });
 
   it("takes neither the caller, another member nor another cluster for the original", async () => {
-    assert.equal(await finds("first", 1n, 7n), false);
-    assert.equal(await finds("second", 2n, 7n), false);
-    assert.equal(await finds("second", 1n, 8n), false);
+    assert.equal(await finds("first", 1n, 7n), undefined);
+    assert.equal(await finds("second", 2n, 7n), undefined);
+    assert.equal(await finds("second", 1n, 8n), undefined);
   });
 
   it("fails if it was meant for a peer that had this address", async () => {

@@ -29,9 +29,11 @@ export function originalProbe(options: OriginalProbeOptions): OriginalProbe {
 
     try {
       const { status } = await fetchReport(member, context, { reconnects: true });
-      return status?.header?.clusterId === clusterId;
+      if (status?.header?.clusterId !== clusterId) return undefined;
+
+      return { hasLeader: Boolean(status.leader), commitIndex: Number(status.raftIndex ?? 0) };
     } catch {
-      return false;
+      return undefined;
     } finally {
       client.close();
     }
