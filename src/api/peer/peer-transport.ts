@@ -31,7 +31,8 @@ import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
 import { fetchAddresses } from "./requests/addresses.ts";
 import { fetchAuditLines } from "./requests/audit-lines.ts";
-import type { RequestOptions } from "./requests/cluster.ts";
+import { fetchPage, parseMembers, type RequestOptions, textOf } from "./requests/cluster.ts";
+import { atFirstUrl } from "./requests/first-url.ts";
 import { fetchHash } from "./requests/hash-kv.ts";
 import { requestJoin } from "./requests/join.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "./requests/leader.ts";
@@ -271,6 +272,13 @@ export class PeerTransport implements Peers {
 
   versions(member: Member): Promise<MemberVersions> {
     return fetchVersions(this.#routed(member), this.#requestOptions);
+  }
+
+  membersOf(member: Member): Promise<readonly Member[]> {
+    return atFirstUrl(this.#routed(member).peerUrls, async (url) => {
+      const response = await fetchPage(url, "/members", this.#requestOptions);
+      return parseMembers(textOf(response));
+    });
   }
 
   report(member: Member, query?: ReportQuery): Promise<MemberReport> {

@@ -118,6 +118,37 @@ describe("DuplicateCheck", () => {
     assert.equal(await halts(2n), true);
   });
 
+  it("probes the URL to which the member has moved, unless a peer still lists the stored one", async () => {
+    const cluster = clusterOf(3);
+    const [stored, moved] = ["http://m1:2380", "http://new:2380"];
+
+    /** `urls` is where each peer lists this member; undefined if the peer is down. */
+    async function halt(...urls: (string | undefined)[]): Promise<string | undefined> {
+      const membersOf = async ({ id }: Member) => {
+        const url = urls[Number(id) - 2];
+        if (url === undefined) throw new Error("i/o timeout");
+        return [{ ...cluster.member()!, peerUrls: [url] }];
+      };
+
+      let error: DuplicateMemberError | undefined;
+      await new DuplicateCheck({
+        cluster,
+        node: { lastIndex } as DuplicateCheckOptions["node"],
+        peers: { activeSinceMs: () => 0, membersOf },
+        probe: async ({ member }) => (member.peerUrls.includes(moved) ? serving : undefined),
+        onFound: (found) => {
+          error = found;
+        },
+      }).suspect();
+      return error?.identity.member.peerUrls.join();
+    }
+
+    assert.equal(await halt(moved, moved), moved);
+    assert.equal(await halt(undefined, moved), moved);
+    assert.equal(await halt(moved, stored), undefined);
+    assert.equal(await halt(undefined, undefined), undefined);
+  });
+
   it("ignores a response after the member has stopped, because its successor may have sent it", async () => {
     const { check, probes, errors } = pendingCheck();
     const checking = check.suspect();

@@ -93,7 +93,11 @@ export async function requireNoOriginal(
 export interface DuplicateCheckOptions {
   readonly cluster: Membership & Pick<Cluster, "voters">;
   readonly node: Pick<RawNode, "role" | "leader" | "lastIndex" | "commitIndex" | "status">;
-  readonly peers: { activeSinceMs(id: MemberId): number | undefined };
+  readonly peers: {
+    activeSinceMs(id: MemberId): number | undefined;
+    /** Fetches the members that `member` lists. */
+    membersOf?(member: Member): Promise<readonly Member[]>;
+  };
   readonly probe: OriginalProbe;
   readonly onFound: (error: DuplicateMemberError) => void;
 }
@@ -110,23 +114,50 @@ export class DuplicateCheck {
 
   /** Call at any sign of a second process. Does nothing while an earlier probe is pending. */
   async suspect(): Promise<void> {
-    const { cluster, node, probe, onFound } = this.#options;
+    const { cluster, node, onFound } = this.#options;
     const { signal } = this.#stopping;
     const identity = identityIn(cluster);
     if (identity === undefined || this.#isProbing || signal.aborted) return;
 
     this.#isProbing = true;
-    const original = await probe(identity, signal);
+    const found = await this.#find(identity);
     this.#isProbing = false;
-    if (original === undefined || signal.aborted) return;
+    if (found === undefined || signal.aborted) return;
 
     // Otherwise both keep replacing each other's streams, which repeats this check.
-    const mayHalt = replaces(original, node.lastIndex) || this.#isReplicated();
-    if (mayHalt) onFound(new DuplicateMemberError(identity));
+    const mayHalt = replaces(found.original, node.lastIndex) || this.#isReplicated();
+    if (mayHalt) onFound(new DuplicateMemberError(found.identity));
   }
 
   stop(): void {
     this.#stopping.abort();
+  }
+
+  async #find(stored: MemberIdentity): Promise<{ identity: MemberIdentity; original: Original } | undefined> {
+    const probeAt = async (identity: MemberIdentity) => {
+      const original = await this.#options.probe(identity, this.#stopping.signal);
+      return original && { identity, original };
+    };
+
+    const found = await probeAt(stored);
+    if (found !== undefined || this.#stopping.signal.aborted) return found;
+
+    // The member may have moved to another host while this process was down. It would never apply that
+    // change, because the other process keeps taking its streams.
+    const member = await this.#movedMember(stored.member);
+    return member && probeAt({ ...stored, member });
+  }
+
+  /** Returns the local member as the responding peers list it, if all have other URLs than `stored`. */
+  async #movedMember(stored: Member): Promise<Member | undefined> {
+    const { cluster, peers } = this.#options;
+    const query = async (peer: Member) => (await peers.membersOf?.(peer).catch(() => undefined)) ?? [];
+    const others = cluster.members().filter(({ id }) => id !== stored.id);
+    const lists = await Promise.all(others.map(query));
+
+    const listed = lists.flat().filter(({ id }) => id === stored.id);
+    const isUnmoved = listed.some(({ peerUrls }) => peerUrls.join() === stored.peerUrls.join());
+    return isUnmoved ? undefined : listed[0];
   }
 
   /** Whether the committed entries are with another leader, or with every connected voter. */

@@ -111,6 +111,8 @@ export interface RaftPeers {
    * too. Resolves with whether any peer is reachable. Never rejects.
    */
   locatePeers?(): Promise<boolean>;
+  /** Fetches the members that `member` lists. Rejects if it is unreachable. */
+  membersOf?(member: Member): Promise<readonly Member[]>;
   /** Fetches a member's progress. Rejects if it is unreachable. */
   report(member: Member): Promise<PeerProgress>;
   /**
