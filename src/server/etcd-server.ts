@@ -310,7 +310,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.corruptionChecks.stop();
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
-      const revoked = this.keyLeases?.revokeRetired();
+      const revoked = this.keyLeases?.revokeAllRetired();
       if (revoked) await waitAtMost(this.clock, stepDownMsMax, revoked);
       await waitAtMost(this.clock, stepDownMsMax, this.log.transferLeadership());
       if (this.log.leave)

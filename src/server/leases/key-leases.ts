@@ -34,6 +34,8 @@ export class KeyLeases {
   #lastRevocations: Promise<unknown> = Promise.resolve();
   /** Whether the leases of deleted keys are being revoked in several batches. */
   #hasBacklog = false;
+  /** Resolves when the last of those batches has ended. */
+  #lastBatch = Promise.resolve();
   /** The leases that the replayed puts have replaced. Undefined after the start. */
   #replayed: Set<LeaseId> | undefined = new Set();
 
@@ -94,7 +96,10 @@ export class KeyLeases {
     this.#retired.add(id);
   }
 
-  /** Proposes the revocations at once, and resolves when they and all earlier ones have ended. */
+  /**
+   * Proposes the revocations at once, and resolves when they and all earlier ones have ended. After a large
+   * deletion, that covers one batch: see `revokeAllRetired`.
+   */
   revokeRetired(): Promise<unknown> {
     const { lessor, manager } = this.#options;
     if (this.#retired.size > 0) {
@@ -103,8 +108,14 @@ export class KeyLeases {
       if (this.#seesAllGrants) this.#track(manager.expire(ids));
     }
 
-    if (lessor.hasRetired && !this.#hasBacklog) this.#track(this.#revokeVacated());
+    if (lessor.hasRetired && !this.#hasBacklog) this.#lastBatch = this.#revokeVacated();
     return this.#lastRevocations;
+  }
+
+  /** Like `revokeRetired`, but waits for all batches, which can take many seconds. */
+  revokeAllRetired(): Promise<unknown> {
+    const proposed = this.revokeRetired();
+    return Promise.all([proposed, this.#lastBatch]);
   }
 
   #track(revocations: Promise<unknown>): void {
@@ -122,7 +133,10 @@ export class KeyLeases {
       const isLast = ids.length < revocationsMax;
       this.#hasBacklog = !isLast;
 
-      const isRevoked = await manager.expire(ids);
+      const batch = manager.expire(ids);
+      this.#track(batch);
+
+      const isRevoked = await batch;
       if (isLast) return;
       if (!isRevoked) break;
     }

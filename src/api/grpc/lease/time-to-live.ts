@@ -59,7 +59,7 @@ export const leasesMethod: RpcMethod<LeaseSource> = {
 function leasesHandler(server: LeaseSource): SingleRequestHandler {
   return unaryList(server, "LeaseLeasesRequest", "LeaseLeasesResponse", async (_request, call) => {
     // The write that has retired such a lease has been acknowledged.
-    await server.keyLeases?.revokeRetired();
+    await server.keyLeases?.revokeAllRetired();
     await server.leaseCalls.catchUp();
     const ids = await stepped(server, call, server.lessor.list());
     await checkLeases(server, call, (caller) => checkLeasesReadable(server, caller, ids));
