@@ -83,8 +83,14 @@ const server = app.listen(Number(port), "127.0.0.1", (error) => {
 });
 
 // The store closes last, because the running job and the open requests need it.
-process.once("SIGTERM", async () => {
+async function shutDown(): Promise<void> {
   stop.abort();
   await Promise.all([working, new Promise((resolve) => server.close(resolve))]);
   await etcd.close();
-});
+
+  // A worker of pm2 or node:cluster does not end by itself.
+  process.exit();
+}
+
+// Docker and systemd send SIGTERM, and pm2 sends SIGINT.
+process.once("SIGTERM", shutDown).once("SIGINT", shutDown);

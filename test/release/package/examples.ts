@@ -53,8 +53,13 @@ export class Service implements Disposable, AsyncDisposable {
     return group ?? match;
   }
 
-  stop(): void {
-    this.#child.kill();
+  stop(signal: NodeJS.Signals = "SIGTERM"): void {
+    this.#child.kill(signal);
+  }
+
+  /** Resolves when the process has ended. */
+  async ended(): Promise<void> {
+    await eventually("the process exits", () => this.status !== null || this.#child.signalCode !== null);
   }
 
   [Symbol.dispose](): void {
@@ -64,7 +69,7 @@ export class Service implements Disposable, AsyncDisposable {
   /** For a process that must stop its own children. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.stop();
-    await eventually("the process exits", () => this.status !== null || this.#child.signalCode !== null);
+    await this.ended();
   }
 }
 

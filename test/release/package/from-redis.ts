@@ -144,6 +144,7 @@ async function checkKills(binary: string, flags: readonly string[], cwd: string)
 }
 
 async function checkDeployments(binary: string, flags: readonly string[], cwd: string): Promise<void> {
+  let stopCount = 0;
   const output = await replaceWorkers(binary, flags, cwd, async (worker, url) => {
     // Like a proxy, these keep their connections busy for as long as the worker accepts requests.
     const logIn = async () => (await fetch(`${url}/login/proxy`, { method: "POST" })).text();
@@ -153,7 +154,10 @@ async function checkDeployments(binary: string, flags: readonly string[], cwd: s
     const connections = Promise.allSettled(Array.from({ length: 4 }, keepBusy));
     await logIn();
 
-    await worker[Symbol.asyncDispose]();
+    // pm2 sends SIGINT.
+    stopCount++;
+    worker.stop(stopCount <= roundCount / 2 ? "SIGTERM" : "SIGINT");
+    await worker.ended();
     await connections;
     assert.equal(worker.status, 0, worker.output);
   });
