@@ -198,7 +198,7 @@ describe("the deletions of past keys", () => {
 
     const selected = [directory("/undo/a/"), { key: "/undo/b", isDirectory: false }];
     const keys = ["/undo/a/1", "/undo/a/2", "/undo/a/again", "/undo/b"];
-    const deletions = await deletionsOf(keys, [{ selected, revision }]);
+    const { absent: deletions } = await deletionsOf(keys, keys, [{ selected, revision }]);
     assert.deepEqual(
       deletions.map(({ revision, keys }) => [revision, keys]),
       [
@@ -209,9 +209,25 @@ describe("the deletions of past keys", () => {
     );
     assert.ok(deletions.every(({ time }) => time!.time_ms > 0n));
 
-    await assert.rejects(deletionsOf(["/undo/unknown"], [{ selected, revision }]), /Try again/);
+    const unknown = ["/undo/unknown"];
+    await assert.rejects(deletionsOf(unknown, unknown, [{ selected, revision }]), /Try again/);
     await compact(latest);
-    await assert.rejects(deletionsOf(keys, [{ selected, revision }]), { reason: "compacted" });
+    await assert.rejects(deletionsOf(keys, keys, [{ selected, revision }]), { reason: "compacted" });
+  });
+
+  it("start with the mistake, even if none of its keys is left to restore", async () => {
+    const keys = ["/again/lost", "/again/revoked"];
+    const revision = await put(...keys);
+    const mistake = await remove("/again/lost");
+    const later = await remove("/again/revoked");
+    await put("/again/lost");
+
+    const found = await deletionsOf(
+      keys,
+      ["/again/revoked"],
+      [{ selected: [directory("/again/")], revision }],
+    );
+    assert.deepEqual([found.firstRevision, found.absent[0]!.revision], [mistake, later]);
   });
 
   it("lead from an empty prefix to the largest one, not to an earlier or later one", async () => {

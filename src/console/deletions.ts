@@ -22,6 +22,16 @@ export interface TimedDeletion extends DeletedKeys {
   readonly time: RevisionTime | undefined;
 }
 
+export interface Deletions {
+  /** The latest deletions of the absent keys, earliest first. */
+  readonly absent: readonly TimedDeletion[];
+  /**
+   * The earliest of the latest deletions of all keys. A mistake's keys may exist again, or have lost their
+   * leases, and the next deletion must not be taken for it then. Undefined if no key is absent.
+   */
+  readonly firstRevision: number | undefined;
+}
+
 const onlyDeletions = { filters: [WatchCreateRequest_FilterType.NOPUT], fragment: true };
 /** The limit of Explore.TimesOf. */
 const revisionsPerCall = 1_000;
@@ -29,15 +39,15 @@ const revisionsPerCall = 1_000;
 const pauseMsMin = 2_000;
 
 /**
- * Returns the latest deletions of `keys`, earliest first. Each must have existed in one of `sources`, and be
- * absent now.
+ * Finds out when `keys`, which have existed in `sources`, were deleted. `absent` are those to restore.
  * @throws CompactedError if the history no longer reaches back to a source.
  */
 export async function deletionsOf(
   keys: readonly string[],
+  absent: readonly string[],
   sources: readonly PastKeys[],
-): Promise<TimedDeletion[]> {
-  if (keys.length === 0) return [];
+): Promise<Deletions> {
+  if (absent.length === 0) return { absent: [], firstRevision: undefined };
 
   const latest = new Map<string, number>();
   for (const { selected, revision } of sources) {
@@ -47,10 +57,12 @@ export async function deletionsOf(
   }
 
   // Behind a load balancer, another member may have reported the key as absent.
-  const isComplete = keys.every((key) => latest.has(key));
+  const isComplete = absent.every((key) => latest.has(key));
   if (!isComplete) throw new Error("This member has not received all deletions yet. Try again.");
 
-  return withTimes(byRevision(keys, latest));
+  const revisions = keys.flatMap((key) => latest.get(key) ?? []);
+  const firstRevision = revisions.reduce((first, revision) => Math.min(first, revision));
+  return { absent: await withTimes(byRevision(absent, latest)), firstRevision };
 }
 
 /**

@@ -24,7 +24,7 @@ export interface WriteRequest {
   /** Set for an undo: where in the history `keys` were read. */
   readonly undoes?: readonly PastKeys[];
   /** The last revision of the mistake, if it is known. Default: the earliest deletion. */
-  readonly upTo?: number;
+  readonly upTo?: number | undefined;
   /** A further paragraph. */
   readonly remark?: string | undefined;
 }
@@ -42,15 +42,16 @@ export async function preview(request: WriteRequest): Promise<Preview> {
 
   // Only now does the history have the deletion of every key that the plan found absent.
   const absent = plan.absent.map(({ key }) => key);
-  const deletions = await deletionsOf(absent, undoes).catch((error: unknown) =>
+  const names = keys.map(({ key }) => key);
+  const found = await deletionsOf(names, absent, undoes).catch((error: unknown) =>
     explainCompacted(error, absent[0]!),
   );
-  return { ...request, plan, deletions };
+  return { ...request, plan, deletions: found.absent, upTo: request.upTo ?? found.firstRevision };
 }
 
 /** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
 export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
-  const { verb, plan, deletions, remark, upTo = deletions[0]?.revision } = previewed;
+  const { verb, plan, deletions, remark, upTo } = previewed;
   const hasWrites = plan.absent.length + plan.different.length > 0;
   const overwrite = overwriteChoice(plan.different);
   const writer = new KeyWriter();

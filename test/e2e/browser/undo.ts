@@ -120,6 +120,11 @@ async function laterDeletions(page: Page, { suite, server, store }: World): Prom
   await page.getByText("Restored 3 keys. 4 keys were deleted later").waitFor();
   assert.deepEqual([await store.count("jobs/lost/"), await store.count("jobs/done/")], [3, 0]);
   assert.equal(await keysOf(server).storedAt("jobs/lost/00000"), undefined);
+
+  // A repeated undo must not take the next deletion for the mistake.
+  await openPreview(page, server, "jobs/", revision);
+  await page.getByText("0 new, 3 unchanged").waitFor();
+  await page.getByRole("dialog").getByText("4 keys were deleted later, and stay absent").waitFor();
 }
 
 async function longMistake(page: Page, { suite, server, store }: World): Promise<void> {
