@@ -23,12 +23,20 @@ const figures: readonly Figure[] = [
   },
   {
     label: "Memory (peak RSS) with 100 keys and one writer",
-    title: "Warm servers: three members with TLS, serial-put, peak RSS",
+    title: "Memory for equal work: three members with TLS, serial-put, peak RSS",
+  },
+  {
+    label: "Of that, anonymous memory",
+    title: "Memory for equal work: three members with TLS, serial-put, peak anonymous memory",
   },
   { label: "Memory (RSS) after loading a million keys", title: "RSS after loading 1,000,000 keys" },
   {
     label: "Time to the next write after the leader's process is killed",
     title: "leader SIGKILL, time to the next write, median",
+  },
+  {
+    label: "The same after it falls silent, as in a power failure",
+    title: "leader SIGSTOP, time to the next write, median",
   },
 ];
 
