@@ -1,6 +1,6 @@
 /** Observes the failed reads of the WAL, wherever a rebuild makes them. */
 
-import { overriding } from "../../lib/overriding.ts";
+import { aroundReads } from "./around-reads.ts";
 import type { RepairSite } from "./rebuild-member.ts";
 
 /** Returns a view of `site` that calls `onError` for each failed read, also if a later attempt succeeds. */
@@ -11,11 +11,6 @@ export function reportingReadErrors(site: RepairSite, onError: () => void): Repa
     throw error;
   };
 
-  const disk = overriding(files.disk, {
-    async open(path, mode) {
-      const file = await files.disk.open(path, mode);
-      return overriding(file, { read: (into, position) => file.read(into, position).catch(report) });
-    },
-  });
+  const disk = aroundReads(files.disk, (read) => read().catch(report));
   return { ...site, files: { ...files, disk } };
 }

@@ -3,6 +3,7 @@
 import type { Disk } from "../../lib/disk.ts";
 import { overriding } from "../../lib/overriding.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
+import { aroundReads } from "./around-reads.ts";
 
 /**
  * Returns a view of `disk` whose reads reject with the signal's reason once it has aborted. Writes continue,
@@ -11,16 +12,9 @@ import type { Backend } from "../../storage/backend/backend.ts";
 export function readingUntil(signal: AbortSignal | undefined, disk: Disk): Disk {
   if (signal === undefined) return disk;
 
-  return overriding(disk, {
-    async open(path, mode) {
-      const file = await disk.open(path, mode);
-      return overriding(file, {
-        async read(into, position) {
-          signal.throwIfAborted();
-          return file.read(into, position);
-        },
-      });
-    },
+  return aroundReads(disk, async (read) => {
+    signal.throwIfAborted();
+    return read();
   });
 }
 
