@@ -10,7 +10,8 @@ const backoffMsMax = 60_000;
 const logIntervalMsMax = 60 * 60_000;
 
 /** The delay before the next attempt, after `failures` in a row. */
-export const backoffMs = (failures: number): number => Math.min(1000 * 2 ** (failures - 1), backoffMsMax);
+export const uploadBackoffMs = (failures: number): number =>
+  Math.min(1000 * 2 ** (failures - 1), backoffMsMax);
 
 export class Failures {
   readonly #clock: Clock;
@@ -47,7 +48,7 @@ export class Failures {
     if (this.#count === 0) this.#sinceMs = nowMs;
     this.#count++;
     this.#counter.inc();
-    this.#retryAtMs = nowMs + backoffMs(this.#count);
+    this.#retryAtMs = nowMs + uploadBackoffMs(this.#count);
     if (nowMs < this.#logAtMs) return;
     this.#logIntervalMs = Math.min(Math.max(this.#logIntervalMs * 2, backoffMsMax), logIntervalMsMax);
     this.#logAtMs = nowMs + this.#logIntervalMs;

@@ -8,7 +8,7 @@ import {
   NameTakenError,
   type OutageWait,
 } from "../target.ts";
-import { backoffMs } from "./failures.ts";
+import { uploadBackoffMs } from "./failures.ts";
 
 /** Base timeout for an upload that makes no progress. */
 const baseTimeoutMs = 60_000;
@@ -76,7 +76,7 @@ export async function upload(options: Upload): Promise<void> {
   const wait: OutageWait = (reason, _bytes, failures) => {
     if (!hasWaited) onStall(new BackupTargetError(`${target.location}: could not write ${name}: ${reason}`));
     hasWaited = true;
-    return sleep(clock, backoffMs(failures), ended);
+    return sleep(clock, uploadBackoffMs(failures), ended);
   };
 
   try {
