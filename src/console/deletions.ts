@@ -12,7 +12,7 @@ export interface PastKeys {
 }
 
 /** The keys whose latest deletion has this revision. */
-export interface DeletedKeys {
+interface DeletedKeys {
   readonly revision: number;
   readonly keys: readonly string[];
 }
