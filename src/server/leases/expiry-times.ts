@@ -149,7 +149,9 @@ export class ExpiryTimes {
   *#isTimed(id: LeaseId): Steps<boolean> {
     // Each further key would be another chance to mistake an ordinary lease.
     const key = yield* this.#options.store().soleKeyOfLease(id);
-    return key !== undefined && isLeaseOf(LeaseKind.timedKey, key, id);
+    const isTimed = key !== undefined && isLeaseOf(LeaseKind.timedKey, key, id);
+    if (isTimed) this.#options.lessor.confirmOwnKey(id);
+    return isTimed;
   }
 
   /** False for most ordinary leases, whose IDs read as times in the far future. That saves reading keys. */

@@ -1,13 +1,13 @@
 /** The lease of a deleted key. api/grpc/kv/put-with-grant.test.ts covers a replaced one. */
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
+import { describe, it, mock } from "node:test";
 import {
   recordingWal,
   startTestServer,
   type TestServerOptions,
   testSettings,
 } from "../../../test/framework/test-server.ts";
-import { LeaseKind, leaseIdOf, payloadMax } from "../../codec/lease-id.ts";
+import { LeaseKind, leaseIdOf, payloadMax, timedPayloadOf } from "../../codec/lease-id.ts";
 import { toBinary } from "../../codec/messages.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import type { LeaseId } from "../../lib/ids.ts";
@@ -65,6 +65,17 @@ async function setUp({
       await Promise.all(keys.map((key) => test.grant(idOf(key), 3600)));
       await Promise.all(keys.map((key) => test.put(key, "v", idOf(key))));
       syncs.length = 0;
+    },
+    /** Puts a key that expires before its lease's TTL ends, as every such key does after a start. */
+    async putTimed(key: string) {
+      const id = leaseIdOf(
+        LeaseKind.timedKey,
+        encodeUtf8(key),
+        timedPayloadOf(test.clock.wallMs() + 600_000),
+      );
+      await test.grant(id, 3600);
+      await test.put(key, "v", id);
+      return id;
     },
     delete: (key: string) =>
       send(requestKinds.deleteRange, toBinary("DeleteRangeRequest", { key: encodeUtf8(key) })),
@@ -200,6 +211,42 @@ describe("the lease of a deleted key in an embedded store", () => {
     await test.pass(3000);
     assert.deepEqual(test.leases(), [idOf("shared"), idOf("renamed"), 7n]);
     assert.deepEqual(["other", "new"].map(test.get), ["v", ""]);
+  });
+
+  it("stays if it has had another key since before the start", async () => {
+    const options = { openWal: recordingWal().openWal, backend: new MemoryBackend({}) };
+    const earlier = await setUp(options);
+    const id = await earlier.putTimed("shared");
+    await earlier.put("other", "v", id);
+    await earlier.flush();
+
+    const test = await setUp({ ...options, hasWal: true });
+    await test.delete("shared");
+    await test.pass(3000);
+    assert.equal(test.get("other"), "v");
+  });
+
+  it("is revoked without a search for other keys, also after a restart", async () => {
+    const backend = new MemoryBackend({});
+    const options = { openWal: recordingWal().openWal, backend };
+    const earlier = await setUp(options);
+    await earlier.putTimed("s/loaded");
+    await earlier.flush();
+
+    const test = await setUp({ ...options, hasWal: true });
+    await test.putTimed("s/granted");
+    await test.flush();
+    const { mock: searches } = mock.method(backend, "keysOfLease");
+    test.stallWal();
+    const deleted = test.deletePrefix();
+    await test.run();
+    await test.releaseWal(true);
+    await deleted;
+    assert.equal(searches.callCount(), 0);
+
+    await test.releaseWal();
+    await test.pass(700);
+    assert.deepEqual(test.leases(), []);
   });
 
   it("stays if its ID matches only a later key, by chance", async () => {

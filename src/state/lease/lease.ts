@@ -10,6 +10,8 @@ export interface Lease {
   remainingTtlSeconds: number;
   /** The lease has had a key that its ID does not name. Not stored. See `Lessor.testOwnKey`. */
   isOrdinary: boolean;
+  /** The lease was loaded from the store, and may have keys that `testOwnKey` has not seen. Not stored. */
+  hasUntestedKeys: boolean;
 
   // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
   // epoch. After a re-election, the next epoch starts from `deadlineMs`.
@@ -31,6 +33,7 @@ export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds
     ttlSeconds,
     remainingTtlSeconds,
     isOrdinary: false,
+    hasUntestedKeys: false,
     epoch: 0,
     deadlineMs: 0,
     expiry: undefined,

@@ -162,7 +162,9 @@ export class Lessor {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
       const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
-      this.#leases.set(id, createLease(id, ttlSeconds, Math.max(0, row.remainingTtlSeconds)));
+      const lease = createLease(id, ttlSeconds, Math.max(0, row.remainingTtlSeconds));
+      lease.hasUntestedKeys = true;
+      this.#leases.set(id, lease);
       if (this.#leases.size % leasesPerStep === 0) yield;
     }
   }
@@ -225,6 +227,20 @@ export class Lessor {
 
     lease.isOrdinary = !belongsToKey(fromBinaryKey(key), id);
     return !lease.isOrdinary;
+  }
+
+  /** Whether the lease may have a key that `testOwnKey` has not seen. Only the store can then tell. */
+  hasUntestedKeys(id: LeaseId): boolean {
+    return this.#leases.get(id)?.hasUntestedKeys ?? false;
+  }
+
+  /**
+   * Records that the store has no key of the lease except its own. Only the leader does, because any other
+   * member may have replaced its store since the read.
+   */
+  confirmOwnKey(id: LeaseId): void {
+    const lease = this.#leases.get(id);
+    if (lease !== undefined && this.isPrimary) lease.hasUntestedKeys = false;
   }
 
   /**

@@ -55,7 +55,10 @@ export class VacatedLeases implements LeaseObserver {
     for (const [at, id] of this.#vacated.splice(0).entries()) {
       if (at > 0) yield;
 
-      const isInUse = yield* mayHaveKeys(view, id);
+      // A read per lease would make a large deletion several times slower. This transaction may have attached
+      // a key after the lease's own key had left.
+      const needsRead = this.#leases.hasUntestedKeys(id) || layers.active.leaseKeys.has(id);
+      const isInUse = needsRead && (yield* mayHaveKeys(view, id));
       if (!isInUse) layers.active.setMeta(this.#leases.retire(id));
     }
   }
