@@ -378,6 +378,11 @@ export class LossCheck implements Excuses {
       if (hasLaterRows(copy, bases)) return "no base";
       return this.#backup?.isEmpty ? "corrupt backup" : undefined;
     }
+
+    // The lost entry may be the first one after a base, which the WAL then does not continue at all.
+    const endsAtLostEntry = ({ index }: Base) => copy.log.get(index + 1)?.isReadable === false;
+    if (!mayLose && bases.some(endsAtLostEntry)) return "possible loss";
+
     return this.#exceptionForRestore(copy, mayLose);
   }
 
