@@ -33,6 +33,8 @@ export interface LogTrimmerOptions {
   readonly settings: RaftSettings;
   /** The argument of the latest `ReplicatedLog.retain`. */
   readonly retainedAfter: () => RaftIndex;
+  /** Whether this is a single member whose database is known to be corrupt. */
+  readonly lacksIntactDatabase: () => boolean;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -214,9 +216,21 @@ export class LogTrimmer {
     await this.#running;
   }
 
+  /**
+   * A snapshot normally takes the place of the entries beyond the backlog. A corrupt database yields none, so
+   * the backup and those entries may be the only complete copy. The budget still applies.
+   */
+  #backlogBytesMax(isDiskFull: boolean): number {
+    const { settings, lacksIntactDatabase } = this.#options;
+    if (settings.retainedBytesMax === undefined) return 0;
+
+    const keepsAll = !isDiskFull && lacksIntactDatabase();
+    return keepsAll ? Number.POSITIVE_INFINITY : settings.retainedBytesMax;
+  }
+
   async #trim({ isDiskFull }: { readonly isDiskFull: boolean }): Promise<void> {
     const { backend, wal, node, settings, onFatal, logger, retainedAfter, diskSpace } = this.#options;
-    const { maxWals, retainedBytesMax = 0 } = settings;
+    const { maxWals } = settings;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
       // The configuration may be newer than that index. That is harmless, because replay applies the changes
@@ -232,7 +246,7 @@ export class LogTrimmer {
       const holds = [];
       // Index 0 means that this member is not uploading the backup, and only might later.
       if (!isDiskFull || retainedAfter() > 0)
-        holds.push({ after: retainedAfter(), bytesMax: retainedBytesMax });
+        holds.push({ after: retainedAfter(), bytesMax: this.#backlogBytesMax(isDiskFull) });
       const needed = isDiskFull ? undefined : node.oldestNeededIndex;
       if (needed !== undefined) holds.push({ after: (needed - 1) as RaftIndex, bytesMax: catchUpBytesMax });
       wal.release(appliedIndex, isDiskFull ? 1 : maxWals, ...holds);

@@ -31,7 +31,10 @@ export interface RaftSettings extends Timing {
   readonly proposalBytesMax?: ByteLimit | undefined;
   /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
   readonly maxWals: number;
-  /** `--backup-backlog-bytes`: the maximum size of the WAL that `ReplicatedLog.retain` keeps. Default: 0. */
+  /**
+   * `--backup-backlog-bytes`: the maximum size of the WAL that `ReplicatedLog.retain` keeps. Undefined
+   * without a backup.
+   */
   readonly retainedBytesMax?: number | undefined;
   /** `--strict-reconfig-check`. */
   readonly strictReconfigCheck: boolean;

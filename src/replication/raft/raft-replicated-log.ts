@@ -199,6 +199,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
   #createTrimmer(): LogTrimmer {
     const { node, wal, logger, settings, diskSpace } = this.#options;
     const { backend, compaction, writer } = this.#machine.storage;
+    const { rejections } = this.#machine;
     return new LogTrimmer({
       node,
       wal,
@@ -211,6 +212,7 @@ export class RaftReplicatedLog implements ReplicatedLog, EntrySource {
       flush: () => writer.flush(),
       onTrimmed: () => this.#loop.flush(),
       retainedAfter: () => this.#retainedAfter,
+      lacksIntactDatabase: () => rejections?.isCorrupt === true && rejections.isSingleMember,
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space.
         if (!(this.#isStopped && diskSpace.isFull)) this.#listener.failed(error);

@@ -101,6 +101,10 @@ export class CorruptionPolicy implements EntryRejections {
     return this.#findings.values().next().value?.error.message;
   }
 
+  get isCorrupt(): boolean {
+    return this.#findings.size > 0 || this.#checkFinding !== undefined;
+  }
+
   /** An error that has lasted too long to be transient, if there is one. */
   get lasting(): CorruptionError | undefined {
     return [...this.#findings.values()].find(({ state }) => state === "lasting")?.error;

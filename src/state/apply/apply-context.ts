@@ -19,6 +19,8 @@ export interface EntryRejections {
   readonly hasRejected?: boolean;
   /** Describes the corruption that this member currently has, if any. */
   readonly alarm?: string | undefined;
+  /** Unlike `alarm`, this includes corruption that only a check has found. */
+  readonly isCorrupt?: boolean;
   isRejected(index: RaftIndex): boolean;
   /**
    * Returns a promise after which the entry must be applied again, or undefined if `error` is final.

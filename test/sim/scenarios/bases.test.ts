@@ -1,13 +1,15 @@
-/** Members of a cluster lose their databases or parts of their WALs, and no intact leader is left. */
+/** Members lose their databases or parts of their WALs, and no intact leader is left. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { jumpRevisions } from "../../../src/lib/ids.ts";
+import { GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
+import { jumpRevisions, type RaftIndex } from "../../../src/lib/ids.ts";
 import { isLostData } from "../../../src/recovery/failure.ts";
 import { membershipBuckets } from "../../../src/state/membership/cluster.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
 import type { DurableStore, StoreImage } from "../world/durable-store.ts";
+import { SimBackup } from "../world/sim-backup.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { type ClusterClient, startedCluster } from "./cluster-client.ts";
@@ -292,6 +294,48 @@ function cutLastFrame(member: SimMember): void {
   const content = member.disk.contentOf(path).slice();
   member.disk.put(path, content.fill(0, frameStarts(content).at(-1)));
 }
+
+describe("a single member with a corrupt row", { timeout: 120_000 }, () => {
+  /** Its backup has the key "early", and its WAL no longer does. No further upload follows. */
+  async function withBackup() {
+    const world = await startedCluster({ size: 1, settings, hooks: { onFatal() {} } });
+    const { cluster, client, leader } = world;
+    const backup = new SimBackup(cluster.random);
+    leader.crash("kill");
+    leader.backup = backup;
+    leader.start();
+    await untilRecovered(cluster);
+
+    await write(client, leader, "early", 1);
+    await write(client, leader, "filler", 100);
+    await cluster.run(10_000);
+    assert.doesNotMatch(segmentsOf(leader)[0]!, /-0+1\.wal$/);
+
+    backup.upload(leader);
+    leader.server!.log.retain(backup.position.index as RaftIndex);
+    return world;
+  }
+
+  it("keeps the WAL that its backup lacks beyond the backlog, and repairs itself from both", async () => {
+    const { cluster, client, leader } = await withBackup();
+    (leader.stores!.current as DurableStore).corrupt("early");
+    leader.server!.store.dropCaches();
+    await assert.rejects(client.get(leader, "early", true), { code: GrpcCode.dataLoss });
+    await write(client, leader, "late", 100);
+
+    await cluster.until("a repair", () => !!cluster.leader && !leader.hasUnusableData, 60_000);
+    assert.ok(await hasLastWrite(client, leader, "early"));
+    assert.ok(await hasLastWrite(client, leader, "late"));
+  });
+
+  it("would have kept only the backlog without that row", async () => {
+    const { cluster, client, leader } = await withBackup();
+    const [first] = segmentsOf(leader);
+    await write(client, leader, "late", 100);
+
+    await cluster.until("a trim", () => !segmentsOf(leader).includes(first!), 60_000);
+  });
+});
 
 describe("a leader with a corrupt row", { timeout: 120_000 }, () => {
   it("hands over its leadership, so that a recovering peer gets a snapshot", async () => {
