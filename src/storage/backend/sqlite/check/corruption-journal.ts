@@ -12,7 +12,6 @@ import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../../../lib/runtime/disk/drive-cache.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../../backend.ts";
-import { BackendCorruptError } from "../../errors.ts";
 
 const fileName = "corruption.jsonl";
 
@@ -20,28 +19,56 @@ const lineOf = (record: CorruptionRecord): string => `${JSON.stringify(record)}\
 
 /**
  * Opens the journal in `dir` and reads its records. An incomplete last line, left by a crash, is ignored and
- * later overwritten.
- * @throws BackendCorruptError if a complete line is invalid.
+ * later overwritten. An invalid line counts as a record that the disk has lost, because no other copy exists.
  */
-export function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
+export async function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
   const file = join(dir, fileName);
-  return confirmRead(() => readJournal(dir, file), { dropCaches: () => nodeDisk.dropCache?.(file) });
+  const content = await confirmRead(() => readContent(file), {
+    dropCaches: () => nodeDisk.dropCache?.(file),
+    findingOf: ({ invalidLines }) => (invalidLines.length > 0 ? invalidLines.join("\n") : undefined),
+  });
+  return journalOf(dir, content);
 }
 
-async function readJournal(dir: string, file: string): Promise<CorruptionJournal> {
+interface Content {
+  readonly records: CorruptionRecord[];
+  readonly invalidLines: readonly string[];
+  /** The length of the complete lines. */
+  readonly sizeBytes: number;
+}
+
+async function readContent(file: string): Promise<Content> {
   const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return Buffer.alloc(0);
     throw error;
   });
-  let sizeBytes = bytes.lastIndexOf("\n") + 1;
+  const sizeBytes = bytes.lastIndexOf("\n") + 1;
   const lines = bytes.toString("utf8", 0, sizeBytes).split("\n").slice(0, -1);
-  const records = lines.map((line, at): CorruptionRecord => {
-    try {
-      return JSON.parse(line);
-    } catch (error) {
-      throw new BackendCorruptError(file, `line ${at + 1}`, "invalid JSON", error);
-    }
-  });
+
+  const records: CorruptionRecord[] = [];
+  const invalidLines: string[] = [];
+  for (const line of lines) {
+    const record = recordIn(line);
+    if (record === undefined) invalidLines.push(line);
+    else records.push(record);
+  }
+  return { records, invalidLines, sizeBytes };
+}
+
+function recordIn(line: string): CorruptionRecord | undefined {
+  try {
+    const record = JSON.parse(line);
+    return typeof record?.event === "string" ? record : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function journalOf(dir: string, content: Content): CorruptionJournal {
+  const file = join(dir, fileName);
+  const { records } = content;
+  let { sizeBytes } = content;
+
   const write = async (record: CorruptionRecord): Promise<void> => {
     const line = lineOf(record);
     const handle = await open(file, "a", 0o600);
