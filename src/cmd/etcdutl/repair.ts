@@ -14,7 +14,12 @@ import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.t
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
 import type { RepairReport } from "../../recovery/report.ts";
 import { KilledRepairs } from "../../server/datadir/killed-repairs.ts";
-import { type LockedDataDir, lockStopped, requireOwnWal } from "../../server/datadir/offline/open-stopped.ts";
+import {
+  type LockedDataDir,
+  lockStopped,
+  releaseToOwner,
+  requireOwnWal,
+} from "../../server/datadir/offline/open-stopped.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";
@@ -77,7 +82,7 @@ async function repairMember(
     const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
       mayLackDatabase: true,
     });
-    return await run(locked).finally(locked.release);
+    return await run(locked).finally(() => releaseToOwner(locked));
   } catch (error) {
     if (!(error instanceof BackendCorruptError)) throw error;
 

@@ -21,6 +21,7 @@ import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { createWal } from "../../server/datadir/create-wal.ts";
 import { createEtcdDir } from "../../server/datadir/testing/etcd-dir.ts";
 import { openBackend } from "../../storage/backend/open.ts";
+import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
 import { HistoryBuilder } from "../../storage/backend/testing/history-builder.ts";
 import { runUtl } from "./main.ts";
 
@@ -292,6 +293,26 @@ describe("utl run as root on another user's directory", () => {
       assert.ok(readdirSync(join(dir, "member")).includes("lock"));
       assert.deepEqual(filesOfRoot(dir), [], argv[0]);
     }
+  });
+
+  it("gives the new database and WAL of a repair to that user", {
+    skip: !isRoot && "needs root",
+  }, async () => {
+    const etcd = await createEtcdDir(join(root, "etcd-to-repair"));
+    const dir = join(root, "to-repair");
+    await utl("import", "--from-etcd", etcd, "--data-dir", dir);
+    const oldSegment = logFile(dir);
+
+    // A rejected entry makes the repair replace the WAL.
+    const journal = await openCorruptionJournal(join(dir, "member", "snap", "etclite", "store"));
+    await journal.append({ event: "rejected", index: 6, location: "row 1" });
+    chownAll(dir);
+    writeFileSync(join(dir, "member", "wal", "unrelated"), "");
+
+    const { status, err } = await utl("repair", "--data-dir", dir);
+    assert.equal(status, 0, err);
+    assert.notEqual(logFile(dir), oldSegment);
+    assert.deepEqual(filesOfRoot(dir), [join("member", "wal", "unrelated")]);
   });
 
   it("creates data directories owned by the owner of the enclosing directory", {

@@ -2,13 +2,15 @@
 
 import { join } from "node:path";
 import { missingWalError } from "../../../lib/lost-data-error.ts";
+import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { DirInUseError, type DirLock, lockDir } from "../../../lib/runtime/files/dir-lock.ts";
+import { chownTreeToDirOwner } from "../../../lib/runtime/files/dir-owner.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import type { Backend } from "../../../storage/backend/backend.ts";
 import { openBackend } from "../../../storage/backend/open.ts";
 import { isEtcdMember } from "../etcd-guard-file.ts";
 import { hasEntry, type LockedInventory, takeInventory, takeLockedInventory } from "../inventory.ts";
-import { type MemberDirs, memberDirOf, names } from "../layout.ts";
+import { kindOf, type MemberDirs, memberDirOf, names } from "../layout.ts";
 import { bindingError, incompleteError } from "../plan-start.ts";
 import { claimDirs, lockWalDir } from "../wal-binding.ts";
 
@@ -84,6 +86,25 @@ export async function lockStopped(
   } catch (error) {
     lock.release();
     throw error;
+  }
+}
+
+/**
+ * Releases a directory that a command has changed. If root has run that, the directory's owner first gets the
+ * new files, or the service could not start. Unrelated files in the WAL directory keep their owner.
+ */
+export async function releaseToOwner({ found, release }: LockedDataDir): Promise<void> {
+  const { member, stores, log } = found;
+  try {
+    chownTreeToDirOwner(member, stores);
+    if (!(await exists(log))) return;
+
+    for (const name of await nodeDisk.list(log)) {
+      if (kindOf(found, log, name) === "WAL") chownTreeToDirOwner(member, join(log, name));
+    }
+    chownTreeToDirOwner(member, log, { recursive: false });
+  } finally {
+    release();
   }
 }
 
