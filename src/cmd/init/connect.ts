@@ -26,10 +26,24 @@ export async function connectAsRoot(secretFile: string, endpoints: readonly stri
  * Returns the cluster's state as the member at `endpoint` sees it, or undefined if it does not respond. It
  * needs no quorum.
  */
-export async function stateAt(
+export function stateAt(secretFile: string, endpoint: string): Promise<ClusterStateResponse | undefined> {
+  return callAt(secretFile, endpoint, (client, options) => client.unary(admin.checkCluster, {}, options));
+}
+
+/** Returns the ID of the member at `endpoint`, or undefined if it does not respond. It waits for no peer. */
+export async function memberIdAt(secretFile: string, endpoint: string): Promise<bigint | undefined> {
+  const state = await callAt(secretFile, endpoint, (client, options) =>
+    client.unary(admin.clusterState, { alone: true }, options),
+  );
+  return state?.header?.member_id;
+}
+
+/** Resolves with undefined if the call fails, and does so at the first connection that fails. */
+async function callAt<Response>(
   secretFile: string,
   endpoint: string,
-): Promise<ClusterStateResponse | undefined> {
+  call: (client: Client, options: { timeoutMs: number; signal: AbortSignal }) => Promise<Response>,
+): Promise<Response | undefined> {
   const tls = await tlsForRoot(secretFile);
   const failed = new AbortController();
   const client = new Client({
@@ -41,7 +55,7 @@ export async function stateAt(
   });
 
   try {
-    return await client.unary(admin.checkCluster, {}, { timeoutMs: checkTimeoutMs, signal: failed.signal });
+    return await call(client, { timeoutMs: checkTimeoutMs, signal: failed.signal });
   } catch {
     return undefined;
   } finally {

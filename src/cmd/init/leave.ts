@@ -25,7 +25,7 @@ import {
 import type { CommandCall } from "../flags/command.ts";
 import { hasAddressOf } from "./addresses.ts";
 import { configFileOf } from "./configure-host.ts";
-import { connectAsRoot, stateAt } from "./connect.ts";
+import { connectAsRoot, memberIdAt, stateAt } from "./connect.ts";
 import { removeContext } from "./context.ts";
 import { service } from "./service-access.ts";
 import { systemctl } from "./start-member.ts";
@@ -156,9 +156,9 @@ async function isOnThisHost(
   host: HostConfig,
   { member, is_serving: isServing }: MemberState,
 ): Promise<boolean> {
-  const query = (endpoint: string) => stateAt(host.clusterSecretFile, endpoint);
-  const localStates = await Promise.all((await localEndpointsOf(host)).map(query));
-  if (localStates.some((state) => state?.header?.member_id === member!.ID)) return true;
+  const query = (endpoint: string) => memberIdAt(host.clusterSecretFile, endpoint);
+  const localIds = await Promise.all((await localEndpointsOf(host)).map(query));
+  if (localIds.includes(member!.ID)) return true;
 
   // A copy may have the same fixed address. A member that does not serve may have closed its client ports.
   if (isServing) return false;
