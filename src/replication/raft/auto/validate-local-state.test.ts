@@ -48,6 +48,7 @@ const own: LocalState = {
   revisionMax: 1,
   isUnusedRestore: false,
   markRecovering: async () => {},
+  requireNoOriginal: async () => {},
 };
 const header = { ...statusHeader({ ...flags, name: "a" }), decision: undefined };
 
@@ -82,6 +83,17 @@ const startBeside = (
     forceNewCluster: false,
     ...options,
   });
+
+it("a start waits for the probe of its own URL only if the peers cannot rule out an original", async () => {
+  const copy = { ...own, requireNoOriginal: () => Promise.reject(new Error("the original responds")) };
+  const start = (peer: Joined | undefined) => startBeside(peer, {}, copy);
+  await start(joined({}));
+
+  const caller = { isRemoved: false, isConnected: true, matchIndex: 0 as RaftIndex };
+  const otherCluster = joined({ clusterId: 99n as ClusterId });
+  for (const peer of [undefined, otherCluster, joined({ memberId: own.localId }), joined({ caller })])
+    await assert.rejects(start(peer), /the original responds/);
+});
 
 it("a new cluster is not forced on members that have a leader", async () => {
   const start = (hasLeader: boolean, forceNewCluster: boolean) =>

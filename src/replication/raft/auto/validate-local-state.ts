@@ -61,6 +61,8 @@ export interface LocalState extends LocalCluster {
   readonly isUnusedRestore: boolean;
   /** Durably records that the log lacks acknowledged entries (raft/lost-tail.ts). */
   readonly markRecovering: () => Promise<void>;
+  /** Rejects if another process runs as this member (../duplicate-member.ts). It can take 0.5 s. */
+  readonly requireNoOriginal: () => Promise<void>;
 }
 
 /**
@@ -71,7 +73,7 @@ export function localStateOf(
   cluster: Cluster,
   wal: Pick<WalContents, "entries" | "hardState" | "lastTerm" | "lastIndex">,
   { appliedIndex, revision }: { readonly appliedIndex: RaftIndex; readonly revision: number },
-): Omit<LocalState, "markRecovering"> {
+): Omit<LocalState, "markRecovering" | "requireNoOriginal"> {
   const { localId } = cluster;
   const ids = new Set(cluster.members().map(({ id }) => id));
   let { hasRemovedMembers } = cluster;
@@ -149,6 +151,7 @@ interface Reject {
  * Resolves when the member may start Raft with its data.
  * @throws LostDataError if the data is unusable, so that the member must rejoin.
  * @throws BootstrapError if `--force-new-cluster` would discard a running cluster or later entries.
+ * @throws DuplicateMemberError if the data is a copy of a running member's.
  * @throws ShutdownRequestedError if the member is stopped first. Even a short run would vote and accept
  * entries.
  */
@@ -169,6 +172,7 @@ class Validation {
   readonly #required: Set<string>;
   /** Whether a peer was seen serving other data. That lowers the priority of this member's claim. */
   #hasYielded: boolean;
+  #hasProbedOriginal = false;
   /** When each peer was last seen checking its database, by name. */
   readonly #checkingSeenMs = new Map<string, number>();
 
@@ -208,6 +212,12 @@ class Validation {
 
     const peers = await pollPeers(flags, client, local);
     if (forceNewCluster) checkForcedStart(local, flags, peers);
+
+    // Behind NAT, the probe may get no response, and would delay every restart.
+    if (!this.#hasProbedOriginal && !isIdUnused(local, peers)) {
+      this.#hasProbedOriginal = true;
+      await local.requireNoOriginal();
+    }
 
     const hasLostEntries = acknowledgedIndex(local, peers) > local.last.index;
     if (hasLostEntries && !local.isSingleMember) await local.markRecovering();
@@ -294,7 +304,7 @@ function decide(
 }
 
 /** The other member of `--initial-cluster` whose data directory this is a copy of, if any. */
-export function originOf({ cluster, localId }: LocalState, flags: AutoFlags): string | undefined {
+export function originOf({ cluster, localId }: LocalCluster, flags: AutoFlags): string | undefined {
   const name = cluster.members().find(({ id }) => id === localId)?.name;
   if (name === undefined || name === flags.name) return undefined;
   return flags.urlsByName.has(name) ? name : undefined;
@@ -339,6 +349,13 @@ function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPe
   const isStarting = status.kind === "unjoined" && status.claim?.clusterId === local.clusterId;
   if (!isStarting) return undefined;
   return { kind: "wait", reason: `the data directory belongs to member ${origin}, which is starting` };
+}
+
+/** Whether a peer responds, and none is connected to a process with this member's ID, or has that ID. */
+function isIdUnused({ localId, clusterId }: LocalState, peers: readonly PolledPeer[]): boolean {
+  const members = sameCluster(clusterId, peers);
+  const knowsId = ({ status }: JoinedPeer) => status.caller.isConnected || status.memberId === localId;
+  return members.length > 0 && !members.some(knowsId);
 }
 
 /** How far a leader among the peers knows this member's log to have reached. */
