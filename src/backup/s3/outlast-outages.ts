@@ -7,7 +7,7 @@ import type { OutageWait } from "../target.ts";
 import { reasonOf, type Secrets, statusOf } from "./s3-error.ts";
 
 /** No response, or one from a gateway. Status 500 may concern a single object, and never end. */
-const isOutage = (error: unknown): boolean => [undefined, 502, 503, 504].includes(statusOf(error));
+export const isOutage = (error: unknown): boolean => [undefined, 502, 503, 504].includes(statusOf(error));
 
 /** Repeats `request`, whose body has `bytes`, until the server responds or `wait` rejects. */
 export async function repeatDuringOutage<T>(

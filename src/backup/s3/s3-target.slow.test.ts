@@ -105,6 +105,30 @@ describe("S3 target", () => {
     });
   }
 
+  it("sends no part again while an outage lasts", async () => {
+    const target = await fresh();
+    const unavailable = errorResponse(502, "BadGateway");
+    s3.fault = ({ query }) => (query.get("partNumber") === "2" ? unavailable : undefined);
+
+    let partsInOutage = 0;
+    const duringOutage = ({ query }: S3Request) => {
+      if (query.get("partNumber") === "2") partsInOutage++;
+      return query.get("partNumber") === "1" ? undefined : unavailable;
+    };
+    // Without the permission to list, S3 responds like this for a missing key.
+    const afterOutage = ({ method }: S3Request) =>
+      method === "HEAD" ? errorResponse(403, "AccessDenied") : undefined;
+
+    const wait: OutageWait = async (_reason, _bytes, failures) => {
+      s3.fault = failures < 3 ? duringOutage : afterOutage;
+    };
+    await target.create("a/file", [contentOf(multipartBytes)], multipartBytes, undefined, wait);
+    assert.equal(partsInOutage, 0);
+
+    s3.fault = () => undefined;
+    await assertContent(target, "a/file", multipartBytes);
+  });
+
   it("aborts an upload that is given up, or of which another part is rejected", async () => {
     const target = await fresh();
     const upload = (wait: OutageWait) =>

@@ -14,7 +14,7 @@ import {
 import { concatBytes } from "../../lib/bytes.ts";
 import type { OutageWait } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
-import { repeatDuringOutage } from "./outlast-outages.ts";
+import { isOutage, repeatDuringOutage } from "./outlast-outages.ts";
 import { digest } from "./payload-digests.ts";
 import { mayBeUnsupportedHeader } from "./s3-error.ts";
 
@@ -129,9 +129,26 @@ export class Upload {
     const wait = this.#wait;
     if (wait === undefined) return request();
 
-    return repeatDuringOutage(request, bytes, async (reason, ...attempt) => {
+    let hasWaited = false;
+    const send = async () => {
+      if (hasWaited) await this.#requireEndOfOutage();
+      return request();
+    };
+
+    return repeatDuringOutage(send, bytes, async (reason, ...attempt) => {
       if (this.#hasFailed) throw new Error(reason);
       await wait(reason, ...attempt);
+      hasWaited = true;
+    });
+  }
+
+  /**
+   * Sends no body, because a gateway may read an entire part from a metered link before it reports an outage.
+   * @throws the error of an outage.
+   */
+  async #requireEndOfOutage(): Promise<void> {
+    await head(this.#client, this.#key, this.#options).catch((error: unknown) => {
+      if (isOutage(error)) throw error;
     });
   }
 
