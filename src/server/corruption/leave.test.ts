@@ -16,7 +16,7 @@ it("a corrupt leader transfers leadership to the healthy voter that lags least",
 
   const successors: bigint[] = [];
   await stepDown({
-    cluster: { localId: 1n, members: () => members },
+    cluster: { localId: 1n, members: () => members, voters: () => members },
     peers: { report },
     log: { isLeader: true },
     moveLeader: async (to: bigint) => successors.push(to),
@@ -32,6 +32,8 @@ interface FakePeer {
   readonly isAbsent?: boolean;
   readonly isServing?: boolean;
   readonly isEarlierVersion?: boolean;
+  /** Whether it reports that the witness would elect it. Member 1 has not applied the witness's addition. */
+  readonly canTakeOver?: boolean;
 }
 
 const healthy: FakePeer = {};
@@ -63,10 +65,11 @@ async function verdictOf(peers: readonly FakePeer[], remedies: Partial<Remedies>
       repairsInTurn: !isEarlierVersion,
     };
   };
+  const views = members.map(({ id, canTakeOver = false }) => ({ memberId: id.toString(16), canTakeOver }));
   const deps = {
     cluster: { localId: 1n, members: () => members, voters: () => members },
     peers: { report, hashKv: async ({ afterHash }: FakePeer) => hashed.add(afterHash) },
-    log: {},
+    log: { witness: { inspect: async () => views } },
   };
 
   const verdict = await decideLeaving(deps as unknown as LeaveDependencies, {
@@ -98,6 +101,11 @@ describe("a corrupt member that serves", () => {
 
     const base = { hasOwn: () => Promise.reject(new Error("the backup does not respond")) };
     assert.match(await verdictOf([corrupt, corrupt], { base }), /no peer has an intact database/);
+  });
+
+  it("stops in a pair only if its peer reports a witness, whatever it has applied itself", async () => {
+    assert.equal(await verdictOf([{ canTakeOver: true }]), "base");
+    assert.match(await verdictOf([healthy]), /no quorum without it/);
   });
 
   it("serves during the hashes unless a peer does", async () => {

@@ -171,7 +171,10 @@ function reasonAgainstLastResort(
 
 /** The other members that respond and have a leader. */
 async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Peer[]> {
-  const views = cluster.witnessId === undefined ? [] : await log.witness!.inspect();
+  // A member that cannot apply entries may not know that its pair has added a witness.
+  const witness = cluster.voters().length === 2 ? log.witness : undefined;
+  const views = (await witness?.inspect()) ?? [];
+
   const poll = async (member: Member): Promise<Peer[]> => {
     // A member that cannot apply entries does not know the new ID of a peer that has been replaced.
     const report = await peers.report({ ...member, id: noMember });
