@@ -272,20 +272,20 @@ export class HealingFaults {
     return this.#whileDown(victims, async () => {
       for (const member of hasOneFault ? [random.pick(victims)] : victims) {
         const effect = random.pick(effects);
-        const isSecondFault = hasOneFault && (await this.#isNeeded(member, effect, victims));
-        if (!isSecondFault) await this.#corruptFiles(member, effect);
+        const isSecondFault = hasOneFault && this.#isSolo;
+        if (!isSecondFault) await this.#corruptFiles(member, effect, victims);
       }
     });
   }
 
   /**
-   * Whether the cluster depends on what `effect` destroys. A member that is unaware of its loss and a peer
+   * Whether the cluster depends on what `fault` destroys. A member that is unaware of its loss and a peer
    * that lags are a quorum, if the third member is down.
    */
-  async #isNeeded(member: SimMember, effect: Effect, victims: readonly SimMember[]): Promise<boolean> {
-    if (this.#isSolo) return true;
-
-    const mayLeaveNoTrace = effect.length === 1 && ["lost end", "hole", "stale block"].includes(effect[0]!);
+  async #isNeeded(member: SimMember, fault: FileFault, victims: readonly SimMember[]): Promise<boolean> {
+    // An earlier part of the effect is a trace only if it has found something to corrupt.
+    const hasTrace = member.images.stores.some((image) => isUnloadable(member, image));
+    const mayLeaveNoTrace = !hasTrace && ["lost end", "hole", "stale block"].includes(fault);
     if (!mayLeaveNoTrace || victims.length < 3) return false;
 
     const copies = await Promise.all(victims.map((one) => this.#options.marks.copyOf(one)));
@@ -293,7 +293,7 @@ export class HealingFaults {
     return copies.some(({ endIndex }) => endIndex < own.endIndex);
   }
 
-  async #corruptFiles(member: SimMember, effect: Effect): Promise<void> {
+  async #corruptFiles(member: SimMember, effect: Effect, victims: readonly SimMember[]): Promise<void> {
     const { marks, votes, random, hasOneFault, log } = this.#options;
     log(`${member.name}: ${effect.join(" and ") || "none"}`);
 
@@ -301,6 +301,9 @@ export class HealingFaults {
     for (const image of member.images.stores) image.durableCount = image.written.length;
 
     for (const fault of effect) {
+      const isSecondFault = hasOneFault && (await this.#isNeeded(member, fault, victims));
+      if (isSecondFault) return log(`${member.name}: ${fault} is omitted, because a peer lags`);
+
       this.injected.add(fault);
       await this.#corruptFile(member, fault);
     }
