@@ -233,6 +233,16 @@ describe("decide, for a member of a cluster", () => {
     assert.deepEqual(after(6_000, { history: clusterBehind }), { ...watch, stale: reason });
   });
 
+  it("takes a base in place of an operator if its own record shows that it has uploaded what it lacks", () => {
+    const actionOf = (backup: Facts["backup"], mayRepair: boolean) =>
+      decide(factsOf(waiting, { backup, policy: { mayRepair }, nowMs: 60_000 })).action;
+    const ownUpload = { ...ahead, isOwnUpload: true };
+
+    assert.equal(actionOf(ownUpload, true), "close");
+    assert.equal(actionOf(ownUpload, false), "record");
+    assert.equal(actionOf(ahead, true), "record");
+  });
+
   it("neither calls for an operator nor takes a base while a voter checks its database", () => {
     const member = { ...waiting, hasCheckingVoter: true };
     assert.deepEqual(decide(factsOf(member, { backup: ahead, nowMs: 60_000 })), watch);

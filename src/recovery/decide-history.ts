@@ -244,8 +244,8 @@ export function decideElections(facts: Facts, member: Serving): Step | undefined
 
   // A disk that has lost entries is no old image, and the member's own records may show that they were its.
   const mayTakeBase = facts.policy.mayRepair && facts.nowMs >= facts.attempts.healDueMs;
-  if (data.isRecovering && mayTakeBase)
-    return { action: "close", next: { ...lacking(staleness), repair: hasPeers } };
+  const mayFetchEntries = data.isRecovering ? mayTakeBase : mayTakeBack(facts, data);
+  if (mayFetchEntries) return { action: "close", next: { ...lacking(staleness), repair: hasPeers } };
 
   // The verdict is recorded before it is reported, so that it survives a restart without the backup.
   if (history.kind !== "behind") return { action: "record", history: behind(history, data, staleness) };
