@@ -18,6 +18,8 @@ const copiesPerWrite = 8;
 const requestBytesMin = 14 * MiB;
 /** What etcd needs besides a response, which it holds twice: decoded and encoded. */
 const etcdBaseBytes = 32 * MiB;
+/** A buffered key takes about 200 bytes, and several times that until its garbage is collected. */
+const limitBytesPerImportKey = 2048;
 
 /** Sizes are in bytes. */
 export interface MemoryBudget {
@@ -32,6 +34,8 @@ export interface MemoryBudget {
   /** The page caches of SQLite's reader and writer. */
   readonly readerCacheBytes: number;
   readonly writerCacheBytes: number;
+  /** The number of keys that an import sorts at once. With fewer, it rewrites the index more often. */
+  readonly importKeysMax: number;
   /** Applied Raft entries kept for lagging followers, which are otherwise served from the WAL. */
   readonly raftLogBytes: number;
   /** Proposals of this member that are not applied yet. It also scales the queues between members. */
@@ -75,6 +79,7 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     hotCacheBytes: share(64, 4 * MiB),
     readerCacheBytes: share(32, 8 * MiB),
     writerCacheBytes: share(32, 4 * MiB),
+    importKeysMax: Math.min(Math.floor(usableBytes / limitBytesPerImportKey), 2 ** 18),
     raftLogBytes: share(32, 32 * MiB),
     proposalBytes: share(16, 32 * MiB),
     requestBytes: Math.max(requestBytesMin, share(3, 256 * MiB), share(8, sharedBytes)),

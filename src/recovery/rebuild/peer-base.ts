@@ -32,8 +32,6 @@ import {
 const pollIntervalMs = 200;
 /** Also how long a member waits for peers that start together with it, or have yet to notice its stop. */
 const requestTimeoutMs = 5_000;
-/** The import's default batches exceed the smallest memory limit. */
-const batchBytes = 512 * 1024;
 
 export interface PeerBaseOptions
   extends Pick<Listening, "flags" | "client" | "listener" | "clock" | "logger" | "isStopped"> {
@@ -161,7 +159,7 @@ async function importBase(
   const file = await open();
   try {
     const backend = await staging.createBackend();
-    await importSnapshot(file, backend, message.snapshot!, batchBytes).catch(async (error: unknown) => {
+    await importSnapshot(file, backend, message.snapshot!).catch(async (error: unknown) => {
       await backend.close();
       throw error;
     });

@@ -1,8 +1,10 @@
 /** Creates a backend from an etcd database file. */
 import { join } from "node:path";
+import { memoryBudget } from "../../config/memory-budget.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
 import { type Imported, type ImportOptions, importDatabase } from "../../state/snapshot/import-database.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
@@ -23,12 +25,15 @@ export async function createBackendFromFile(
   { keptBytes, ...options }: ImportOptions & { readonly keptBytes?: number | undefined },
   logger?: Logger,
 ): Promise<Imported> {
+  const budget = memoryBudget({ memoryLimitBytes: 0 }, systemMemory().bytes);
   const backend = await openBackend({
     kind: "sqlite",
     dir,
     // The backend is not used until it is complete, so one final sync is enough.
     sync: false,
     isBulkLoad: true,
+    importKeysMax: budget.importKeysMax,
+    writerCacheBytes: budget.writerCacheBytes,
     keptBytes,
   });
   let imported: Imported;

@@ -240,6 +240,7 @@ function openStores(
       cacheBytes: () => memory().readerCacheBytes,
       writerCacheBytes: () => memory().writerCacheBytes,
       backlogBytes: () => memory().overlayBytes / 8,
+      importKeysMax: memory().importKeysMax,
       clock: systemClock,
       warmBytesMax: () => systemBytes() / 2,
       // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees. One

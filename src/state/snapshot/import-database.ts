@@ -16,8 +16,8 @@ import { checkStorageVersion, type FilePosition, isPositionKey, readPosition } f
 import { bumpedTo, checkPlainRow, versionOf } from "./file-rows.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 
-/** Approximate limits of one batch. Large batches are faster, because the store sorts each one by key. */
-const defaultBatchBytes = 4 * 1024 * 1024;
+/** Approximate limits of one batch. Larger ones are no faster, and exceed the smallest memory limit. */
+const batchBytes = 512 * 1024;
 const batchRows = 20_000;
 /** Batches that may be in flight to the backend while the next one is read. */
 const batchesInFlight = 2;
@@ -26,8 +26,6 @@ export interface ImportOptions extends LeaseTimesOption {
   /** The applied index and term to give the store. Default: those of the file. */
   readonly index?: RaftIndex;
   readonly term?: Term;
-  /** The approximate size of the keys and values of one batch. Memory grows with it. Default: 4 MiB. */
-  readonly batchBytes?: number | undefined;
   /** Buckets to skip. */
   readonly skipBuckets?: ReadonlySet<string>;
   /** Additional rows. They replace rows of the file with the same key. */
@@ -72,7 +70,7 @@ export async function importDatabase(
   const buckets = await readBuckets(file);
   const position = await readPosition(file, buckets.get(metaBucket));
   checkStorageVersion(file.path, position.storageVersion);
-  const writer = new BatchWriter(backend, options);
+  const writer = new BatchWriter(backend, options.onProgress);
   for (const name of plainBuckets) {
     const root = buckets.get(name);
     if (root !== undefined && !options.skipBuckets?.has(name))
@@ -162,7 +160,6 @@ async function importVersions(file: DatabaseFile, root: BucketRoot, writer: Batc
 class BatchWriter {
   readonly #backend: Pick<Backend, "write">;
   readonly #onProgress: ImportOptions["onProgress"];
-  readonly #batchBytes: number;
   #writtenBytes = 0;
   #versions: Version[] = [];
   #meta: MetaChange[] = [];
@@ -172,10 +169,9 @@ class BatchWriter {
   latestRevision = 0;
   versions = 0;
 
-  constructor(backend: Pick<Backend, "write">, { onProgress, batchBytes }: ImportOptions) {
+  constructor(backend: Pick<Backend, "write">, onProgress: ImportOptions["onProgress"]) {
     this.#backend = backend;
     this.#onProgress = onProgress;
-    this.#batchBytes = batchBytes ?? defaultBatchBytes;
   }
 
   async addRow(change: MetaChange): Promise<void> {
@@ -185,7 +181,7 @@ class BatchWriter {
 
   /** Returns a promise if the caller must wait. A revision is never split across batches. */
   addVersion(version: Version): Promise<void> | undefined {
-    const full = this.#bytes >= this.#batchBytes || this.#versions.length >= batchRows;
+    const full = this.#bytes >= batchBytes || this.#versions.length >= batchRows;
     const waiting = full && version.modRevision !== this.latestRevision ? this.#write() : undefined;
     this.#versions.push(version);
     this.#bytes += version.key.length + version.value.length;

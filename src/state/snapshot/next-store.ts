@@ -52,19 +52,14 @@ export async function fillNextStore(
   }
 }
 
-/**
- * Imports a peer's snapshot into a backend without keys, and syncs that.
- * @param batchBytes As in `ImportOptions`.
- */
+/** Imports a peer's snapshot into a backend without keys, and syncs that. */
 export async function importSnapshot(
   file: DatabaseFile,
   backend: Backend,
   { metadata, data, onProgress }: Omit<SnapshotFile, "open">,
-  batchBytes?: number,
 ): Promise<Imported> {
   const rows = metadata.confState ? [confStateRow(metadata.confState)] : [];
-  const { index, term } = metadata;
-  const options = { index, term, rows, keepsLeaseTimes: true, onProgress, batchBytes };
+  const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true, onProgress };
   const imported = await importDatabase(
     file,
     backend,

@@ -6,6 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { encode } from "../../../../src/codec/messages.ts";
 import { GrpcClient } from "../../../framework/grpc-client.ts";
 import { httpGet } from "../../../framework/http.ts";
 import { freePort } from "../../../framework/ports.ts";
@@ -45,6 +46,9 @@ const { binary, dir, options } = setUpSuite(
 );
 const report = new Report({ prefix: "memory" });
 let started = 0;
+
+/** A snapshot's transfer has buffers outside `--memory-limit`: see docs/operations/memory.md. */
+const transferBytes = 8 * MiB;
 
 /** A limit of 0 is the default. */
 async function startCluster(size: number, limitMiB: number, server = binary): Promise<ServerProcess[]> {
@@ -112,15 +116,45 @@ async function checkHeavyLoad(size: number, limitMiB: number): Promise<void> {
   for (const [name, run] of Object.entries(workloads)) {
     const urls = Array.from({ length: 6 }, (_, at) => servers[at % size]!.url);
     const clients = urls.map((url) => new GrpcClient(url));
-    const check = async () => {
-      const peakBytes = await peakDuring(servers, () => run(clients, urls));
-      console.log(`peak anonymous memory: ${Math.ceil(peakBytes / MiB)} MiB`);
-      assert.ok(peakBytes < limitBytes, `${peakBytes} bytes exceed the limit`);
-    };
+    const check = () => checkPeak(servers, limitBytes, () => run(clients, urls));
     await report.check(`${size} members, ${limitMiB} MiB: ${name}`, check, 600_000);
     for (const client of clients) client.close();
   }
+
+  const checkJoin = () => joinWithin(servers, limitBytes);
+  await report.check(`${size} members, ${limitMiB} MiB: a learner takes all of that`, checkJoin, 600_000);
   await Promise.all(servers.map((server) => server.kill()));
+}
+
+/** Adds a learner with a limit of `limitBytes`, which must install its leader's snapshot. */
+async function joinWithin(servers: readonly ServerProcess[], limitBytes: number): Promise<void> {
+  const peerPort = await freePort();
+  const urlOf = (port: number) => `http://127.0.0.1:${port}`;
+  const client = new GrpcClient(servers[0]!.url);
+  const request = encode("MemberAddRequest", { peerURLs: [urlOf(peerPort)], isLearner: true });
+  await client.unary("/etcdserverpb.Cluster/MemberAdd", request).finally(() => client.close());
+
+  const ports = [...servers.map((server) => server.peerPort), peerPort];
+  const flags = [
+    `--name=m${servers.length}`,
+    `--initial-cluster=${ports.map((port, at) => `m${at}=${urlOf(port)}`).join()}`,
+    "--initial-cluster-state=existing",
+    `--memory-limit=${limitBytes}`,
+  ];
+  const learner = await ServerProcess.start({ binary, dir: join(dir, `${++started}`), peerPort, flags });
+
+  const install = () => learner.logged(/"applied snapshot"/, 500_000);
+  await checkPeak([learner], limitBytes + transferBytes, install).finally(() => learner.kill());
+}
+
+async function checkPeak(
+  servers: readonly ServerProcess[],
+  limitBytes: number,
+  run: () => Promise<unknown>,
+): Promise<void> {
+  const peakBytes = await peakDuring(servers, run);
+  console.log(`peak anonymous memory: ${Math.ceil(peakBytes / MiB)} MiB`);
+  assert.ok(peakBytes < limitBytes, `${peakBytes} bytes exceed the limit`);
 }
 
 const loads = options.load.split(",");
