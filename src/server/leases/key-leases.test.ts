@@ -162,6 +162,20 @@ describe("the lease of a deleted key in an embedded store", () => {
     await Promise.all(writes);
   });
 
+  it("stays beyond the first 5,000 of one write, which would hold a row for each", async () => {
+    const test = await setUp();
+    const keys = numberedKeys(5010).sort();
+    await test.putOwn("later", ...keys);
+    await test.deletePrefix();
+    await test.delete("later");
+
+    await test.pass(3000);
+    assert.deepEqual(
+      test.leases(),
+      keys.slice(5000).map((key) => idOf(key)),
+    );
+  });
+
   it("is revoked by a leader that has peers", async () => {
     const test = await setUp();
     await test.putOwn("k");

@@ -9,6 +9,12 @@ import { leaseKeys } from "../read/lease-keys.ts";
 import { ReadView } from "../read/read-view.ts";
 import type { OwnLeases } from "../types.ts";
 
+/**
+ * A transaction retires at most this many leases, and leaves the others as ordinary ones. Each holds a row in
+ * memory until the commit, while other writes wait.
+ */
+const vacatedMax = 5000;
+
 export class VacatedLeases implements LeaseObserver {
   readonly #leases: OwnLeases;
   /** The leases that their own key has left in the transaction in progress. */
@@ -41,7 +47,8 @@ export class VacatedLeases implements LeaseObserver {
     const isReplaced = to !== noLease && leases.testOwnKey(to, key);
     if (isReplaced || from === noLease) return;
 
-    if (leases.testOwnKey(from, key)) this.#vacated.push(from);
+    const hasCapacity = this.#vacated.length < vacatedMax;
+    if (hasCapacity && leases.testOwnKey(from, key)) this.#vacated.push(from);
   }
 
   /**
