@@ -116,10 +116,16 @@ describe("readWalTail", () => {
     assert.deepEqual([corrupt!.droppedCount, endIndex, corrupt!.changesAccess], [6, 16, false]);
   });
 
+  it("holds no entries that the start reads again for its replay", async () => {
+    const wal = await Wal.with(4);
+    wal.corrupt(2);
+    assert.equal(await wal.tailAfter(databaseAt(2)), undefined);
+  });
+
   it("finds no corrupt tail if nothing is lost, or if the database is ahead of the WAL", async () => {
     const wal = await Wal.with(4);
     wal.corrupt(2);
-    assert.equal((await wal.tailAfter(databaseAt(2)))!.corrupt, undefined);
+    assert.equal((await wal.tailAfter(databaseAt(4)))!.corrupt, undefined);
 
     wal.corrupt(4);
     assert.equal((await wal.tailAfter(databaseAt(5)))!.corrupt, undefined);
@@ -365,7 +371,7 @@ describe("truncateWal", () => {
     await wal.close();
 
     let index = 2 as RaftIndex;
-    for (let count = 0; count < 6; count++) index = await truncate(wal, databaseAt(1));
+    for (let count = 0; count < 6; count++) index = await truncate(wal, databaseAt(2));
 
     const [first] = wal.segments;
     await wal.open(index, { metadata });

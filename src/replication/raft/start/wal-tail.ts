@@ -89,8 +89,8 @@ export class CorruptTailError extends UnusableFilesError {
 }
 
 /**
- * Resolves with undefined if the member has a peer, if an operator may still supply a part of the WAL, or if
- * the WAL does not belong to this state of the database. Changes nothing.
+ * Resolves with undefined if the member has a peer, if an operator may still supply a part of the WAL, if the
+ * WAL does not belong to this state of the database, or if it only has entries to replay. Changes nothing.
  * @throws as `scanWal`.
  */
 export async function readWalTail(files: WalFiles, database: StoredState): Promise<WalTail | undefined> {
@@ -213,6 +213,11 @@ class TailReader implements SalvageSink {
     const mayLackDatabase = this.#applied.index === 0;
     if (mayLackDatabase && this.#dropped.bytesAfter(this.#frame) > savedBytesMax) return undefined;
 
+    // The start reads those entries again, and a second copy could exceed its memory limit.
+    const corrupt = this.#corruptTailOf(localId);
+    const needsOnlyReplay = corrupt === undefined && this.#bumps.length === 0 && this.#entries.length > 0;
+    if (needsOnlyReplay) return undefined;
+
     return {
       after: database.position,
       metadata,
@@ -223,7 +228,7 @@ class TailReader implements SalvageSink {
       position: this.#position,
       endIndex: Math.max(this.#endIndex, this.#last.index),
       endTerm: Math.max(this.#endTerm, this.#last.term) as Term,
-      corrupt: this.#corruptTailOf(localId),
+      corrupt,
     };
   }
 
