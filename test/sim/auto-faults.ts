@@ -86,6 +86,11 @@ export class AutoFaults {
     return this.#healthyVoters.length === this.#members.length;
   }
 
+  /** Whether a voter can also lose its data. One that has stopped before its removal has failed already. */
+  get canLoseData(): boolean {
+    return this.canSpareOne && !this.#isMissed;
+  }
+
   /** Returns false if the fault cannot be injected now. */
   #inject(kind: AutoFaultKind): boolean {
     switch (kind) {

@@ -265,7 +265,7 @@ export class Simulation {
     // The faults of a lying disk and of a witness already take all the data that their clusters can spare.
     const isIntact = () => !this.#cluster.members.some(({ hasUnusableData }) => hasUnusableData);
     const canSpareOne = () =>
-      this.#autoFaults?.canSpareOne ?? (!hasWitness && this.#lostTails === undefined && isIntact());
+      this.#autoFaults?.canLoseData ?? (!hasWitness && this.#lostTails === undefined && isIntact());
 
     const keys = () => this.#history.keys;
     const options = { cluster: this.#cluster, faults: this.#faults, random, isAuto, canSpareOne, keys };
