@@ -44,6 +44,9 @@ export function readHostConfig(file: string): HostConfig {
   };
 }
 
+export const dataDirOf = ({ file, name, settings }: HostConfig): string =>
+  resolve(dirname(file), String(settings["data-dir"] ?? `${name}.etcd`));
+
 /** Returns the items of a setting that is a list, or text with commas. */
 export const listOf = (value: unknown): string[] =>
   String(value ?? "")

@@ -10,11 +10,14 @@ import { messageOf } from "../../lib/caught.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { DirInUseError, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { memberDirOf } from "../../server/datadir/layout.ts";
 import { hasMember } from "../../server/known-members.ts";
 import { trustRecordOf } from "../../server/trust/trust-record.ts";
 import { carriedFiles, tokenRecordName } from "../etcdctl/cluster-setup.ts";
 import {
+  dataDirOf,
   endpointsOf,
   type HostConfig,
   knownMembers,
@@ -65,6 +68,11 @@ export async function leave(call: CommandCall): Promise<void> {
   if (name !== host.name) return removeDeadHost(host, name, call);
 
   const outcome = isResumed ? undefined : await removeMember(host, name);
+  if (outcome === "elsewhere") {
+    if (configFile === service.configFile) systemctl("stop", "etclite");
+    await requireUnusedData(host);
+  }
+
   if (outcome !== undefined) {
     output.err(describeOutcome(outcome, name));
     await rename(configFile, leftFile);
@@ -86,6 +94,26 @@ export async function leave(call: CommandCall): Promise<void> {
     'Update the endpoints of clients, and store the output of "etclite utl join-token" from another host.\n',
   );
   if (host.settings["witness"]) output.err(afterLeavingPair);
+}
+
+/**
+ * A server in another container can use this host's files without responding at its listeners. If that is the
+ * member, it could not start again without them, and a pair would lose its quorum.
+ * @throws Error with a remedy if a server has locked the data directory.
+ */
+async function requireUnusedData(host: HostConfig): Promise<void> {
+  const dataDir = dataDirOf(host);
+  try {
+    const lock = await lockDir(memberDirOf(dataDir));
+    lock.release();
+  } catch (error) {
+    if (!(error instanceof DirInUseError)) return;
+
+    throw new Error(
+      `a server uses ${dataDir}, but does not respond at this host's client URLs: if it is the member ${host.name}, ` +
+        "run `etclite leave` in its container. If it is a copy, stop it, and run this again",
+    );
+  }
 }
 
 function describeOutcome(outcome: Outcome, name: string): string {

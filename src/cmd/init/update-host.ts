@@ -24,6 +24,7 @@ import { parseSecretFile } from "../../transport/tls/cluster-secret.ts";
 import { secretFileAfterJoin } from "../../transport/tls/secret-rotation.ts";
 import { type ClusterSetup, carriedFiles, isHostSetting } from "../etcdctl/cluster-setup.ts";
 import {
+  dataDirOf,
   type HostConfig,
   knownMembers,
   listOf,
@@ -168,8 +169,7 @@ async function takesListFromToken(
   setup: ClusterSetup,
   isRebuild: boolean,
 ): Promise<boolean> {
-  const dataDir = String(host.settings["data-dir"] ?? `${host.name}.etcd`);
-  if (await hasData(resolve(dirname(host.file), dataDir))) return false;
+  if (await hasData(dataDirOf(host))) return false;
   if (isRebuild) return true;
 
   // A member that has lost its data must not forget the peers that may still have it.

@@ -141,6 +141,15 @@ it("leave removes a member only on its own host", slow, async () => {
   );
   assert.match(await memberList(), /, c, /);
 
+  // The command has the member's files but not its listener, as in a second container with the same volume.
+  const ownConfig = readFileSync(configOf("c"), "utf8");
+  writeFileSync(configOf("c"), ownConfig.replace(/^listen-client-urls: .*/m, listener));
+  const beside = await configure("c", "leave");
+  assert.notEqual(beside.status, 0, beside.stderr);
+  assert.match(beside.stderr, /in its container/);
+  assert.equal(existsSync(join(hostDir("c"), "cluster-secret")), true);
+  writeFileSync(configOf("c"), ownConfig);
+
   // The member is stopped, and its address is another host's.
   await servers[2]!.kill();
   const id = /^(\w+), started, c,/m.exec(await memberList())![1];
