@@ -122,6 +122,10 @@ describe("the one repair for which a serving member stops", () => {
     return records;
   }
 
+  it("is not due for bad sectors that only the check has read", () => {
+    assert.equal(start([], "first", { ...unreadable, hasBadSectors: true }).repairable, undefined);
+  });
+
   it("is not repeated after it has failed, nor in a later run", async () => {
     const records = await afterAttempt();
     for (const runId of ["first", "first", "second"])

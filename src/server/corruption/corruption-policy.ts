@@ -162,10 +162,12 @@ export class CorruptionPolicy implements EntryRejections {
     this.#isStored = stored !== undefined;
 
     const check = backend.checkAtOpen;
-    this.#checkFinding =
-      check?.kind === "unreadable"
-        ? Object.assign(new CorruptionError(check.problem), { version: check.version })
-        : undefined;
+    // A salvage can fail thousands of reads on one bad sector, and a disk can take seconds for each. That
+    // outage is justified only once a request needs those rows.
+    const isWorthRepair = check?.kind === "unreadable" && !check.hasBadSectors;
+    this.#checkFinding = isWorthRepair
+      ? Object.assign(new CorruptionError(check.problem), { version: check.version })
+      : undefined;
     this.#loadAttempt(journal?.records ?? []);
     if (check?.kind === "intact") this.#checkFinding = undefined;
     if (check?.kind === "intact" && stored === undefined) this.#recordDisarmed();

@@ -321,13 +321,14 @@ export type CheckResult =
   /**
    * Rows or pages fail their checksums. A read detects that by itself, so the other rows can be served.
    * `version` is set if its value is the only problem. `oldestLost` is the oldest version that is its key's
-   * latest, and whose value the database certainly lacks.
+   * latest, and whose value the database certainly lacks. `hasBadSectors` is set if pages fail with EIO.
    */
   | {
       readonly kind: "unreadable";
       readonly problem: string;
       readonly version?: VersionId;
       readonly oldestLost?: VersionId;
+      readonly hasBadSectors?: true;
     }
   /** Intact rows contradict each other or the seal, so a read could return old data without an error. */
   | { readonly kind: "inconsistent"; readonly problem: string }

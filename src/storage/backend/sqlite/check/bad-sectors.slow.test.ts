@@ -5,12 +5,17 @@ import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import type { OpenOptions } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { systemClock } from "../../../../lib/runtime/system-clock.ts";
+import { BackendCorruptError } from "../../errors.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { editStore } from "../../testing/small-store.ts";
+import { KeyTable } from "../format/key-tables.ts";
 import { fileName } from "../format/schema.ts";
 import { openSqliteBackend } from "../sqlite-backend.ts";
-import { checkStore } from "./check.ts";
+import { checkFiles, checkStore } from "./check.ts";
+import { BadSectors } from "./pages/bad-sectors.ts";
 import { DatabaseFiles } from "./pages/database-pages.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-sectors-"));
@@ -19,12 +24,14 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const pageBytes = 4096;
 /** The first byte of a leaf of a table with rowids. */
 const tableLeaf = 13;
+const indexLeaf = 10;
 const lostRow = "DELETE FROM cur WHERE key = CAST('key 1999' AS BLOB)";
 
-/** Also returns the leaves of `log` that have the first half of the keys. */
-async function createStore(...faults: readonly string[]) {
+/** Also returns the leaves of `log` with the first half of the keys, and that of `cur` with "key 1500". */
+const createStore = (...faults: readonly string[]) => createStoreFrom(new HistoryBuilder(), faults);
+
+async function createStoreFrom(history: HistoryBuilder, faults: readonly string[]) {
   const dir = mkdtempSync(join(root, "store-"));
-  const history = new HistoryBuilder();
   for (let key = 0; key < 2000; key++)
     history.put(`key ${key}`, (key < 1000 ? "early" : "later").repeat(100));
 
@@ -35,11 +42,20 @@ async function createStore(...faults: readonly string[]) {
 
   const bytes = readFileSync(join(dir, fileName));
   const leaves: number[] = [];
+  let curLeaf = 0;
   for (let at = 0; at < bytes.length; at += pageBytes) {
     const page = bytes.subarray(at, at + pageBytes);
     if (page[0] === tableLeaf && page.includes("early")) leaves.push(at / pageBytes + 1);
+    if (page[0] === indexLeaf && page.includes("key 1500")) curLeaf = at / pageBytes + 1;
   }
-  return { dir, leaves };
+  return { dir, leaves, curLeaf };
+}
+
+/** Gives `leased`, `milestone` and `stem` some rows. */
+function variedHistory(): HistoryBuilder {
+  const history = new HistoryBuilder().put("long".repeat(1000), "value");
+  for (let version = 0; version < 300; version++) history.put("busy", "value", 7n);
+  return history;
 }
 
 /** How long a read between two attempts takes to fail. With less, the wait would take real time. */
@@ -99,8 +115,10 @@ async function checkWith(dir: string, faults: Faults) {
     probe.call(this);
   };
   handles.read = async function (...args) {
+    // The first failure starts the wait, and the second ends it.
+    const isWaitOver = elapsedMs >= 2 * sweepFailureMs;
     try {
-      if (!passesBetweenAttempts) access(0, Number.POSITIVE_INFINITY, sweepFailureMs);
+      if (!passesBetweenAttempts) access(0, Number.POSITIVE_INFINITY, isWaitOver ? 0 : sweepFailureMs);
     } finally {
       failedBeforeAttempt = failedReads;
     }
@@ -109,7 +127,7 @@ async function checkWith(dir: string, faults: Faults) {
 
   try {
     const { result, problems } = await checkStore(dir);
-    return { kind: result.kind, problems, elapsedMs, failedReads };
+    return { kind: result.kind, result, problems, elapsedMs, failedReads };
   } finally {
     Object.assign(files, { read, probe });
     handles.read = readHandle;
@@ -120,9 +138,9 @@ async function checkWith(dir: string, faults: Faults) {
 describe("a sector that fails with EIO", { timeout: 120_000 }, () => {
   it("is an unreadable page after 10 seconds", async () => {
     const { dir, leaves } = await createStore();
-    const { kind, problems, elapsedMs } = await checkWith(dir, { fails: (page) => page === leaves[5] });
+    const { result, problems, elapsedMs } = await checkWith(dir, { fails: (page) => page === leaves[5] });
 
-    assert.equal(kind, "unreadable");
+    assert.ok(result.kind === "unreadable" && result.hasBadSectors);
     assert.match(problems[0]!, new RegExp(`the disk cannot read page ${leaves[5]}\\b`));
     assert.ok(elapsedMs >= 10_000);
   });
@@ -132,6 +150,69 @@ describe("a sector that fails with EIO", { timeout: 120_000 }, () => {
     const { kind } = await checkWith(dir, { fails: (page) => page === leaves[5] });
     assert.equal(kind, "inconsistent");
   });
+
+  it("hides no stale page that only the first attempt reaches", async () => {
+    const earlier = await createStoreFrom(new HistoryBuilder().put("stale"), []);
+    const { dir, leaves, curLeaf } = await createStoreFrom(new HistoryBuilder().put("stale").put("stale"), [
+      `ATTACH '${join(earlier.dir, fileName)}' AS earlier`,
+      "REPLACE INTO cur SELECT * FROM earlier.cur WHERE key = CAST('stale' AS BLOB)",
+    ]);
+    const { kind } = await checkWith(dir, {
+      fails: (page, elapsedMs) => page === leaves.at(-1) || (elapsedMs > 0 && page === curLeaf),
+    });
+    assert.equal(kind, "inconsistent");
+  });
+
+  it("leaves the check on if each attempt fails on other pages around it", async () => {
+    const { dir, leaves } = await createStore();
+    const fails = (page: number, elapsedMs: number) =>
+      page === leaves[5] || page === leaves[6 + Math.floor(elapsedMs / sweepFailureMs)];
+    assert.equal((await checkWith(dir, { fails })).kind, "unreadable");
+  });
+
+  it("is not read again for each key of its leaf of the index, and hides no other key", async (t) => {
+    const { dir, curLeaf } = await createStore(lostRow);
+    const get = t.mock.method(KeyTable.prototype, "get");
+    const { kind } = await checkWith(dir, { fails: (page) => page === curLeaf });
+
+    const keys = get.mock.calls.map((call) => Buffer.from(call.arguments[0]).toString());
+    assert.equal(kind, "inconsistent");
+    assert.ok(keys.includes("key 1999"));
+    assert.ok(!keys.includes("key 1500"));
+  });
+
+  for (const [table, badTable] of [
+    ["cur", "milestone"],
+    ["milestone", "cur"],
+    ["stem", "leased"],
+  ] as const) {
+    it(`causes no contradiction if SQLite cannot read the intact ${table} beside it`, async (t) => {
+      const { dir } = await createStoreFrom(variedHistory(), []);
+      const file = join(dir, fileName);
+      const get = t.mock.fn(() => {
+        throw new BackendCorruptError(file, table, "a read has failed");
+      });
+      const driver = await sqliteDriver();
+      const badSectors = new BadSectors(systemClock);
+      const openFailing = (path: string, options: OpenOptions) => {
+        const db = driver.open(path, options);
+        const rootOf = db.prepare<{ rootpage: number }>("SELECT rootpage FROM sqlite_schema WHERE name = ?");
+        badSectors.add(rootOf.get(badTable)!.rootpage);
+
+        const prepareIntact = db.prepare.bind(db);
+        const prepare = (sql: string) =>
+          sql.includes(`FROM ${table} WHERE key = +?`) ? { get } : prepareIntact(sql);
+        return Object.assign(db, { prepare });
+      };
+
+      const files = new DatabaseFiles(file, badSectors);
+      t.after(() => files.close());
+      const { result } = checkFiles({ ...driver, open: openFailing }, files, {});
+
+      assert.ok(get.mock.callCount() > 0);
+      assert.equal(result.kind, "unreadable");
+    });
+  }
 
   it("is no finding if it recovers within 10 seconds", async () => {
     const { dir, leaves } = await createStore();
@@ -192,7 +273,7 @@ describe("a sector that fails with EIO", { timeout: 120_000 }, () => {
     assert.ok(failedReads < 2 * leaves.length + 30, `${failedReads} failed reads of ${leaves.length} pages`);
   });
 
-  it("ends the check after a minute if there are many, and each read takes long to fail", async () => {
+  it("ends the check after 10 more seconds if there are many, and each read takes long to fail", async () => {
     const { dir, leaves } = await createStore();
     const { kind, elapsedMs } = await checkWith(dir, {
       fails: (page) => leaves.includes(page),
@@ -201,6 +282,6 @@ describe("a sector that fails with EIO", { timeout: 120_000 }, () => {
     });
 
     assert.equal(kind, "not run");
-    assert.ok(elapsedMs < 70_000, `${elapsedMs} ms`);
+    assert.ok(elapsedMs < 20_000 + 2 * sweepFailureMs, `${elapsedMs} ms`);
   });
 });

@@ -80,7 +80,11 @@ export class LongKeyCheck {
   #hasStems(key: Uint8Array): boolean {
     for (const stem of stemsOf(key)) {
       if (sameBytes(stem, this.#lastFound)) continue;
-      if (!unlessUnreadable(() => this.#findStem.get(stem))) return false;
+
+      // SQLite's buffered reads also fail on intact pages near a bad sector, which is no contradiction.
+      const found = unlessUnreadable(() => this.#findStem.get(stem) ?? null);
+      if (found === undefined) this.#findings.skippedRows("stem");
+      if (!found) return false;
       this.#lastFound = stem;
     }
     return true;

@@ -7,7 +7,7 @@ import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sq
 import { leaseBytes } from "../format/key-metadata.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { decodeRecord, type Row } from "../format/record.ts";
-import type { LeasedRow } from "../format/schema.ts";
+import type { KeyTableName, LeasedRow } from "../format/schema.ts";
 import { keyName, verifyLeased } from "../format/verify-row.ts";
 import { keyRowOf, leasedRowOf } from "./check-keys.ts";
 import type { CheckContext } from "./check-log.ts";
@@ -15,22 +15,28 @@ import { describeVersion } from "./findings.ts";
 import type { Columns } from "./pages/columns.ts";
 import type { Tables } from "./pages/tables.ts";
 
-/** Runs a lookup through SQLite. Returns undefined if that fails, as `unlessUnreadable` does. */
-export type LookUp = <T>(read: () => T) => T | undefined;
+/** The lookups through SQLite. Those that are known to lead to a bad sector are omitted. */
+export interface LookUps {
+  /** Returns undefined if `read` fails, as `unlessUnreadable` does. */
+  run<T>(read: () => T): T | undefined;
+  /** Selects the rows of `log` to look up. */
+  mayReadSeq(seq: number): boolean;
+  mayReadKey(table: KeyTableName, storedKey: Uint8Array): boolean;
+}
 
 export class ReadCheck {
   readonly #file: string;
   readonly #context: CheckContext;
-  readonly #lookUp: LookUp;
+  readonly #lookUps: LookUps;
   readonly #cur: KeyTable;
   readonly #tombstone: KeyTable;
   /** The row before a position in `leased`, and the two from it on. */
   readonly #leasedAround: SqliteStatement<LeasedRow>;
 
-  constructor(db: SqliteDatabase, file: string, context: CheckContext, lookUp: LookUp) {
+  constructor(db: SqliteDatabase, file: string, context: CheckContext, lookUps: LookUps) {
     this.#file = file;
     this.#context = context;
-    this.#lookUp = lookUp;
+    this.#lookUps = lookUps;
     this.#cur = new KeyTable(db, file, "cur");
     this.#tombstone = new KeyTable(db, file, "tombstone");
     this.#leasedAround = db.prepare(`SELECT * FROM (
@@ -68,7 +74,7 @@ export class ReadCheck {
     if (this.#isBalanced(key)) return;
 
     const lease = leaseBytes(row.lease);
-    const isListed = this.#lookUp(() => {
+    const isListed = this.#lookUps.run(() => {
       const rows = this.#leasedAround.all(lease, key, lease, key);
       for (const found of rows) verifyLeased(found, this.#file);
       return rows.some((found) => sameBytes(found.lease, lease) && sameBytes(found.key, key));
@@ -96,10 +102,15 @@ export class ReadCheck {
 
   /** The lookup of `PointReader`. Undefined if it fails. */
   #latestOf(key: Uint8Array): Row | "absent" | undefined {
-    return this.#lookUp(
-      () =>
-        this.#cur.get(key) ?? this.#tombstone.verifyAround(key) ?? this.#cur.verifyAround(key) ?? "absent",
-    );
+    const lookUps = this.#lookUps;
+    if (!lookUps.mayReadKey("cur", key)) return undefined;
+
+    return lookUps.run(() => {
+      const live = this.#cur.get(key);
+      if (live) return live;
+      if (!lookUps.mayReadKey("tombstone", key)) return undefined;
+      return this.#tombstone.verifyAround(key) ?? this.#cur.verifyAround(key) ?? "absent";
+    });
   }
 
   #contradict(problem: string): void {

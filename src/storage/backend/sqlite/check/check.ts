@@ -4,6 +4,7 @@
  */
 
 import { join } from "node:path";
+import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type {
   SqliteDatabase,
@@ -61,14 +62,25 @@ export function checkStore(
   onProgress?: OnCheckProgress,
   onRead?: CheckObserver["onRead"],
 ): Promise<StoreReport> {
-  const badSectors = new BadSectors(systemClock);
-  const attempt = () => checkOnce(dir, driver, { onProgress, onRead }, badSectors);
+  const file = join(dir, fileName);
+  let badSectors: BadSectors | undefined;
 
+  const attempt = async (hasLastingIoError: boolean) => {
+    badSectors = hasLastingIoError ? new BadSectors(systemClock) : undefined;
+
+    // A folio whose read has failed stays in the page cache, and would fail SQLite's reads of all its pages.
+    if (hasLastingIoError) await nodeDisk.dropCache?.(file).catch(() => {});
+    return checkOnce(dir, driver, { onProgress, onRead }, badSectors);
+  };
+
+  // Beside a bad sector, only a contradiction causes a repair, and is worth another attempt.
   const findingOf = ({ problems, result: { kind } }: StoreReport) => {
-    const isFinal = kind === "intact" || (kind === "not run" && badSectors.hasTimedOut);
+    const hasFailedReads =
+      badSectors !== undefined && (badSectors.hasTimedOut || badSectors.problem !== undefined);
+    const isFinal = kind === "intact" || (hasFailedReads && kind !== "inconsistent");
     return isFinal ? undefined : [kind, ...problems].join();
   };
-  return confirmStoreRead(join(dir, fileName), attempt, findingOf, onRead);
+  return confirmStoreRead(file, attempt, findingOf, onRead);
 }
 
 /** `checkStore` without confirmation. Without `badSectors`, it ends at the first page that fails with EIO. */
@@ -86,7 +98,6 @@ export async function checkOnce(
 
   const sqlite = await sqliteDriver(driver);
   const files = new DatabaseFiles(file, badSectors);
-  badSectors?.startAttempt();
   try {
     return checkFiles(sqlite, files, observer);
   } finally {
@@ -132,18 +143,25 @@ export function checkFiles(sqlite: SqliteDriver, files: DatabaseFiles, observer:
     problems.unshift(skipped);
     hasOnlyCorruptRows = false;
   }
-  if (badSectors?.isUnconfirmed) obstacle ??= skipped;
 
   const { versions, keys, state, meta } = check ?? nothingRead;
-  return { problems, result: resultOf(findings, obstacle), hasOnlyCorruptRows, versions, keys, state, meta };
+  const result = resultOf(findings, obstacle, skipped !== undefined);
+  return { problems, result, hasOnlyCorruptRows, versions, keys, state, meta };
 }
 
 function resultOf(
   { contradiction, onlyVersion: version, oldestLost, problems: [problem] }: Findings,
   obstacle: string | undefined,
+  hasBadSectors: boolean,
 ): CheckResult {
   if (contradiction !== undefined) return { kind: "inconsistent", problem: contradiction };
   if (obstacle !== undefined) return { kind: "not run", problem: obstacle };
   if (problem === undefined) return { kind: "intact" };
-  return { kind: "unreadable", problem, ...(version && { version }), ...(oldestLost && { oldestLost }) };
+  return {
+    kind: "unreadable",
+    problem,
+    ...(version && { version }),
+    ...(oldestLost && { oldestLost }),
+    ...(hasBadSectors && { hasBadSectors }),
+  };
 }

@@ -19,15 +19,18 @@ export const filesOf = (file: string): string[] =>
 /**
  * `confirmRead` for the store whose database is `file`. SQLite does not reveal EIO, so the files are read
  * directly between two attempts. That releases SQLite's locks: `read` must leave no connection open that
- * writes. `onRead` precedes each of those reads, and may throw CheckAborted.
+ * writes. Its argument is true if the files still fail after `transientMsMax`. `onRead` precedes each of
+ * those reads, and may throw CheckAborted.
  */
 export function confirmStoreRead<T>(
   file: string,
-  read: () => Promise<T>,
+  read: (hasLastingIoError: boolean) => Promise<T>,
   findingOf: (result: T) => string | undefined = () => undefined,
   onRead?: () => void,
 ): Promise<T> {
+  let hasSweepFailed = false;
   const dropCaches = async () => {
+    hasSweepFailed = true;
     const buffer = new Uint8Array(256 * 1024);
     for (const path of filesOf(file)) {
       const handle = await open(path, "r");
@@ -42,8 +45,11 @@ export function confirmStoreRead<T>(
         await handle.close();
       }
     }
+    hasSweepFailed = false;
   };
-  return confirmRead(read, { dropCaches, findingOf, isFinal: (error) => error instanceof CheckAborted });
+
+  const attempt = () => read(hasSweepFailed);
+  return confirmRead(attempt, { dropCaches, findingOf, isFinal: (error) => error instanceof CheckAborted });
 }
 
 /**

@@ -7,31 +7,26 @@ import { headTableNames, isMilestone, type KeyColumns, type LogColumns } from ".
 import { intactKeyRow, intactLogRow, keyName } from "../format/verify-row.ts";
 import { keyRowOf, leasedRowOf, milestoneOf } from "./check-keys.ts";
 import type { CheckContext } from "./check-log.ts";
-import type { LookUp } from "./check-reads.ts";
+import type { LookUps } from "./check-reads.ts";
 import type { Columns } from "./pages/columns.ts";
 import type { Tables } from "./pages/tables.ts";
 
 const sharedFields = ["modRevision", "sub", "createRevision", "version", "lease", "valueBytes"] as const;
 
-/** Rows that are missing from `log` or corrupt have been reported already, and are skipped. */
+/**
+ * Rows that are missing from `log` or corrupt have been reported already, and are skipped. A lookup that
+ * fails shows nothing: SQLite's buffered reads also fail on intact pages near a bad sector.
+ */
 export class MismatchNamer {
   readonly #context: CheckContext;
-  readonly #lookUp: LookUp;
-  readonly #mayBeReadable: (seq: number) => boolean;
+  readonly #lookUps: LookUps;
   readonly #log: SqliteStatement<LogColumns>;
   readonly #cur: SqliteStatement<KeyColumns>;
   readonly #milestone: SqliteStatement;
 
-  /** `mayBeReadable` selects the rows of `log` to look up. */
-  constructor(
-    db: SqliteDatabase,
-    context: CheckContext,
-    lookUp: LookUp,
-    mayBeReadable: (seq: number) => boolean,
-  ) {
+  constructor(db: SqliteDatabase, context: CheckContext, lookUps: LookUps) {
     this.#context = context;
-    this.#lookUp = lookUp;
-    this.#mayBeReadable = mayBeReadable;
+    this.#lookUps = lookUps;
     this.#log = db.prepare("SELECT * FROM log WHERE seq = +?");
     this.#cur = db.prepare("SELECT * FROM cur WHERE key = +?");
     this.#milestone = db.prepare("SELECT 1 FROM milestone WHERE key = +? AND seq = +?");
@@ -53,9 +48,9 @@ export class MismatchNamer {
     if (facts.isKeyBalanced) return;
 
     for (const [index, seq] of [row.seq, ...row.older].entries()) {
-      if (!this.#mayBeReadable(seq)) continue;
+      if (!this.#lookUps.mayReadSeq(seq)) continue;
 
-      const columns = this.#lookUp(() => this.#log.get(seq));
+      const columns = this.#lookUps.run(() => this.#log.get(seq));
       const version = columns ? intactLogRow(columns) : undefined;
       if (version !== undefined) this.#compareVersion(table, row, index, version);
     }
@@ -75,8 +70,8 @@ export class MismatchNamer {
     else if (!hasSameLink) findings.contradict(`${name}: differs from the link in log row ${seq}`);
 
     if (!isMilestone(version.chain)) return;
-    const milestone = this.#lookUp(() => this.#milestone.get(version.storedKey(), seq));
-    if (!milestone) findings.mismatch(`log row ${seq}: its milestone is missing`, ["milestone"]);
+    const milestone = this.#lookUps.run(() => this.#milestone.get(version.storedKey(), seq) ?? null);
+    if (milestone === null) findings.mismatch(`log row ${seq}: its milestone is missing`, ["milestone"]);
   }
 
   #compareWithCur(columns: Columns): void {
@@ -84,9 +79,11 @@ export class MismatchNamer {
     if (row === undefined) return;
     const { facts, findings } = this.#context;
     facts.selectKey(row.key);
-    if (facts.isKeyBalanced) return;
+    if (facts.isKeyBalanced || !this.#lookUps.mayReadKey("cur", row.key)) return;
 
-    const found = this.#lookUp(() => this.#cur.get(row.key));
+    const found = this.#lookUps.run(() => this.#cur.get(row.key) ?? null);
+    if (found === undefined) return;
+
     const lease = found ? intactKeyRow(found, "cur")?.lease : undefined;
     const isSame = lease !== undefined && sameBytes(leaseBytes(lease), row.lease);
     if (!isSame)

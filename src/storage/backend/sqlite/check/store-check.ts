@@ -14,11 +14,12 @@ import { keyName } from "../format/verify-row.ts";
 import { KeyCheck, keyRowOf, storedKeyOf } from "./check-keys.ts";
 import { type CheckContext, LogCheck } from "./check-log.ts";
 import { LongKeyCheck } from "./check-long-keys.ts";
-import { type LookUp, ReadCheck } from "./check-reads.ts";
+import { type LookUps, ReadCheck } from "./check-reads.ts";
 import { ValueFileCheck } from "./check-values.ts";
 import { Facts } from "./facts.ts";
 import type { Findings } from "./findings.ts";
 import { IntegerSet } from "./integer-set.ts";
+import { KeyGaps } from "./key-gaps.ts";
 import { MismatchNamer } from "./name-mismatches.ts";
 import type { BadSectors } from "./pages/bad-sectors.ts";
 import type { Columns } from "./pages/columns.ts";
@@ -55,6 +56,7 @@ export class StoreCheck {
   readonly #badSectors: BadSectors | undefined;
   readonly #pages: DatabasePages;
   readonly #tables: Tables;
+  readonly #gaps = { cur: new KeyGaps(), tombstone: new KeyGaps() };
   #log: LogCheck | undefined;
   #keys: KeyCheck | undefined;
   /** Undefined while `tombstone` has no rows. */
@@ -117,16 +119,18 @@ export class StoreCheck {
 
     // Each lookup that leads to a bad sector is another failed read.
     const badSectors = this.#badSectors?.problem === undefined ? undefined : this.#badSectors;
-    const lookUp: LookUp = (read) =>
-      badSectors ? badSectors.timed(() => unlessUnreadable(read)) : unlessUnreadable(read);
-    const mayBeReadable = (seq: number) => badSectors === undefined || this.#log!.seqs.has(seq);
+    const lookUps: LookUps = {
+      run: (read) => (badSectors ? badSectors.timed(() => unlessUnreadable(read)) : unlessUnreadable(read)),
+      mayReadSeq: (seq) => badSectors === undefined || this.#log!.seqs.has(seq),
+      mayReadKey: (table, storedKey) => badSectors === undefined || !this.#gaps[table].has(storedKey),
+    };
 
-    new MismatchNamer(this.#db, context, lookUp, mayBeReadable).run(this.#tables);
+    new MismatchNamer(this.#db, context, lookUps).run(this.#tables);
     if (findings.contradiction !== undefined) return;
 
     if (findings.isComplete(factTables))
       findings.contradict("log: the rows do not match those of the other tables");
-    else new ReadCheck(this.#db, this.#file, context, lookUp).run(this.#tables);
+    else new ReadCheck(this.#db, this.#file, context, lookUps).run(this.#tables);
   }
 
   /** Compares the seal with as much as could be read. */
@@ -165,7 +169,8 @@ export class StoreCheck {
       this.#deletedKeys ??= new KeyFilter(new ArrayBuffer(deletedKeysFilterBytes));
       this.#deletedKeys.add(storedKeyOf(row));
     };
-    this.#tables.scan(table, this.#withProgress("keys", { visit }));
+    const skipKeys: RowVisitor["skipKeys"] = (lower, upper) => this.#gaps[table].add(lower, upper);
+    this.#tables.scan(table, { ...this.#withProgress("keys", { visit }), skipKeys });
   }
 
   #checkLog(context: CheckContext, values: ValueFileCheck): LogCheck {

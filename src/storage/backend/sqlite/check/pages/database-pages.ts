@@ -1,6 +1,6 @@
 /** Reads the current version of a database's pages from its files, without SQLite. */
-import { closeSync, constants, fstatSync, openSync, readSync, statSync } from "node:fs";
-import { alignedMemory } from "../../../../../lib/runtime/disk/aligned-memory.ts";
+import { closeSync, constants, fstatSync, openSync, statSync } from "node:fs";
+import { alignedMemory, pageBytes } from "../../../../../lib/runtime/disk/aligned-memory.ts";
 import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../../errors.ts";
 import { pragmaValue } from "../../format/connection.ts";
@@ -34,7 +34,7 @@ export class DatabaseFiles {
   #database: number | undefined;
   #wal: number | undefined;
   #direct: number | undefined;
-  #probeMemory: Uint8Array | undefined;
+  #directMemory: Uint8Array | undefined;
 
   constructor(file: string, badSectors?: BadSectors) {
     this.file = file;
@@ -53,9 +53,15 @@ export class DatabaseFiles {
     return this.#wal;
   }
 
-  /** @see readFully */
+  /**
+   * Reads whole pages. The kernel fails a buffered read if any sector of the same folio fails, which can be
+   * hundreds of pages, so a check with `badSectors` bypasses the page cache. Frames of the -wal file are not
+   * aligned for that.
+   * @see readFully
+   */
   read(descriptor: number, into: Uint8Array, offset: number): number {
-    return readFully(descriptor, into, offset);
+    const isDirect = this.badSectors !== undefined && descriptor === this.#database;
+    return isDirect ? this.#readDirect(into, offset) : readFully(descriptor, into, offset);
   }
 
   /**
@@ -63,13 +69,21 @@ export class DatabaseFiles {
    * @throws A `node:fs` error. EIO shows that the disk has failed as a whole, or SQLite could not open it.
    */
   probe(): void {
-    this.#probeMemory ??= alignedMemory(1) ?? new Uint8Array(probeBytes);
+    this.#readDirect(new Uint8Array(probeBytes), 0);
+  }
+
+  /** Falls back to a buffered read. `into` has at most `readBytesMax`. */
+  #readDirect(into: Uint8Array, offset: number): number {
+    this.#directMemory ??= alignedMemory(readBytesMax / pageBytes) ?? new Uint8Array(readBytesMax);
+    const aligned = this.#directMemory.subarray(0, into.length);
     try {
       this.#direct ??= openSync(this.file, constants.O_RDONLY | (constants.O_DIRECT ?? 0));
-      readSync(this.#direct, this.#probeMemory, 0, probeBytes, 0);
+      const count = readFully(this.#direct, aligned, offset);
+      into.set(aligned.subarray(0, count));
+      return count;
     } catch (error) {
       if (isEio(error)) throw error;
-      readSync(this.database, this.#probeMemory, 0, probeBytes, 0);
+      return readFully(this.database, into, offset);
     }
   }
 
@@ -115,6 +129,11 @@ export class DatabasePages {
     const bytes = new Uint8Array(this.pageSize);
     this.#readRun(page, bytes);
     return bytes;
+  }
+
+  /** Whether `page` has read as zeros, because the disk has failed its read. */
+  isBadSector(page: number): boolean {
+    return this.#files.badSectors?.hasAny(page, 1) ?? false;
   }
 
   /**

@@ -26,6 +26,8 @@ export interface RowVisitor {
   endLeaf?(lower: number, upper: number): void;
   /** Rows with rowids in (lower, upper] may exist, but cannot be read. */
   skip?(lower: number, upper: number): void;
+  /** A search between these values of the first column leads to a bad sector. Undefined is no bound. */
+  skipKeys?(lower: Uint8Array | undefined, upper: Uint8Array | undefined): void;
 }
 
 export interface TreeFindings extends PageFindings {
@@ -263,9 +265,17 @@ export class TableReader {
     this.#reportPage(subtree.page, what);
   }
 
-  #skip({ lower, upper }: Subtree): void {
+  #skip({ page, lower, upper }: Subtree): void {
     this.#findings.skippedRows(this.#table.name);
     if (typeof lower === "number" && typeof upper === "number") this.#visitor.skip?.(lower, upper);
+    if (this.#pages.isBadSector(page)) this.#visitor.skipKeys?.(this.#keyOf(lower), this.#keyOf(upper));
+  }
+
+  #keyOf(bound: Bound): Uint8Array | undefined {
+    if (typeof bound === "number") return undefined;
+
+    this.#bound.decode(bound, 0, bound.length);
+    return this.#bound.blob(0);
   }
 
   #reportPage(page: number, what: string): void {
