@@ -321,6 +321,21 @@ describe("members", () => {
     await stopAll(members);
   });
 
+  it("do not take the rejection of a removed member's request for the removal of its forwarder", async () => {
+    const members = await Promise.all([1, 2, 3].map((id) => TestMember.start({ id })));
+    const [forwarder, leader, removed] = members as [TestMember, TestMember, TestMember];
+    leader.removed.add(removed.id);
+
+    // The leader opens no stream, so the message takes the pipeline.
+    forwarder.transport.add(peerOf(leader));
+    forwarder.transport.send([{ ...append(removed, leader, 1, 1, 10), type: MessageType.prop }]);
+    await eventually("the leader has rejected it", () => forwarder.unreachable.length > 0);
+    await stopAll(members);
+
+    assert.ok(leader.logged(/rejected Raft message from removed member/));
+    assert.equal(forwarder.localRemoved, 0);
+  });
+
   it("apply backpressure while appends are paused, without losing any", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];

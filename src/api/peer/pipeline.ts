@@ -105,7 +105,10 @@ export class Pipeline {
       status.deactivate({ source: "pipeline", action: "write" }, (error as Error).message);
       series.sentFailures.inc();
       onLost();
-      if (error instanceof LocalRemovedError) onLocalRemoved();
+
+      // A forwarded request names the member that has made it, and the peer rejects it if that was removed.
+      const isOwn = message.from === local.id;
+      if (isOwn && error instanceof LocalRemovedError) onLocalRemoved();
     }
   }
 
