@@ -49,6 +49,14 @@ describe("decide, for a sole voter that has loaded its data", () => {
     assert.deepEqual(decide(factsOf(loaded(), { history: behind })), ask(15_000));
   });
 
+  it("lowers the recorded end of data that has lost entries since, before it asks the backup", () => {
+    const end = { index: since.index - 1, revision: 90 };
+    assert.deepEqual(decide(factsOf(loaded(end), { history: uncompared })), {
+      action: "record",
+      history: { ...uncompared, since: { ...end, idleRevision: 90 } },
+    });
+  });
+
   it("serves current data, and would start a generation above the backup if it is forced", () => {
     const step = decide(factsOf(loaded(), { backup: current }));
     assert.deepEqual(step, { ...serve, backupRevision: 100, historyAfterBump: "new generation" });

@@ -91,6 +91,11 @@ export function decideLoaded(facts: Facts, data: VoterData): Step {
   const isElected = bump?.isDue === true && bump.lastIndex === data.index;
 
   if (data.isSoleVoter) {
+    // The comparison uses the recorded end, which would hide that the data has lost entries before it.
+    const { history } = facts;
+    const hasLostRecordedEnd = history.since !== undefined && data.index < history.since.index;
+    if (hasLostRecordedEnd) return { action: "record", history: { ...history, since: currentEnd(data) } };
+
     // One that has a learner keeps its WAL in a repair, and so notices a known loss only in its election.
     const step = decideSoleVoter(facts, data);
     return isElected && step.action === "serve" ? { ...step, mustBump: true } : step;
@@ -344,12 +349,17 @@ function restartWith(history: HistoryState): CloseStep {
 const highestRevisionOf = ({ ofCluster }: Comparison): number =>
   Math.max(0, ...ofCluster.map(({ revision }) => revision));
 
+const currentEnd = ({ index, revision }: VoterData): UncomparedEnd => ({
+  index,
+  revision,
+  idleRevision: revision,
+});
+
 /**
  * Where the data ended when it was last in sync. The first record stays, because later writes would hide that
  * the backup was ahead.
  */
-const endOf = (history: HistoryState, { index, revision }: VoterData): UncomparedEnd =>
-  history.since ?? { index, revision, idleRevision: revision };
+const endOf = (history: HistoryState, data: VoterData): UncomparedEnd => history.since ?? currentEnd(data);
 
 function recordUncompared(history: HistoryState, data: VoterData, warning?: Warning): Step {
   const since = endOf(history, data);
