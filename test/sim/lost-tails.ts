@@ -59,6 +59,10 @@ export class LostTails {
     const { cluster, truth, random } = this.#options;
     // A sole voter has no peer to recover from.
     if (cluster.running.some(({ node }) => (node?.confState.voters.length ?? 0) < 2)) return false;
+    // A removed member exits, and may have the only other copy of its removal.
+    const isRemoved = ({ id }: SimMember) =>
+      cluster.running.some(({ server }) => server?.cluster.isRemoved(id!));
+    if (cluster.running.some(isRemoved)) return false;
     const isStoreAhead = (member: SimMember) =>
       member.isUp && member.stores!.current.position.appliedIndex > savedIndexes.get(member)!;
     // What a solo leader loses is gone for good, until its peer has an entry of a later term.
