@@ -323,7 +323,10 @@ export class LossCheck implements Excuses {
   #mustDropTail(copies: readonly Copy[]): boolean {
     const backup = this.#backup;
     const hasCorruptFile = backup?.points.some(({ isCorrupt }) => isCorrupt) === true;
-    return hasOnlyCorruptTail(copies) && !hasCorruptFile && !this.#looksLikeOldImage(copies[0]!);
+
+    // Nothing else has the cluster's ID, if the frame with it is corrupt and the database is empty.
+    const knowsId = copies[0]!.hasIdentity || copies[0]!.databases.some(({ index }) => index > 0);
+    return hasOnlyCorruptTail(copies) && knowsId && !hasCorruptFile && !this.#looksLikeOldImage(copies[0]!);
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
