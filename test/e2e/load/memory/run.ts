@@ -126,7 +126,7 @@ async function checkHeavyLoad(size: number, limitMiB: number): Promise<void> {
   await Promise.all(servers.map((server) => server.kill()));
 }
 
-/** Adds a learner with a limit of `limitBytes`, which must install its leader's snapshot. */
+/** Adds a learner with a limit of `limitBytes`, which must receive all of the data. */
 async function joinWithin(servers: readonly ServerProcess[], limitBytes: number): Promise<void> {
   const peerPort = await freePort();
   const urlOf = (port: number) => `http://127.0.0.1:${port}`;
@@ -143,8 +143,10 @@ async function joinWithin(servers: readonly ServerProcess[], limitBytes: number)
   ];
   const learner = await ServerProcess.start({ binary, dir: join(dir, `${++started}`), peerPort, flags });
 
-  const install = () => learner.logged(/"applied snapshot"/, 500_000);
-  await checkPeak([learner], limitBytes + transferBytes, install).finally(() => learner.kill());
+  // A single member sends a snapshot. The leader of a cluster may still have every entry in its WAL.
+  const done = servers.length === 1 ? /"applied snapshot"/ : /"ready to serve client requests"/;
+  const catchUp = () => learner.logged(done, 500_000);
+  await checkPeak([learner], limitBytes + transferBytes, catchUp).finally(() => learner.kill());
 }
 
 async function checkPeak(
