@@ -4,6 +4,7 @@
  * check/loss-check.ts derives from the faults what it must keep, and when it may need an operator.
  */
 
+import { basename } from "node:path";
 import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
 import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
@@ -16,6 +17,7 @@ import type { WithSources } from "../../src/recovery/rebuild/perform.ts";
 import { isFarAbove } from "../../src/replication/raft/revision-bump.ts";
 import { fakeAuthentication } from "../../src/server/auth/testing/fake-tokens.ts";
 import { inSync } from "../../src/server/datadir/history-state.ts";
+import { parseSegmentName } from "../../src/storage/wal/segment-name.ts";
 import type { Wal, WalBatch } from "../../src/storage/wal/wal.ts";
 import { AttemptsCheck } from "./check/attempts-check.ts";
 import { checkAuthKept } from "./check/auth-check.ts";
@@ -218,10 +220,24 @@ export class HealingSimulation {
     return hasNothingToUpload || (leader.history.kind === "in sync" && backup.isPartOf(leader));
   }
 
+  /**
+   * Whether a single member's database is the only copy of some entries, although it has a backup. That lasts
+   * from a repair that has replaced the WAL until the next upload.
+   */
+  get #hasGapAfterBackup(): boolean {
+    const backup = this.#backup;
+    if (this.#kind !== "single" || backup === undefined) return false;
+
+    const paths = this.cluster.members[0]!.disk.paths();
+    const segments = paths.flatMap((path) => parseSegmentName(basename(path)) ?? []);
+    return segments.every(({ firstIndex }) => firstIndex > backup.position.index + 1);
+  }
+
   #inject(kinds: HealingOptions["faults"]): Promise<void> | undefined {
     const hasServedSince = this.#healedMs > this.faults.lastMs;
     const hasData = this.check.required.size > 0;
-    const isSettled = hasServedSince && hasData && this.#isHealed && this.faults.isRedundant;
+    const isRedundant = this.faults.isRedundant && !this.#hasGapAfterBackup;
+    const isSettled = hasServedSince && hasData && this.#isHealed && isRedundant;
     return isSettled || !this.#options.hasOneFault ? this.faults.injectAny(kinds) : undefined;
   }
 
