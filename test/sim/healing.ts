@@ -222,7 +222,7 @@ export class HealingSimulation {
 
   /**
    * Whether a single member's database is the only copy of some entries, although it has a backup. That lasts
-   * from a repair that has replaced the WAL until the next upload.
+   * until the next upload, after a repair has replaced the WAL or a trim has dropped those entries.
    */
   get #hasGapAfterBackup(): boolean {
     const backup = this.#backup;
