@@ -96,6 +96,13 @@ export class Availability {
     return log.leader !== noMember && this.#peers === undefined && !this.#isBehind && !mayStopForRepair();
   }
 
+  /** Whether the client ports may close soon, after a peer's report or a transfer of the leadership. */
+  isAboutToClose(): boolean {
+    this.update();
+    const isPending = this.impairment === "leaving" && this.absence === undefined;
+    return isPending && this.ageMs < electionTimeoutMs(this.#options.settings);
+  }
+
   /**
    * Calls `listener` whenever one of the public fields has changed. It must not call into the log.
    */

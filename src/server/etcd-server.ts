@@ -600,6 +600,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       quotaLeftBytes: () => this.quota.leftBytes,
       hasSpaceFor: (bytes) => this.#startedMs === undefined || this.quota.hasSpaceFor(bytes),
       diskFullError: ({ request }) => new NotAppliedError(this.#diskFullError(request?.origin)),
+      delaysRejection: () => this.availability.isAboutToClose(),
       raiseNoSpace: (then) => this.quota.raiseAlarm(then),
       failed: (error) => this.#failed(error),
     };

@@ -96,6 +96,8 @@ export interface StateObserver {
   hasSpaceFor?(bytes: number): boolean;
   /** @see DiskAdmissionOptions.diskFullError */
   diskFullError?(proposal: Proposal): EtcdError;
+  /** @see DiskAdmissionOptions.delaysRejection */
+  delaysRejection?(): boolean;
   /** Raises the NOSPACE alarm, then calls `then`. */
   raiseNoSpace?(then: () => void): void;
   /** An entry could not be applied or written. The state machine makes no further progress. */
@@ -236,6 +238,7 @@ export class StateMachine {
       scheduler: this.scheduler,
       proposals: this.proposals,
       diskFullError: (proposal) => observer.diskFullError?.(proposal) ?? errors.noSpace(),
+      delaysRejection: () => observer.delaysRejection?.() ?? false,
       quotaLeftBytes: () => observer.quotaLeftBytes?.() ?? Number.POSITIVE_INFINITY,
       isBehind: () => this.#source?.isBehind?.() ?? false,
       isSoleVoter: () => this.cluster.voters().length === 1,

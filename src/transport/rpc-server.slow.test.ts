@@ -4,11 +4,12 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, it } from "node:test";
+import { describe, it, type TestContext } from "node:test";
 import { freePort } from "../../test/framework/ports.ts";
+import { errors } from "../codec/errors/table.ts";
 import { eventually } from "../lib/testing/eventually.ts";
 import type { GrpcCall, GrpcHandler } from "./grpc.ts";
-import { maxStreamId } from "./http2/protocol.ts";
+import { ErrorCode, maxStreamId } from "./http2/protocol.ts";
 import { grpcMessages, RawClient } from "./testing/raw-client.ts";
 import { TestServer, testRoutes } from "./testing/test-server.ts";
 import { unaryPath } from "./testing/with-client.ts";
@@ -30,6 +31,55 @@ it("ends an HTTP/1.1 connection after the response during which it was drained",
   assert.deepEqual([await closes("/"), await closes("/drain")], [false, true]);
   client.destroy();
   await server.stop();
+});
+
+describe("a refused call", () => {
+  /** Opens streams 1, 3 and 5. `refuse` returns the last stream ID of each GOAWAY before the reset. */
+  async function setUp(t: TestContext) {
+    const calls: GrpcCall[] = [];
+    const held: GrpcHandler = { kind: "single", onRequest: (call) => void calls.push(call) };
+    const server = await TestServer.start({ routes: new Map([["/test.Echo/Held", held]]) });
+    t.after(() => server.stop());
+
+    const client = await RawClient.open(server.port);
+    for (const id of [1, 3, 5]) client.unary(id, "/test.Echo/Held", Buffer.alloc(0));
+    await eventually("the calls", () => calls.length === 3);
+
+    const drain = () => calls[0]!.peer.drain!(0);
+    const refuse = async (id: number) => {
+      calls[(id - 1) / 2]!.fail(errors.noConnection());
+      assert.equal(await client.resetCode(id), ErrorCode.refusedStream);
+
+      const before = client.frames.slice(0, client.frames.indexOf(await client.frameOf(3, id)));
+      return before.filter(({ type }) => type === 7).map(({ payload }) => payload.readUInt32BE(0));
+    };
+    return { client, drain, refuse };
+  }
+
+  it("does not end an open connection", async (t) => {
+    const { refuse } = await setUp(t);
+    assert.deepEqual(await refuse(5), []);
+  });
+
+  it("is excluded by a GOAWAY on a connection that is ending, which then serves no later call", async (t) => {
+    const { client, drain, refuse } = await setUp(t);
+    drain();
+    assert.deepEqual(await refuse(5), [maxStreamId, 3]);
+
+    client.unary(7, "/test.Echo/Held", Buffer.alloc(0));
+    assert.equal(await client.resetCode(7), ErrorCode.refusedStream);
+
+    await refuse(3);
+    assert.deepEqual(await refuse(1), [maxStreamId, 3, 1, 0]);
+    await client.closed();
+  });
+
+  it("is not excluded if the client would then repeat a later call too", async (t) => {
+    const { drain, refuse } = await setUp(t);
+    drain();
+    const named = await refuse(3);
+    assert.ok(Math.min(...named) >= 5, `GOAWAY has named ${named}`);
+  });
 });
 
 describe("shutdown", () => {

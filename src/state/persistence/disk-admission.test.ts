@@ -28,6 +28,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     spareBytes = Math.min(spareBytes, diskSpace.measureFreeBytes());
   };
   const backend = { sizes: () => ({ totalBytes: 0, inUseBytes: 0, spareBytes }), sync };
+  const member = { isAboutToClose: false };
   const admission = new DiskAdmission({
     backend,
     store,
@@ -35,6 +36,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     diskSpace,
     proposals,
     diskFullError: etcdErrors.noSpace,
+    delaysRejection: () => member.isAboutToClose,
   });
   const errors: unknown[] = [];
   const entry = (request: object) =>
@@ -50,7 +52,7 @@ function setUp(spareBytes: number, reservedForDeletionsBytes = 0) {
     await new Promise((resolve) => setImmediate(resolve));
     return admission.admit(entries, 0);
   };
-  return { admission, diskSpace, store, errors, putOf, revoke, offer };
+  return { admission, member, diskSpace, store, errors, putOf, revoke, offer };
 }
 
 it("makes writes wait for the earlier ones, and rejects none that fits", async () => {
@@ -69,6 +71,18 @@ it("declares the disk full before a write that does not fit, and fails only the 
   assert.equal(await offer(entries), 0);
   assert.deepEqual(errors, ["noSpace", "noSpace"]);
   assert.equal(admission.admit(entries.slice(2), 0), 1);
+});
+
+it("rejects no write until the member knows where to send its client", async () => {
+  const { admission, member, errors, putOf, offer } = setUp(100_000);
+  const entries = [putOf(60_000)];
+  member.isAboutToClose = true;
+  assert.equal(await offer(entries), 0);
+  assert.deepEqual(errors, []);
+
+  member.isAboutToClose = false;
+  assert.equal(admission.admit(entries, 0), 0);
+  assert.deepEqual(errors, ["noSpace"]);
 });
 
 it("lets new data take the space for deletions that the reserve holds", async () => {

@@ -29,6 +29,8 @@ export interface DiskAdmissionOptions {
   readonly proposals: Pick<Proposals, "failEntries">;
   /** Returns the error for a proposal that is rejected before it has reached the log. */
   readonly diskFullError: (proposal: Proposal) => EtcdError;
+  /** Whether such a proposal waits instead, because its client is about to be sent to another member. */
+  readonly delaysRejection: () => boolean;
 }
 
 function addedBytesOf({ decoded }: Entry): number {
@@ -86,11 +88,13 @@ export class DiskAdmission {
   }
 
   #countFitting(entries: readonly Entry[], pendingBytes: number): number {
-    const { store, diskSpace, proposals, diskFullError } = this.#options;
+    const { store, diskSpace, proposals, diskFullError, delaysRejection } = this.#options;
     const count = this.#countSureToFit(entries, pendingBytes);
     if (count > 0 || entries.length === 0) return count;
 
     if (diskSpace.isFull) {
+      if (delaysRejection()) return 0;
+
       // The queue drops only leading entries whose proposals have failed.
       const end = entries.findIndex((entry) => addedBytesOf(entry) === 0);
       proposals.failEntries(end < 0 ? entries : entries.slice(0, end), diskFullError);

@@ -551,7 +551,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     if (this.isOver) return;
     this.#finishWith(error.code);
     this.connection.keepalive.hasSent = true;
-    if (this.#isRefusal(error)) this.reset(ErrorCode.refusedStream);
+    if (this.#isRefusal(error)) this.connection.refuseStream(this);
     else this.#sendStatus(error);
 
     // `fail` may be called by code other than the handler, so notify the handler.

@@ -252,6 +252,12 @@ export class Http2Connection implements AccountOwner {
     this.#removeStream(stream);
   }
 
+  /** Resets a stream whose request had no effect, so that the client can repeat it. */
+  refuseStream(stream: Http2Stream): void {
+    this.#drainState.exclude(stream.id);
+    this.resetStream(stream, ErrorCode.refusedStream);
+  }
+
   /** Removes a stream that both sides have closed normally. */
   complete(stream: Http2Stream): void {
     if (!this.streams.has(stream)) return;

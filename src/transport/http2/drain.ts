@@ -24,6 +24,8 @@ const drainPing = Buffer.from("draining", "latin1");
 export class Drain {
   readonly #connection: DrainConnection;
   #state: "open" | "announced" | "final" = "open";
+  /** The stream that the latest GOAWAY has named as the last one. */
+  #namedStreamId = maxStreamId;
   #timer: TimerEntry | undefined = undefined;
 
   constructor(connection: DrainConnection) {
@@ -50,10 +52,24 @@ export class Drain {
 
   #finish(): void {
     if (this.#state !== "announced") return;
-    this.#state = "final";
-    this.#timer?.cancel();
-    this.#connection.frames.goaway(this.#connection.lastStreamId, ErrorCode.noError, "graceful_stop");
+    this.#endWith(this.#connection.lastStreamId);
     if (this.#connection.streams.size === 0) this.#connection.close();
+  }
+
+  /**
+   * Call before a stream that had no effect is reset. If no later one was accepted, a GOAWAY excludes it,
+   * because gRPC's C core repeats such a call, but not one that only gets REFUSED_STREAM.
+   */
+  exclude(streamId: number): void {
+    const isLast = streamId === Math.min(this.#namedStreamId, this.#connection.lastStreamId);
+    if (this.#state !== "open" && isLast) this.#endWith(Math.max(0, streamId - 2));
+  }
+
+  #endWith(lastStreamId: number): void {
+    this.#state = "final";
+    this.#namedStreamId = lastStreamId;
+    this.#timer?.cancel();
+    this.#connection.frames.goaway(lastStreamId, ErrorCode.noError, "graceful_stop");
   }
 
   /** Called when the last open stream has closed. */

@@ -90,6 +90,37 @@ describe("the client ports", () => {
     assert.deepEqual(changes, ["disk-full"]);
   });
 
+  for (const [isPeerServing, waitMs] of [
+    [true, 1],
+    [undefined, 1_000],
+  ] as const) {
+    it(`are about to close until the peer ${isPeerServing ? "has responded" : "is too late"}`, async () => {
+      const { member, clock } = await running();
+      assert.equal(member.availability.isAboutToClose(), false);
+
+      member.isPeerServing = isPeerServing;
+      member.fault = () => "disk-full";
+      assert.equal(member.availability.isAboutToClose(), true);
+
+      await clock.advance(waitMs);
+      assert.equal(member.availability.isAboutToClose(), false);
+    });
+  }
+
+  it("of a leader that fails to hand over are about to close for only an election timeout", async () => {
+    const { member, clock } = await running();
+    member.change({ isLeader: true });
+    member.setFault("disk-full");
+    await clock.advance(900);
+    assert.equal(member.availability.isAboutToClose(), true);
+
+    await clock.advance(100);
+    assert.deepEqual(
+      [member.availability.impairment, member.availability.isAboutToClose()],
+      ["leaving", false],
+    );
+  });
+
   it("stay closed after a fault until the member has caught up", async () => {
     const { member, clock, changes } = await running();
     member.setFault("disk-full");
