@@ -259,6 +259,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   /** Resolves when this member is part of the cluster and has published its name and client URLs. */
   start(): Promise<void> {
     const { cluster } = this;
+    this.#options.diskSpace.subscribe({ onFull: () => this.availability.update() });
     this.corruptionChecks.start();
     this.log.start();
     this.machine.storage.compaction.poke();

@@ -67,7 +67,7 @@ export interface DiskSpaceListener {
   deletionBytes?(): number | undefined;
   /** Returns the size that the database will have with the changes that are still in memory. */
   databaseBytes?(): number;
-  /** Called when a disk becomes full. */
+  /** Called as soon as `isFull` is set, before the floor is released. */
   onFull?(): void;
   /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
   reclaim?(): Promise<boolean>;
@@ -373,9 +373,10 @@ export class DiskSpaceMonitor {
 
   async #becomeFull(reason: string): Promise<void> {
     this.#isFull = true;
+    for (const listener of this.#listeners) listener.onFull?.();
+
     await this.#logShortage("disk is full; rejecting requests that add data", reason);
     for (const monitored of this.#disks) await this.#shrinkReserve(monitored, restartBytes(monitored));
-    for (const listener of this.#listeners) listener.onFull?.();
     this.#schedulePoll(reclaimPollIntervalMs);
   }
 

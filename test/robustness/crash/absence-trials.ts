@@ -4,10 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
+import { toBinary } from "../../../src/codec/messages.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
+import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { Cluster, type ClusterOptions } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { exec } from "../../framework/exec.ts";
@@ -27,6 +30,7 @@ export async function absenceTrials(report: Report, { binary, dir }: Options): P
   const trials = {
     "a leader with a full disk transfers leadership, closes its client ports, and still explains why":
       fillLeader,
+    "the write that finds a follower's disk full is excluded by a GOAWAY": writeUntilRefused,
     "two full followers reopen once their leader commits nothing": (options: Options) =>
       fillTwo(options, "healthy"),
     "a full leader and a full follower reopen once the third commits nothing": (options: Options) =>
@@ -118,6 +122,33 @@ async function fillLeader(options: Options): Promise<void> {
   await freeUntilWritable([full]);
   assert.equal(countClosings(full), 1);
   assert.equal(await full.stop(), 0);
+}
+
+/** gRPC's C core repeats only such a call, and only once, so the port must be closed by then. */
+async function writeUntilRefused(options: Options): Promise<void> {
+  await using cluster = await Cluster.start({ ...options, size: 3 });
+  const leader = await cluster.waitForLeader();
+  const full = cluster.members.find((member) => member !== leader)!;
+
+  // Without a reserve, the member could not store a write that it has already forwarded.
+  const reserve = join(full.dataDir, "member", "snap", "etclite", "reserve");
+  await eventually("the reserve file exists", () => existsSync(reserve), despiteErrors);
+  await full.disk!.fill(0);
+  const client = await RawClient.open(full.clientPort);
+
+  const isRefused = async (id: number) => {
+    const request = toBinary("PutRequest", { key: Buffer.from(`key/${id}`), value: randomBytes(8_000) });
+    client.unary(id, "/etcdserverpb.KV/Put", request);
+    const { resetCode } = await client.response(id);
+    return resetCode !== undefined;
+  };
+  let streamId = 1;
+  while (!(await isRefused(streamId))) streamId += 2;
+
+  const before = client.frames.slice(0, client.frames.indexOf(await client.frameOf(3, streamId)));
+  const lastGoaway = before.findLast(({ type }) => type === 7);
+  assert.equal(lastGoaway?.payload.readUInt32BE(0), streamId - 2);
+  assert.ok(await isClosed(full));
 }
 
 async function fillTwo(options: Options, leads: "full" | "healthy"): Promise<void> {
