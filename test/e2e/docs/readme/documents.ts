@@ -87,9 +87,9 @@ export const documents: readonly Document[] = [
     path: "docs/operations/clustering.md",
     workDir: "empty",
     expected: {
-      "a learner is added": /^Member \w+ added as learner to cluster/m,
-      "the learner is promoted": /^Member \w+ promoted in cluster/m,
-      "the member is removed": /^Member \w+ removed from cluster/m,
+      "a learner is added": /^Member +\w+ added as learner to cluster/m,
+      "the learner is promoted": /^Member +\w+ promoted in cluster/m,
+      "the member is removed": /^Member +\w+ removed from cluster/m,
     },
   },
   {
