@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
@@ -19,6 +18,7 @@ import { freePort } from "../../framework/ports.ts";
 import { PostgresServer, postgresBinDir } from "../../framework/postgres.ts";
 import { type Report, skip } from "../../framework/report.ts";
 import { untilRedundant, WitnessServer } from "../witness/test-witness.ts";
+import { untilReserved } from "./reserve.ts";
 
 const diskBytes = 128 * 1024 * 1024;
 const timeoutMs = 240_000;
@@ -131,8 +131,7 @@ async function writeUntilRefused(options: Options): Promise<void> {
   const full = cluster.members.find((member) => member !== leader)!;
 
   // Without a reserve, the member could not store a write that it has already forwarded.
-  const reserve = join(full.dataDir, "member", "snap", "etclite", "reserve");
-  await eventually("the reserve file exists", () => existsSync(reserve), despiteErrors);
+  await untilReserved(full);
   await full.disk!.fill(0);
   const client = await RawClient.open(full.clientPort);
 

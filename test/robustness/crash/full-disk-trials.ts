@@ -1,6 +1,5 @@
 /** Fills real file systems under a single member. Mounting requires root on Linux. */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
@@ -8,6 +7,7 @@ import { ClusterMember } from "../../framework/cluster/member.ts";
 import { SmallDisk } from "../../framework/cluster/small-disk.ts";
 import type { Report } from "../../framework/report.ts";
 import { post } from "./recovery-copies.ts";
+import { untilReserved } from "./reserve.ts";
 
 const MiB = 1024 * 1024;
 const noSpace = /database space exceeded/;
@@ -86,11 +86,7 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   };
   member.start(flags);
   await member.ready();
-  await eventually(
-    "the reserve file exists",
-    () => existsSync(join(member.dataDir, "member", "snap", "etclite", "reserve")),
-    despiteErrors,
-  );
+  await untilReserved(member);
   await member.postPut("small", "1");
   let written = 0;
   await assert.rejects(async () => {
@@ -128,11 +124,7 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
 async function startWithReserve(member: ClusterMember): Promise<void> {
   member.start(flagsOf([member]));
   await member.ready();
-  await eventually(
-    "the reserve file exists",
-    () => existsSync(join(member.dataDir, "member", "snap", "etclite", "reserve")),
-    despiteErrors,
-  );
+  await untilReserved(member);
 }
 
 /** Writes new keys in scattered order from eight clients. The keys start with `k` and a digit. */
