@@ -75,10 +75,11 @@ export class AutoFaults {
   get #healthyVoters(): readonly SimMember[] {
     const voters =
       this.#cluster.leader?.server?.cluster.members().filter(({ isLearner }) => !isLearner) ?? [];
-    return this.#members.filter(
-      ({ id, hasItsDisks, hasUnusableData, node }) =>
-        hasItsDisks && !hasUnusableData && !node?.isRecovering && voters.some((voter) => voter.id === id),
-    );
+    return this.#members.filter((member) => {
+      const hasData = member.hasItsDisks && !member.hasUnusableData;
+      const isRecovering = member.isRepairedButNotStarted || member.node?.isRecovering === true;
+      return hasData && !isRecovering && voters.some(({ id }) => id === member.id);
+    });
   }
 
   /** Whether no member is being replaced or added, so that the cluster can lose one. */

@@ -129,6 +129,7 @@ export async function withSimSite<T>(
       // No server has closed it.
       staged.isClosed = false;
       images.stores = [staged];
+      member.isRepairedButNotStarted = true;
       member.startError = undefined;
 
       if (replacement !== undefined) await replaceWal(files, replacement);
