@@ -11,6 +11,7 @@ const commits = {
   "0.2.0": "4e67dd750b2de1a689b0a19579f220446e64f427",
   "0.3.0": "190a4c1a1263d57773769628897e1113dbb553ee",
   "0.4.0": "15e4a32815581ad029efa53f48abd3673dfb0bb2",
+  "0.5.0": "42aa78d8c6ccb4921eaf7bfa47cb1701f7da3f62",
 } as const;
 
 export type Released = keyof typeof commits;
