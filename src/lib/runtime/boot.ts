@@ -1,5 +1,6 @@
 /** Tells whether the host has rebooted. A disk loses synced writes only together with its power. */
 import { readFileSync } from "node:fs";
+import { diskSequencesOf } from "./files/attachment.ts";
 
 const timePrefix = "time:";
 const unknownBoot = "unknown";
@@ -27,7 +28,17 @@ export function currentBoot(): string {
   }
 }
 
-/** Compares two results of `currentBoot`. False if in doubt, such as after the clock was set. */
+/** Like `currentBoot`, but also changes when the disk of `dir` is attached again. Never throws. */
+export function currentBootOf(dir: string): string {
+  const boot = currentBoot();
+  const hasBootId = boot !== unknownBoot && !boot.startsWith(timePrefix);
+  return hasBootId ? [boot, ...diskSequencesOf(dir)].join("/") : boot;
+}
+
+/**
+ * Compares two results of `currentBoot` or of `currentBootOf`. False if in doubt, such as after the clock was
+ * set.
+ */
 export function isSameBoot(a: string, b: string): boolean {
   const areTimes = a.startsWith(timePrefix) && b.startsWith(timePrefix);
   if (!areTimes) return a === b && a !== unknownBoot;

@@ -16,7 +16,7 @@ export interface WorkerStart {
   readonly options: WriterOptions;
   /** Whether to check the entire store first. */
   readonly isSuspect?: boolean;
-  /** The result of `currentBoot`. */
+  /** The result of `currentBootOf`. */
   readonly boot: string;
   /** @see SqliteBackendOptions.checksAfterReboot */
   readonly checksAfterReboot?: boolean | undefined;
