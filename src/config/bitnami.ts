@@ -20,16 +20,23 @@ export interface Mismatch {
   readonly remedy: string;
 }
 
-/** Returns the mismatch that lasts for as long as authentication is disabled, if there is one. */
-export function passwordMismatch(config: Config): Mismatch | undefined {
+/**
+ * Returns the mismatch that lasts for as long as authentication is disabled, if there is one.
+ * @param isDeliberate Whether root has disabled it. Otherwise, other hosts cannot reach the keys.
+ */
+export function passwordMismatch(config: Config, isDeliberate: boolean): Mismatch | undefined {
   const variable = config.bitnamiVariables.find((name) => passwordVariables.includes(name));
   if (variable === undefined || config.enableAuthorization) return undefined;
 
+  const result = isDeliberate
+    ? "anyone who can reach the client port has full access"
+    : "other hosts cannot use the keys without a client certificate";
   return {
     subject: "authentication",
-    text: `${variable} is set, but authentication is disabled, so anyone who can reach the client port has full access`,
+    text: `${variable} is set, but authentication is disabled, so ${result}`,
     remedy:
-      "set ETCD_ENABLE_AUTHORIZATION=true and ETCD_ROOT_PASSWORD_FILE, or run `etcdctl user add root` and `etcdctl auth enable`",
+      "set ETCD_ENABLE_AUTHORIZATION=true and ETCD_ROOT_PASSWORD_FILE, or run `etcdctl user add root` and `etcdctl auth enable`; " +
+      `to serve everyone without a password, unset ${variable}`,
   };
 }
 

@@ -32,6 +32,7 @@ import {
 import { campaignMethod, leaderMethod, proclaimMethod, resignMethod } from "./election/election.ts";
 import { observeMethod } from "./election/observe.ts";
 import { exploreMethods } from "./explore.ts";
+import { guardKeys, type KeyDenial } from "./guard-keys.ts";
 import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
 import { healthCheckMethod } from "./health/check.ts";
 import type { HealthStatus } from "./health/health-status.ts";
@@ -124,11 +125,15 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   ...reflectionMethods([...services, ...extensionServices]),
 ];
 
+export interface RouteOptions extends Pick<ServiceDependencies, "backups" | "renewConnections"> {
+  readonly keyDenial?: KeyDenial | undefined;
+}
+
 export function createRoutes(
   server: FullServer,
   health: HealthStatus,
   metrics: Metrics = new Metrics(),
-  optional: Pick<ServiceDependencies, "backups" | "renewConnections"> = {},
+  { keyDenial, ...optional }: RouteOptions = {},
 ): Map<string, GrpcHandler> {
   const routes = new Map<string, GrpcHandler>();
   // Internal Lock and Election calls use the same routes, and so the same checks, as external calls.
@@ -143,10 +148,11 @@ export function createRoutes(
     const { path, access, learnerServes, isUrgent, keptBytes, isLogin } = method;
     const handler = method.handler(server, { ...optional, waiters, health });
     const needsLatestTrust = "needsLatestTrust" in method && method.needsLatestTrust;
-    const guarded =
+    const authorized =
       handler.kind === "single"
         ? guardTrust(server, needsLatestTrust, guardAccess(server, access, handler))
         : handler;
+    const guarded = keyDenial ? guardKeys(server, keyDenial, path, authorized) : authorized;
     const kind = unaryPaths.has(path) ? "unary" : "stream";
     routes.set(
       path,

@@ -7,6 +7,7 @@ import { defaultMismatches, passwordMismatch } from "../../config/bitnami.ts";
 import type { Config } from "../../config/config.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { AuthState } from "../../state/auth/auth-state.ts";
 
 /** An operator who reads only the end of the log must find the error too. */
 const repeatIntervalMs = 10 * 60_000;
@@ -15,15 +16,17 @@ export interface BitnamiWatchOptions {
   readonly config: Config;
   readonly logger: Logger;
   readonly clock: Pick<Clock, "after">;
-  readonly isAuthEnabled: () => boolean;
+  readonly auth: Pick<AuthState, "enabled" | "wasEverEnabled">;
 }
 
-export function watchBitnami({ config, logger, clock, isAuthEnabled }: BitnamiWatchOptions): {
+export function watchBitnami({ config, logger, clock, auth }: BitnamiWatchOptions): {
   stop(): void;
 } {
   const defaults = defaultMismatches(config, existsSync);
-  const password = passwordMismatch(config);
-  const current = () => (password === undefined || isAuthEnabled() ? defaults : [password, ...defaults]);
+  const current = () => {
+    const password = auth.enabled ? undefined : passwordMismatch(config, auth.wasEverEnabled);
+    return password === undefined ? defaults : [password, ...defaults];
+  };
   logger.problems?.observe(() => current().map((mismatch) => ({ kind: "configuration", ...mismatch })));
 
   let timer: Timer | undefined;
@@ -37,6 +40,6 @@ export function watchBitnami({ config, logger, clock, isAuthEnabled }: BitnamiWa
     timer = clock.after(repeatIntervalMs, log);
   };
 
-  if (password !== undefined || defaults.length > 0) log();
+  if (passwordMismatch(config, false) !== undefined || defaults.length > 0) log();
   return { stop: () => timer?.cancel() };
 }

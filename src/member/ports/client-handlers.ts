@@ -39,6 +39,7 @@ import { registerDiskMetrics } from "../monitoring/disk-metrics.ts";
 import { registerProcessMetrics } from "../monitoring/process-metrics.ts";
 import { registerVersionMetrics } from "../monitoring/version-metrics.ts";
 import { memoryBudgetOf } from "../settings.ts";
+import { keyDenialOf } from "../trust/unused-password.ts";
 import { type ClientHandlers, maxReceiveBytes } from "./listen.ts";
 
 export interface ClientHandlerOptions {
@@ -77,7 +78,8 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   registerVersionMetrics(metrics, config.featureGates);
   if (config.enablePprof) logger.info("pprof is enabled", { path: "/debug/pprof" });
   const health = healthStatusOf(server);
-  const plainRoutes = createRoutes(server, health, metrics, { backups, renewConnections });
+  const keyDenial = keyDenialOf(config, server.auth.state);
+  const plainRoutes = createRoutes(server, health, metrics, { backups, renewConnections, keyDenial });
   const untraced = server.settings.hasExpiryTimes
     ? delayRoutes(plainRoutes, () => server.leases.beforeCall())
     : plainRoutes;

@@ -29,6 +29,7 @@ export class AuthState {
   /** Changing it does not increment the auth revision, because no permission depends on it. */
   readonly trust = new TrustState();
   #enabled = false;
+  #wasEverEnabled = false;
   #revision = firstAuthRevision;
   /** Users and roles, keyed by name. */
   readonly #users = new Map<string, UserRow>();
@@ -41,6 +42,7 @@ export class AuthState {
     roles: ReadonlyMap<BinaryKey, Uint8Array>,
   ): void {
     this.#enabled = auth.get(authEnabledKey)?.[0] === 1;
+    this.#wasEverEnabled = auth.has(authEnabledKey);
     const revision = auth.get(authRevisionKey);
     this.#revision = revision === undefined ? firstAuthRevision : readRevision(revision);
     this.trust.load(auth);
@@ -58,6 +60,11 @@ export class AuthState {
 
   get enabled(): boolean {
     return this.#enabled;
+  }
+
+  /** As in etcd, the row of that flag is first written when authentication is enabled. */
+  get wasEverEnabled(): boolean {
+    return this.#wasEverEnabled;
   }
 
   get revision(): number {
@@ -90,6 +97,7 @@ export class AuthState {
 
   setEnabled(enabled: boolean): MetaChange {
     this.#enabled = enabled;
+    this.#wasEverEnabled = true;
     return { bucket: authBuckets.auth, key: authEnabledKey, value: Uint8Array.of(enabled ? 1 : 0) };
   }
 
