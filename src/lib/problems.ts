@@ -46,6 +46,7 @@ export const problemKinds = {
   ),
   repaired: warning("check the disk, which may be failing; deleting the old files clears the warning"),
   unchecked: warning("free disk space or check the disk, and then restart the member"),
+  "old-snapshot": warning("move that file away, and then restart the member"),
   backup: warning(
     "check the target, its free space, the credentials and the key; see docs/operations/backup.md",
   ),

@@ -69,6 +69,7 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
     logger,
     signal,
     peers: true,
+    replacesEtcd: true,
     lastingMetrics: new Metrics(),
     mayWait: () => true,
     onServing(member, isReady) {

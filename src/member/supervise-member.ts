@@ -55,7 +55,14 @@ import { whileStarting } from "./startup/startup-probes.ts";
 export interface SuperviseOptions
   extends Pick<
     MemberOptions,
-    "config" | "logger" | "peers" | "lastingMetrics" | "witnessStore" | "faults" | "startKind"
+    | "config"
+    | "logger"
+    | "peers"
+    | "lastingMetrics"
+    | "witnessStore"
+    | "faults"
+    | "startKind"
+    | "replacesEtcd"
   > {
   /** Requests a shutdown. */
   readonly signal: AbortSignal;

@@ -123,7 +123,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   #leaseRevisions = 0;
   #isLearner = false;
   #hasFailed = false;
+  #hasCaughtUp = false;
   #isStopping = false;
+  /** The applied index when the last request ended. Set only if the member had caught up. */
+  #stopIndex: number | undefined;
   #isRemoved = false;
   /** The wall-clock time of `start`. Set once this member has applied every entry that is older. */
   #startedMs: number | undefined;
@@ -220,6 +223,9 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.readTimes = new ReadTimes({ ...shared, warnAfterMs, slowTraces: this.slowTraces });
     this.absentPeers = new AbsentPeers(shared);
     this.availability = this.#createAvailability();
+    void this.#caughtUp.promise.then(() => {
+      this.#hasCaughtUp = true;
+    });
   }
 
   #createAvailability(): Availability {
@@ -305,9 +311,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   /**
    * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
-   * store. With `stepsDown` false, it does not transfer leadership.
+   * store. With `stepsDown` false, it does not transfer leadership. With `closesStore` false, the caller must
+   * call `machine.close`.
    */
-  async stop({ stepsDown = true } = {}): Promise<void> {
+  async stop({ stepsDown = true, closesStore = true } = {}): Promise<void> {
     this.corruptionChecks.stop();
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
@@ -322,9 +329,19 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.leases.stop();
     this.auth.stop();
     this.#stopRequests();
+    if (this.#hasCaughtUp) this.#stopIndex = this.machine.appliedIndex;
     await this.machine.stop({ flush: !this.#hasFailed });
     await this.log.close();
-    await this.machine.close();
+    if (closesStore) await this.machine.close();
+  }
+
+  /**
+   * After `stop`: whether the backend has every write that this member has acknowledged. A stop during the
+   * replay of the log, or on a full disk, leaves some only in the log.
+   */
+  get isBackendComplete(): boolean {
+    const { appliedIndex } = this.machine.storage.backend.position;
+    return this.#stopIndex !== undefined && appliedIndex >= this.#stopIndex;
   }
 
   #stopRequests(): void {

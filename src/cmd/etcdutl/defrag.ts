@@ -5,6 +5,7 @@ import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import { openStopped, storeOf } from "../../server/datadir/offline/open-stopped.ts";
+import { restoreGuard } from "../../server/datadir/restore-guard.ts";
 import { valueFileOf } from "../../storage/backend/sqlite/format/value-file.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
@@ -16,8 +17,11 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
   const started = performance.now();
   try {
     const path = join(await storeOf(dataDir), "store.db");
-    const { backend, close } = await openStopped(dataDir, flags.durationMs("timeout"));
+    const { backend, found, close } = await openStopped(dataDir, flags.durationMs("timeout"));
     try {
+      // The snapshot of the last stop may have the versions that this erases.
+      await restoreGuard(found.member, { storeId: found.storeId, position: backend.position });
+
       // Checkpoint SQLite's WAL first, so that the file size covers the entire backend.
       await backend.sync();
       const before = await sizeOf(path);

@@ -4,36 +4,13 @@
  */
 
 import { createHash } from "node:crypto";
-import { ageMagic } from "../../backup/keys.ts";
 import type { Disk } from "../../lib/disk.ts";
 import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
-import { guardTitle } from "../../server/datadir/etcd-guard-file.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 
 export const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
-
-/** @throws Error if the file cannot be opened, or is one that is easily mistaken for a snapshot. */
-export async function rejectNonSnapshot(disk: Disk, path: string): Promise<void> {
-  const head = Buffer.alloc(Math.max(ageMagic.length, guardTitle.length));
-  const file = await disk.open(path, "read");
-  // The caller reads the file again, and handles read errors.
-  await file.read(head, 0).catch(() => 0);
-  await file.close();
-
-  if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
-    throw new Error(
-      `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,
-    );
-  }
-  if (head.toString("latin1").startsWith(guardTitle)) {
-    throw new Error(
-      `${path} contains no data: in an etclite data directory, member/snap/db is only a placeholder, and a copy of it is not a backup. ` +
-        "Save snapshots with `etcdctl snapshot save`. If you still have the complete data directory, start etclite on it",
-    );
-  }
-}
 
 /**
  * Returns the checksums of the verified bytes, for `DatabaseFile.open`.

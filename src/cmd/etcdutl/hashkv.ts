@@ -17,7 +17,7 @@ import type { Backend } from "../../storage/backend/backend.ts";
 import type { CommandCall, CommandOutput } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";
-import { rejectNonSnapshot } from "./hash-trailer.ts";
+import { inspectSnapshot } from "./snapshot-input.ts";
 
 const heads = ["hash", "hash revision", "compact revision"];
 
@@ -39,11 +39,11 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
   try {
     const revision = Number(flags.int("rev"));
     const isDir = (await stat(path)).isDirectory();
-    if (!isDir) await rejectNonSnapshot(nodeDisk, path);
+    const file = isDir ? undefined : await inspectSnapshot(nodeDisk, path);
 
-    const hash = isDir
-      ? await hashDir(path, revision, flags.durationMs("timeout"), output)
-      : await hashFile(nodeDisk, path, revision);
+    const hash = file
+      ? await hashFile(file.disk, path, revision)
+      : await hashDir(path, revision, flags.durationMs("timeout"), output);
     const print = printers[format];
     if (print === undefined) {
       return failWith(output, ExitCode.badFeature, "protobuf not supported as output format");

@@ -31,7 +31,7 @@ import type { Imported, ImportOptions } from "../../state/snapshot/import-databa
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import { goFileError } from "./exit-codes.ts";
-import { rejectNonSnapshot, verifyHash } from "./hash-trailer.ts";
+import { inspectSnapshot } from "./snapshot-input.ts";
 
 interface SnapshotSource {
   readonly snapshotPath: string;
@@ -131,9 +131,8 @@ async function rejectNonEmpty(dataDir: string): Promise<void> {
 
 async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
   try {
-    await rejectNonSnapshot(nodeDisk, snapshotPath);
-    const checksums = skipHashCheck ? undefined : await verifyHash(nodeDisk, snapshotPath);
-    return await DatabaseFile.open(nodeDisk, snapshotPath, checksums);
+    const { disk, checksums } = await inspectSnapshot(nodeDisk, snapshotPath, !skipHashCheck);
+    return await DatabaseFile.open(disk, snapshotPath, checksums);
   } catch (error) {
     throw goFileError("open", snapshotPath, error);
   }

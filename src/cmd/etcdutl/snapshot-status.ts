@@ -5,8 +5,8 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { textTable } from "../../lib/text-table.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
-import { rejectNonSnapshot } from "./hash-trailer.ts";
 import { readStatus, type SnapshotStatus } from "./read-status.ts";
+import { inspectSnapshot } from "./snapshot-input.ts";
 
 const heads = ["hash", "revision", "total keys", "total size", "version"];
 
@@ -32,11 +32,11 @@ export async function snapshotStatus({ flags, args, output }: CommandCall): Prom
   }
   const format = flags.string("write-out");
   try {
-    await rejectNonSnapshot(nodeDisk, path);
+    const { disk } = await inspectSnapshot(nodeDisk, path);
     if (format !== "protobuf" && !Object.hasOwn(printers, format)) {
       return failWith(output, ExitCode.badFeature, "unsupported output format");
     }
-    const status = await readStatus(nodeDisk, path);
+    const status = await readStatus(disk, path);
     const print = printers[format];
     if (print === undefined) {
       return failWith(output, ExitCode.badFeature, "protobuf not supported as output format");

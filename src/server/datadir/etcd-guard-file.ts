@@ -3,13 +3,14 @@
  * unchanged. Without it, etcd would treat the directory as new and silently serve an empty store.
  *
  * It is a regular file, because entry points test for that file, and remove a member that lacks it from the
- * cluster.
+ * cluster. While the member is stopped, a snapshot may take its place: see stop-snapshot-header.ts.
  */
 import { stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { writeFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
+import { isStopSnapshot } from "./stop-snapshot-header.ts";
 
 /** The first line of the guard file, by which a copy of it is recognized. */
 export const guardTitle = "This is an etclite data directory. etcd cannot use it.";
@@ -18,7 +19,8 @@ const guardText = new TextEncoder().encode(`${guardTitle}
 
 member/snap/db is not a database. It occupies that path, so that etcd fails to start here instead of serving an empty store.
 etclite keeps its data in member/snap/etclite and member/wal. A failed etcd start does not affect that data.
-A copy of this file is not a backup. To make one, run "etcdctl snapshot save".
+A copy of this file is not a backup. To make one, run "etcdctl snapshot save", or copy the file after a clean stop, which
+replaces it with a snapshot.
 
 To migrate the current data to etcd, stop etclite and export it:
 
@@ -44,33 +46,68 @@ export const walDirIn = (member: string): string => join(member, "wal");
 export const databaseIn = (member: string): string => join(snapDirIn(member), "db");
 
 /**
- * Returns true if this `member` directory contains an etcd database. With `hasOwnData`, a file that is too
- * small for one is the guard file, even if it is empty or zeroed.
+ * What is in the place of etcd's database. "none": no file. "other": a file that may be a database, a part of
+ * one, or a corrupt snapshot.
  */
-export async function isEtcdMember(member: string, hasOwnData = false): Promise<boolean> {
+export type Occupant = "none" | "guard" | "snapshot" | "other";
+
+/** A file that is too small for a database counts as the guard, even if it is empty or corrupt. */
+export async function occupantOf(member: string): Promise<Occupant> {
+  return occupantByHead(await readDatabaseHead(member));
+}
+
+function occupantByHead(head: Uint8Array | undefined): Occupant {
+  if (head === undefined) return "none";
+  if (isStopSnapshot(head)) return "snapshot";
+  return head.length < guardBytesMax ? "guard" : "other";
+}
+
+async function readDatabaseHead(member: string): Promise<Uint8Array | undefined> {
   const path = databaseIn(member);
   const isFile = (await exists(path)) && !(await isDirectory(path));
-  if (!isFile) return false;
+  return isFile ? readHead(path, guardBytesMax) : undefined;
+}
 
-  const isGuard = await isGuardFile(path, hasOwnData);
-  return !isGuard;
+/**
+ * Returns true if this `member` directory contains an etcd database. With `hasOwnData`, only a valid one
+ * counts, so that a corrupt guard or snapshot does not keep the member from its data.
+ */
+export async function isEtcdMember(member: string, hasOwnData = false): Promise<boolean> {
+  const head = await readDatabaseHead(member);
+  const occupant = occupantByHead(head);
+  if (occupant === "other") return !hasOwnData || isValidDatabase(databaseIn(member));
+  if (occupant !== "guard" || hasOwnData) return false;
+
+  // A bbolt database starts with eight zero bytes, the ID of page 0.
+  return head!.subarray(0, 8).every((byte) => byte === 0);
+}
+
+async function isValidDatabase(path: string): Promise<boolean> {
+  const { DatabaseFile } = await import("../../storage/bbolt/database-file.ts");
+  const { BboltCorruptError } = await import("../../storage/bbolt/format.ts");
+  try {
+    const file = await DatabaseFile.open(nodeDisk, path);
+    await file.close();
+    return true;
+  } catch (error) {
+    if (error instanceof BboltCorruptError) return false;
+    throw error;
+  }
 }
 
 const isDirectory = async (path: string): Promise<boolean> => (await stat(path)).isDirectory();
 
 /**
- * Whether `member/snap` has the guard file and nothing else. A server creates its own directory there first,
- * so the file is a copy, or all that an operator has left.
+ * Set if `member/snap` has the guard file or a stopped member's snapshot, and nothing else. A server creates
+ * its own directory there first, so the file is a copy, or all that an operator has left.
  */
-export async function hasOnlyGuardFile(member: string): Promise<boolean> {
-  const path = databaseIn(member);
+export async function loneOccupantOf(member: string): Promise<"guard" | "snapshot" | undefined> {
   const found = await listIfExists(snapDirIn(member));
-  if (found.length !== 1 || found[0] !== basename(path)) return false;
+  if (found.length !== 1 || found[0] !== basename(databaseIn(member))) return undefined;
 
-  if (await isDirectory(path)) return false;
-
-  const head = await readHead(path, guardTitle.length);
-  return new TextDecoder().decode(head) === guardTitle;
+  const head = await readDatabaseHead(member);
+  if (occupantByHead(head) === "snapshot") return "snapshot";
+  return new TextDecoder().decode(head).startsWith(guardTitle) ? "guard" : undefined;
 }
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
@@ -78,18 +115,6 @@ export const importMarker = (member: string): string => `${databaseIn(member)}.i
 
 /** Returns true if an in-place import was started and has not finished. */
 export const isBeingImported = (member: string): Promise<boolean> => exists(importMarker(member));
-
-/**
- * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
- * slightly corrupt guard file.
- */
-async function isGuardFile(path: string, isExpected: boolean): Promise<boolean> {
-  const head = await readHead(path, guardBytesMax);
-  if (head.length >= guardBytesMax) return false;
-
-  const startsLikeDatabase = head.subarray(0, 8).every((byte) => byte === 0);
-  return isExpected || !startsLikeDatabase;
-}
 
 /** Returns the first `length` bytes of a file, or fewer if it is shorter. */
 export async function readHead(path: string, length: number): Promise<Uint8Array> {

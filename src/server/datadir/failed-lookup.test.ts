@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { membersFileOf, readMembersRecord } from "../known-members.ts";
-import { hasOnlyGuardFile, isEtcdMember } from "./etcd-guard-file.ts";
+import { isEtcdMember, loneOccupantOf } from "./etcd-guard-file.ts";
 import { hasEtcdWal, isSeparateDisk, resolveDataPaths } from "./layout.ts";
-import { freeQuarantineName } from "./quarantine.ts";
+import { freeQuarantineName } from "./set-aside.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-lookup-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -24,7 +24,7 @@ const segment = "0000000000000000-0000000000000000.wal";
 /** The path that fails, and a question whose answer depends on it. */
 const questions: Record<string, [path: string, ask: (dir: string) => Promise<unknown>]> = {
   "whether etcd's database exists": ["snap/db", isEtcdMember],
-  "whether only the guard file is left": ["snap", hasOnlyGuardFile],
+  "whether only the guard file is left": ["snap", loneOccupantOf],
   "whether a directory has segments": ["wal", (dir) => hasEtcdWal(join(dir, "wal"))],
   "whose segment it is": [segment, hasEtcdWal],
   "whether a directory has its own disk": ["member", (dir) => isSeparateDisk(join(dir, "member", "wal"))],

@@ -4,10 +4,13 @@ import { join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import type { Inventory } from "./inventory.ts";
 import { names } from "./layout.ts";
-import { freeQuarantineName } from "./quarantine.ts";
+import { restoreGuard } from "./restore-guard.ts";
+import { freeQuarantineName } from "./set-aside.ts";
 
 /** Commits the repair whose complete and durable database is in `dir`. */
-export function commitRepair({ stores }: Inventory, dir: string): Promise<void> {
+export async function commitRepair({ member, stores }: Inventory, dir: string): Promise<void> {
+  // A member does not need that file. Its next start tries again, and reports a failure.
+  await restoreGuard(member).catch(() => {});
   return rename(dir, join(stores, names.repaired), stores);
 }
 

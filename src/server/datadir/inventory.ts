@@ -15,7 +15,7 @@ import { hasLeftoverWal, originOf } from "../../storage/backend/sqlite/check/lef
 import { fileName as databaseFileName } from "../../storage/backend/sqlite/format/schema.ts";
 import { parseSegmentName, type SegmentName } from "../../storage/wal/segment-name.ts";
 import { readSegmentStart } from "../../storage/wal/segment-reader.ts";
-import { databaseIn, hasOnlyGuardFile, isBeingImported, isEtcdMember, walDirIn } from "./etcd-guard-file.ts";
+import { databaseIn, isBeingImported, isEtcdMember, loneOccupantOf, walDirIn } from "./etcd-guard-file.ts";
 import {
   type DataPaths,
   databaseNames,
@@ -71,8 +71,11 @@ export interface Inventory extends DataPaths, WalBinding {
   /** Whether this is the cache of a shared log, which has no WAL. */
   readonly isCache: boolean;
   readonly etcd: "none" | "data" | "converting" | "WAL only";
-  /** The state of `member/snap/db`. "alone": it is the guard file, and nothing is beside it. */
-  readonly guard: "missing" | "alone" | "present";
+  /**
+   * The state of `member/snap/db`. "alone": it is the guard file, and nothing is beside it. "lone snapshot":
+   * the same for the snapshot of a stopped member.
+   */
+  readonly guard: "missing" | "alone" | "lone snapshot" | "present";
 }
 
 /** Adds what only the contents of the databases show. */
@@ -231,20 +234,24 @@ async function findMixedDatabases(complete: readonly string[]): Promise<LockedIn
 }
 
 /**
- * Beside a database of its own, a member needs nothing from the guard file, so a corrupt inode there gives
- * `assumed`. The returned function throws any other error.
+ * Beside a database of its own, a member needs nothing from the guard file, so a corrupt inode or a bad
+ * sector there gives `assumed`. The returned function throws any other error.
  */
 function unlessOnlyGuard<T>(databases: readonly string[], assumed: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
     const isAtGuard = error.path?.endsWith(databaseIn("")) === true;
-    if (databases.length > 0 && isAtGuard && isFileSystemCorrupt(error)) return assumed;
+    const isUnreadable = isFileSystemCorrupt(error) || (error.code === "EIO" && error.syscall === "read");
+    if (databases.length > 0 && isAtGuard && isUnreadable) return assumed;
     throw error;
   };
 }
 
 async function findGuard(member: string): Promise<Inventory["guard"]> {
   if (!(await exists(databaseIn(member)))) return "missing";
-  return (await hasOnlyGuardFile(member)) ? "alone" : "present";
+
+  const lone = await loneOccupantOf(member);
+  if (lone === undefined) return "present";
+  return lone === "guard" ? "alone" : "lone snapshot";
 }
 
 async function findEtcd(member: string, hasOwnData: boolean): Promise<Inventory["etcd"]> {

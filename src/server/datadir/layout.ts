@@ -43,6 +43,7 @@ export const layout = {
   repaired: ["store.repaired", "stores", "database"],
   repairing: ["store.repair", "stores", "derived"],
   snapshots: ["snapshots", "stores", "derived"],
+  stopSnapshot: ["snapshot.tmp", "stores", "derived"],
   spool: ["spool.tmp", "stores", "derived"],
   storeId: ["id", "stores", "identity"],
   walId: ["owner", "log", "identity"],

@@ -4,6 +4,7 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { followMemoryBudget } from "../../config/memory-budget.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { isNoSpaceError, writeTextFile } from "../../lib/disk.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
@@ -21,18 +22,20 @@ import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { whileWorking } from "../../lib/service-status.ts";
 import { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import { type BackendPair, MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
+import type { Backend } from "../../storage/backend/backend.ts";
 import { openBackend } from "../../storage/backend/open.ts";
 import { MemoryWal } from "../../storage/wal/memory-wal.ts";
 import { type OpenedWal, openWal, walExists } from "../../storage/wal/open.ts";
 import type { WalOptions } from "../../storage/wal/wal.ts";
 import { ensureAccessibleDir, ensureDataDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
-import { walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { occupantOf, walDirIn, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { openBackendPair } from "./file-backend-pair.ts";
 import { type Inventory, takeLockedInventory } from "./inventory.ts";
 import { type DataPaths, dirsOf, type MemberDirs, memberDirOf, names, storesDirIn } from "./layout.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
+import { restoreGuard } from "./restore-guard.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { abandonAutomaticRestore, finishPublishedOperation, rejectIncomplete } from "./staging.ts";
 import { bindWal, claimDirs, lockWalDir } from "./wal-binding.ts";
@@ -48,6 +51,8 @@ export interface DataDir {
   readonly storesDir: string | undefined;
   /** Whether the WAL directory had a WAL, or the ID of one, when the data directory was opened. */
   readonly hasWal: boolean;
+  /** Set if `member/snap/db` may still have an old snapshot: why the guard could not replace that. */
+  readonly guardFailure?: string | undefined;
   /** Whether `--force-new-cluster` acts at this start. */
   readonly isForced: boolean;
   /** The WAL directory. Undefined with `--storage-backend memory`. */
@@ -151,8 +156,7 @@ async function openLocked(
     if (cacheOf !== undefined && !isCache) await writeMarker(storesDir, { clusterId: cacheOf });
     if (cacheOf !== undefined) await markAsMember(memberDir);
 
-    // The copy of a repair that was killed may take the space that writes, or the next repair, need.
-    await rm(join(storesDir, names.repairing), { recursive: true, force: true }).catch(() => {});
+    await removeKilledCopies(storesDir);
 
     const disks = await dataDisksOf(paths);
     const growsReserve = config.library !== undefined;
@@ -163,6 +167,7 @@ async function openLocked(
     const stores = await whileWorking(logger, "opening the database", () =>
       openStores(config, storesDir, disks[0]!.reserveBytes, logger, openOptions),
     );
+    const guardFailure = await restoreGuardOrWarn(paths, stores.current, logger);
     const hasOnlyDatabase = !hasLog && stores.current.position.appliedIndex > 0;
     if (hasOnlyDatabase) await createGuardOrWarn(memberDir, logger);
 
@@ -179,6 +184,7 @@ async function openLocked(
       memberDir,
       storesDir,
       hasWal: paths.isBound || (await walExists(paths.log)),
+      guardFailure,
       isForced,
       walDir: paths.log,
       snapshotDir: join(storesDir, names.snapshots),
@@ -219,6 +225,12 @@ async function openLocked(
     release();
     throw error;
   }
+}
+
+/** The copy of a killed repair or stop may take the space that writes, or the next repair, need. */
+async function removeKilledCopies(storesDir: string): Promise<void> {
+  for (const name of [names.repairing, names.stopSnapshot])
+    await rm(join(storesDir, name), { recursive: true, force: true }).catch(() => {});
 }
 
 const hasWalOrSharedLog = ({ hasWal, isCache }: Inventory, { cacheOf }: OpenDataOptions): boolean =>
@@ -408,7 +420,7 @@ async function performStep(
       return;
     }
     case "set aside": {
-      const { setAside } = await import("./quarantine.ts");
+      const { setAside } = await import("./set-aside.ts");
       const moved = await setAside(step.entries);
       logger.at("datadir").warn("moved files aside", { reason: step.reason, dirs: moved });
     }
@@ -482,7 +494,12 @@ const markAsMember = (member: string): Promise<void> => nodeDisk.makeDir(walDirI
  * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
  */
 async function createGuardOrWarn(member: string, logger: Logger): Promise<void> {
-  await writeEtcdGuardFile(member).catch((error: Error) =>
+  const create = async () => {
+    // Only `restoreGuard` may replace a file that can have data.
+    const occupant = await occupantOf(member);
+    if (occupant === "none" || occupant === "guard") await writeEtcdGuardFile(member);
+  };
+  await create().catch((error: Error) =>
     logger
       .at("datadir")
       .warn("failed to create the guard that stops etcd from starting on this data directory", {
@@ -490,4 +507,28 @@ async function createGuardOrWarn(member: string, logger: Logger): Promise<void> 
         error: error.message,
       }),
   );
+}
+
+/** Returns the reason of a failure, which must not keep the member from its data. */
+async function restoreGuardOrWarn(
+  { member, storeId }: Inventory,
+  { position, checkAtOpen }: Backend,
+  logger: Logger,
+): Promise<string | undefined> {
+  const isCorrupt = checkAtOpen?.kind === "unreadable";
+  try {
+    const dir = await restoreGuard(member, isCorrupt ? undefined : { storeId, position });
+    if (dir === undefined) return undefined;
+
+    logger.at("datadir").warn("moved member/snap/db aside, because it does not match the database", {
+      dir,
+      action: "if it is a backup, restore it with `etclite utl snapshot restore`; otherwise delete it",
+    });
+    return undefined;
+  } catch (error) {
+    logger
+      .at("datadir")
+      .error("failed to replace member/snap/db with the guard", { error: messageOf(error) });
+    return messageOf(error);
+  }
 }

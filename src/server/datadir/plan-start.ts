@@ -82,6 +82,7 @@ function planForOwnData(found: LockedInventory, settings: StartSettings): StartS
 
   // A copy of `member/snap/db` restores an etcd member, so someone may expect the same of the guard file.
   if (found.guard === "alone") return refuse(loneGuardError(databaseIn(found.member)));
+  if (found.guard === "lone snapshot") return refuse(loneSnapshotError(databaseIn(found.member)));
   if (!found.hasRun || found.isCache) return { action: "create" };
 
   const reason = "the database and the WAL that these files describe are gone";
@@ -98,6 +99,13 @@ const loneGuardError = (path: string): Error =>
   new Error(
     `${path} is etclite's placeholder, which contains no data: restore a snapshot from \`etcdctl snapshot save\`, ` +
       `or copy the complete data directory. To start with an empty store, delete ${path}`,
+  );
+
+const loneSnapshotError = (path: string): Error =>
+  new Error(
+    `${path} is the snapshot of a stopped member, whose other files are missing. Restore it with ` +
+      `\`etclite utl snapshot restore ${path} --data-dir NEW-DIRECTORY\`, and start on that directory. ` +
+      "To start with an empty store, move the file away",
   );
 
 /** Identifies the user of a WAL: names are not unique across clusters, nor paths across containers. */

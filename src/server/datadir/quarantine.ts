@@ -2,14 +2,13 @@
  * Moves data aside that a member can no longer use. Nothing is deleted that the server cannot create again.
  */
 
-import { basename, dirname, join, sep } from "node:path";
+import { dirname, join, sep } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { assert } from "../../lib/assert.ts";
 import { rm } from "../../lib/runtime/disk/claimed-files.ts";
 import { isClaimed } from "../../lib/runtime/disk/dir-claim.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
-import { exists, listIfExists } from "../../lib/runtime/files/exists.ts";
+import { exists } from "../../lib/runtime/files/exists.ts";
 import { spaceToRun } from "../../storage/backend/space.ts";
 import {
   CopyTooLargeError,
@@ -19,34 +18,10 @@ import {
   howToFreeSpace,
 } from "./copy-space.ts";
 import { databaseIn } from "./etcd-guard-file.ts";
-import { type Entry, entriesOfKind, type Inventory, type Movable, takeInventory } from "./inventory.ts";
-import {
-  dirsOf,
-  isSeparateDisk,
-  type MemberDirs,
-  names,
-  quarantinePrefix,
-  walPathInMember,
-} from "./layout.ts";
-
-/**
- * Moves each entry, in order, into a directory beside it that is named after `now`, and returns those
- * directories. Their parents may be mount points, which cannot be renamed.
- */
-export async function setAside(entries: readonly Movable[], now = new Date()): Promise<string[]> {
-  const parentOf = ({ path, quarantineIn }: Movable) => quarantineIn ?? dirname(path);
-  const parents = [...new Set(entries.map(parentOf))];
-  const name = await freeQuarantineName(parents, now);
-  for (const entry of entries) {
-    const { path } = entry;
-    const to = join(parentOf(entry), name);
-    await nodeDisk.makeDir(to);
-    await nodeDisk.rename(path, join(to, basename(path)));
-    await nodeDisk.syncDir(to);
-    await nodeDisk.syncDir(dirname(path));
-  }
-  return parents.map((dir) => join(dir, name));
-}
+import { type Entry, entriesOfKind, type Inventory, takeInventory } from "./inventory.ts";
+import { dirsOf, isSeparateDisk, type MemberDirs, names, walPathInMember } from "./layout.ts";
+import { restoreGuard } from "./restore-guard.ts";
+import { setAside } from "./set-aside.ts";
 
 /**
  * Makes way for a copy of the cluster's data. The WAL moves first, starting with its ID: an interruption then
@@ -120,6 +95,8 @@ export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
   await checkStopped(dirs);
 
   const isWhole = await isMemberReplaceable(found, dirs);
+  if (!isWhole) await restoreGuard(member);
+
   const replaced = isWhole ? member : stores;
   const separateWal = isWhole && found.isWalInside ? [] : walFromEnd(found);
 
@@ -138,18 +115,6 @@ export async function setMemberAside(dirs: MemberDirs): Promise<string[]> {
 
   const remains = (await exists(replaced)) ? [{ path: replaced }] : [];
   return setAside([...separateWal, ...remains]);
-}
-
-/** Returns a name that none of `dirs` has yet. It gets a counter if the name for this second is taken. */
-export async function freeQuarantineName(dirs: readonly string[], now: Date): Promise<string> {
-  const name = `${quarantinePrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
-  const listings = await Promise.all(dirs.map(listIfExists));
-  const taken = new Set(listings.flat());
-
-  for (let count = 1; ; count++) {
-    const candidate = count === 1 ? name : `${name}-${count}`;
-    if (!taken.has(candidate)) return candidate;
-  }
 }
 
 /**

@@ -40,28 +40,7 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
   const state = (server: ServerProcess) => stateOf(new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`));
   const data = (name: string): string => join(dir, name, "data");
 
-  /**
-   * Asserts that every etcd version fails to start on the directory, and that etclite then still serves the
-   * same state.
-   */
-  const assertEtcdRejects = async (name: string, flags: readonly string[] = []): Promise<void> => {
-    const server = await ready(binary, name, flags);
-    const expected = await state(server);
-    await server.stop();
-    const copy = join(dir, "backup.db");
-    await mustExec("cp", [join(data(name), "member", "snap", "db"), copy]);
-    for (const command of [[etcdutl], [binary, "utl"]] as const) {
-      const restore = [
-        "snapshot",
-        "restore",
-        copy,
-        "--skip-hash-check",
-        `--data-dir=${mkdtempSync(join(dir, "restored-"))}`,
-      ];
-      const { status } = await exec(command[0], [...command.slice(1), ...restore]);
-      assert.notEqual(status, 0, "a copy of the guard file must not restore as an empty store");
-    }
-
+  const assertEtcdFails = async (name: string, flags: readonly string[]): Promise<void> => {
     const before = filesIn(join(dir, name));
     for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
       for (const serverBinary of etcds) {
@@ -70,6 +49,47 @@ export async function dirChecks({ binary, dir, report }: MigrationSuite): Promis
         assert.deepEqual(filesIn(join(dir, name)), before);
       }
     }
+  };
+
+  /**
+   * Asserts that every etcd version fails to start on the directory, and that etclite then still serves the
+   * same state.
+   */
+  const assertEtcdRejects = async (name: string, flags: readonly string[] = []): Promise<void> => {
+    const server = await ready(binary, name, flags);
+    const expected = await state(server);
+    const database = join(data(name), "member", "snap", "db");
+    const restore = async (command: readonly [string, ...string[]], path: string, ...more: string[]) => {
+      const args = [
+        "snapshot",
+        "restore",
+        path,
+        `--data-dir=${mkdtempSync(join(dir, "restored-"))}`,
+        ...more,
+      ];
+      const { status } = await exec(command[0], [...command.slice(1), ...args]);
+      return status;
+    };
+
+    const copy = join(dir, "backup.db");
+    await mustExec("cp", [database, copy]);
+    for (const command of [[etcdutl], [binary, "utl"]] as const) {
+      const status = await restore(command, copy, "--skip-hash-check");
+      assert.notEqual(status, 0, "a copy of the guard file must not restore as an empty store");
+    }
+
+    await server.stop();
+    assert.equal(await restore([binary, "utl"], database), 0);
+    assert.notEqual(await restore([etcdutl], database, "--skip-hash-check"), 0);
+    await mustExec("sh", ["-c", 'tail -c +1537 "$0" > "$1"', database, copy]);
+    assert.equal(await restore([etcdutl], copy), 0);
+
+    // A clean stop leaves a snapshot in `member/snap/db`, and a kill leaves the guard.
+    await assertEtcdFails(name, flags);
+    const killed = await ready(binary, name, flags);
+    await killed.kill();
+    await assertEtcdFails(name, flags);
+
     const again = await ready(binary, name, flags);
     assert.deepEqual(await state(again), expected);
     await again.stop();

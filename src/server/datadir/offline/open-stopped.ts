@@ -16,6 +16,7 @@ import { claimDirs, lockWalDir } from "../wal-binding.ts";
 
 export interface StoppedDir {
   readonly backend: Backend;
+  readonly found: LockedInventory;
   close(): Promise<void>;
 }
 
@@ -30,10 +31,12 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
   const dir = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
-    rejectLeftoverWal(await takeLockedInventory({ dataDir, walDir: undefined }));
+    const found = await takeLockedInventory({ dataDir, walDir: undefined });
+    rejectLeftoverWal(found);
     const backend = await openBackend({ kind: "sqlite", dir });
     return {
       backend,
+      found,
       close: async () => {
         await backend.close();
         lock.release();

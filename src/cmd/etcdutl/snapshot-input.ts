@@ -1,0 +1,75 @@
+/** Finds out what kind of file was passed as a snapshot. */
+
+import { ageMagic } from "../../backup/keys.ts";
+import type { Disk, DiskFile } from "../../lib/disk.ts";
+import { systemErrorOf } from "../../lib/system-error.ts";
+import { guardTitle } from "../../server/datadir/etcd-guard-file.ts";
+import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../server/datadir/stop-snapshot-header.ts";
+import type { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
+import { verifyHash } from "./hash-trailer.ts";
+
+export interface SnapshotInput {
+  /** Shows the file as etcd's tools would have saved it. */
+  readonly disk: Disk;
+  /** Set if the hash was verified. */
+  readonly checksums: BlockChecksums | undefined;
+}
+
+/**
+ * The snapshot of a stopped member always has a hash, which is verified even without `verifiesHash`. Guides
+ * for etcd pass --skip-hash-check for a copy of that file, only because etcd's has none.
+ * @throws Error if the file cannot be opened, fails that check, or is easily mistaken for a snapshot.
+ */
+export async function inspectSnapshot(
+  disk: Disk,
+  path: string,
+  verifiesHash = false,
+): Promise<SnapshotInput> {
+  const head = Buffer.alloc(stopSnapshotHeaderBytes);
+  const file = await disk.open(path, "read");
+  // The caller reads the file again, and handles read errors.
+  await file.read(head, 0).catch(() => 0);
+  await file.close();
+
+  rejectNonSnapshot(path, head);
+  if (!isStopSnapshot(head))
+    return { disk, checksums: verifiesHash ? await verifyHash(disk, path) : undefined };
+
+  const afterHeader: Disk = {
+    ...disk,
+    open: async (name, mode) => withoutHead(await disk.open(name, mode), stopSnapshotHeaderBytes),
+  };
+  const checksums = await verifyHash(afterHeader, path).catch((error: unknown) => {
+    if (systemErrorOf(error) !== undefined) throw error;
+    throw new Error(`${path} is the snapshot of a stopped member, but it is corrupt or incomplete`, {
+      cause: error,
+    });
+  });
+  return { disk: afterHeader, checksums };
+}
+
+function rejectNonSnapshot(path: string, head: Buffer): void {
+  if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
+    throw new Error(
+      `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,
+    );
+  }
+  if (head.toString("latin1").startsWith(guardTitle)) {
+    throw new Error(
+      `${path} contains no data: unless an etclite member has stopped cleanly, its member/snap/db is only a placeholder, and a copy of it is not a backup. ` +
+        "Save snapshots with `etcdctl snapshot save`. If you still have the complete data directory, start etclite on it",
+    );
+  }
+}
+
+function withoutHead(file: DiskFile, bytes: number): DiskFile {
+  return {
+    size: async () => Math.max(0, (await file.size()) - bytes),
+    read: (into, position) => file.read(into, position + bytes),
+    write: (data, position) => file.write(data, position + bytes),
+    writeDurably: (data, position) => file.writeDurably(data, position + bytes),
+    truncate: (size) => file.truncate(size + bytes),
+    sync: () => file.sync(),
+    close: () => file.close(),
+  };
+}

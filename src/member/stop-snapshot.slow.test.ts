@@ -1,0 +1,91 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { type LogFields, silentLogger } from "../lib/logger.ts";
+import { databaseIn, occupantOf, snapDirIn, writeEtcdGuardFile } from "../server/datadir/etcd-guard-file.ts";
+import { storesDirIn } from "../server/datadir/layout.ts";
+import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
+import { type StopSnapshotLimits, saveStopSnapshot } from "./stop-snapshot.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-stop-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+const mebibyte = 1024 * 1024;
+const patient = { timeoutMs: 600_000 };
+
+async function stoppedMember(inUseBytes = 0) {
+  const memberDir = mkdtempSync(join(root, "member-"));
+  const storesDir = storesDirIn(memberDir);
+  mkdirSync(storesDir, { recursive: true });
+  await writeEtcdGuardFile(memberDir);
+
+  const backend = new MemoryBackend();
+  backend.sizes = () => ({ totalBytes: inUseBytes, inUseBytes });
+  const reasons: unknown[] = [];
+  const logger = {
+    ...silentLogger,
+    info() {},
+    warn: (_message: string, fields?: LogFields) => void reasons.push(fields?.reason),
+  };
+  return {
+    backend,
+    isComplete: true,
+    memberId: "1",
+    memberDir,
+    storesDir,
+    walDir: storesDir,
+    logger,
+    reasons,
+  };
+}
+
+async function assertKeepsGuard(
+  member: Awaited<ReturnType<typeof stoppedMember>>,
+  limits: Partial<StopSnapshotLimits>,
+  reason: RegExp,
+) {
+  await saveStopSnapshot(member, { ...patient, ...limits });
+  assert.match(member.reasons.join(), reason);
+  assert.equal(await occupantOf(member.memberDir), "guard");
+  assert.deepEqual(readdirSync(member.storesDir), []);
+}
+
+describe("the snapshot at a stop", () => {
+  it("replaces the guard if it fits", async () => {
+    const member = await stoppedMember(10 * mebibyte);
+    await saveStopSnapshot(member, { ...patient, freeBytes: async () => 13 * mebibyte });
+    assert.equal(await occupantOf(member.memberDir), "snapshot");
+  });
+
+  it("leaves the space for a repair", async () => {
+    const limits = { freeBytes: async () => 12 * mebibyte };
+    await assertKeepsGuard(await stoppedMember(10 * mebibyte), limits, /of free disk space/);
+  });
+
+  it("is not attempted for a large database", async () => {
+    await assertKeepsGuard(await stoppedMember(1024 * mebibyte), {}, /would take too long/);
+  });
+
+  it("is not taken of a database that lacks acknowledged writes", async () => {
+    await assertKeepsGuard({ ...(await stoppedMember()), isComplete: false }, {}, /lacks entries/);
+  });
+
+  it("does not wait for a disk that hangs", async () => {
+    const limits = { timeoutMs: 1, freeBytes: () => new Promise<number>(() => {}) };
+    await assertKeepsGuard(await stoppedMember(), limits, /takes more than 1ms/);
+  });
+
+  it("keeps a file that someone has put in the place of the guard", async () => {
+    const member = await stoppedMember();
+    const backup = Buffer.alloc(20_000, "backup");
+    writeFileSync(databaseIn(member.memberDir), backup);
+
+    await saveStopSnapshot(member, patient);
+    const snap = snapDirIn(member.memberDir);
+    const quarantine = readdirSync(snap).find((name) => name.startsWith("lost-"));
+    assert.ok(readFileSync(join(snap, quarantine!, "db")).equals(backup));
+    assert.equal(await occupantOf(member.memberDir), "snapshot");
+  });
+});

@@ -1,0 +1,168 @@
+/**
+ * Writes a snapshot into `member/snap/db` at a clean stop. etcd's and Kubernetes' guides allow a copy of that
+ * file as a backup. See server/datadir/DESIGN.md.
+ */
+import { join } from "node:path";
+import { contentBytes, snapshotContent } from "../backup/writer/snapshot-content.ts";
+import { abortable } from "../lib/aborted.ts";
+import { messageOf } from "../lib/caught.ts";
+import type { DiskFile } from "../lib/disk.ts";
+import { formatGoDuration } from "../lib/go-duration.ts";
+import { humanBytes } from "../lib/human-bytes.ts";
+import type { Logger } from "../lib/logger.ts";
+import { rm } from "../lib/runtime/disk/claimed-files.ts";
+import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { systemClock } from "../lib/runtime/system-clock.ts";
+import { type FreeBytes, freeOnDisk } from "../server/datadir/copy-space.ts";
+import { databaseIn, snapDirIn } from "../server/datadir/etcd-guard-file.ts";
+import { names } from "../server/datadir/layout.ts";
+import { restoreGuard } from "../server/datadir/restore-guard.ts";
+import { stopSnapshotHeader } from "../server/datadir/stop-snapshot-header.ts";
+import { readBinding } from "../server/datadir/wal-binding.ts";
+import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
+import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
+import type { Backend } from "../storage/backend/backend.ts";
+import { spaceToRun } from "../storage/backend/space.ts";
+
+export interface StopSnapshotLimits {
+  /** The time after which the stop continues without a snapshot. */
+  readonly timeoutMs: number;
+  /** A larger database would only waste that time. */
+  readonly databaseBytesMax: number;
+  readonly freeBytes: FreeBytes;
+}
+
+/** Docker kills a container 10 s after it has asked it to stop. */
+const defaultLimits: StopSnapshotLimits = {
+  timeoutMs: 5000,
+  databaseBytesMax: 256 * 1024 * 1024,
+  freeBytes: freeOnDisk,
+};
+
+/** A sync cannot be cancelled, and the process cannot exit during one, so each must be short. */
+const syncBytes = 4 * 1024 * 1024;
+
+export interface StoppedMember {
+  /** The database, to which nothing writes any more. */
+  readonly backend: Backend;
+  /** Whether it has every entry that the member has applied, also before its last start. */
+  readonly isComplete: boolean;
+  /** Hexadecimal. */
+  readonly memberId: string;
+  readonly memberDir: string;
+  readonly storesDir: string;
+  readonly walDir: string;
+  readonly logger: Logger;
+}
+
+/** Never rejects. Without a snapshot, the guard stays, and the log has the reason. */
+export async function saveStopSnapshot(
+  member: StoppedMember,
+  overrides: Partial<StopSnapshotLimits> = {},
+): Promise<void> {
+  const limits = { ...defaultLimits, ...overrides };
+  const { memberDir, storesDir, logger } = member;
+  const path = databaseIn(memberDir);
+  const tempPath = join(storesDir, names.stopSnapshot);
+
+  const startMs = systemClock.monotonicMs();
+  const timeout = new AbortController();
+  const tooSlow = new Error(`it takes more than ${formatGoDuration(limits.timeoutMs)}`);
+  const timer = systemClock.after(limits.timeoutMs, () => timeout.abort(tooSlow));
+
+  try {
+    const bytes = await abortable(writeSnapshot(member, tempPath, limits, timeout.signal), timeout.signal);
+
+    // Someone may have put a file of their own there since the start.
+    await restoreGuard(memberDir);
+    await nodeDisk.rename(tempPath, path);
+    await nodeDisk.syncDir(snapDirIn(memberDir));
+
+    const took = formatGoDuration(systemClock.monotonicMs() - startMs);
+    logger.info("saved a snapshot of the stopped member", { path, size: humanBytes(bytes), took });
+  } catch (error) {
+    logger.warn("saved no snapshot of the stopped member, so a copy of member/snap/db has no data", {
+      path,
+      reason: messageOf(error),
+      remedy: "copy the complete data directory, or use `etcdctl snapshot save` while the member runs",
+    });
+    // The next start tries again.
+    await rm(tempPath, { force: true }).catch(() => {});
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Writes and syncs the file, and returns its size. */
+async function writeSnapshot(
+  member: StoppedMember,
+  path: string,
+  limits: StopSnapshotLimits,
+  signal: AbortSignal,
+): Promise<number> {
+  const { backend, storesDir, walDir } = member;
+  if (!member.isComplete) throw new Error("the database lacks entries of the log");
+
+  const { inUseBytes } = backend.sizes();
+  if (inUseBytes > limits.databaseBytesMax) {
+    const limit = humanBytes(limits.databaseBytesMax);
+    throw new Error(`the database has ${humanBytes(inUseBytes)}, and more than ${limit} would take too long`);
+  }
+
+  const scheduler = new CooperativeScheduler(systemClock);
+  const runSteps = scheduler.run.bind(scheduler);
+  const holdNothing = async () => () => {};
+  const snapshot = await new SnapshotFactory({
+    backend,
+    runSteps,
+    holdWrites: holdNothing,
+    holdCompaction: holdNothing,
+    monotonicMs: () => systemClock.monotonicMs(),
+  }).open({ isCancelled: () => signal.aborted, onAborted() {} });
+
+  try {
+    requireSpace(snapshot, inUseBytes, await limits.freeBytes(storesDir));
+
+    const { storeId } = await readBinding({ stores: storesDir, log: walDir });
+    const header = stopSnapshotHeader(member.memberId, { storeId, position: snapshot.position });
+
+    signal.throwIfAborted();
+    const file = await nodeDisk.open(path, "create");
+    const content = snapshotContent({ runSteps }, snapshot, signal);
+    return await writeSynced(file, header, content).finally(() => file.close());
+  } finally {
+    snapshot.close();
+  }
+}
+
+/** The next start may have to repair the database, so the snapshot must not take the space for that. */
+function requireSpace(snapshot: DatabaseSnapshot, databaseBytes: number, freeBytes: number): void {
+  const bytes = contentBytes(snapshot);
+  const neededBytes = bytes + Math.max(bytes, spaceToRun(databaseBytes));
+  if (freeBytes >= neededBytes) return;
+
+  throw new Error(
+    `it needs ${humanBytes(neededBytes)} of free disk space, and ${humanBytes(freeBytes)} are free`,
+  );
+}
+
+async function writeSynced(
+  file: DiskFile,
+  header: Uint8Array,
+  content: AsyncIterable<Uint8Array>,
+): Promise<number> {
+  await file.write(header, 0);
+  let written = header.length;
+  let synced = 0;
+
+  for await (const chunk of content) {
+    await file.write(chunk, written);
+    written += chunk.length;
+    if (written - synced < syncBytes) continue;
+
+    await file.sync();
+    synced = written;
+  }
+  await file.sync();
+  return written;
+}
