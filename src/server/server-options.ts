@@ -68,7 +68,7 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly audit?: AuditLog | undefined;
   /** Returns the parts of this member's report that only the composition root knows. */
   readonly reportDetails?:
-    | (() => Pick<MemberReport, "metrics" | "etcliteVersion" | "secret" | "ignoredSettings">)
+    | (() => Pick<MemberReport, "metrics" | "etcliteVersion" | "secret" | "ignoredSettings" | "notices">)
     | undefined;
   /** Whether the client ports are open. By default they are. */
   readonly isListening?: (() => boolean) | undefined;

@@ -31,4 +31,5 @@ export interface MemberReport {
   /** Missing without a cluster secret. */
   readonly secret?: MessageInit<"SecretUse"> | undefined;
   readonly ignoredSettings?: string[];
+  readonly notices?: string[];
 }

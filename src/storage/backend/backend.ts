@@ -459,6 +459,8 @@ export interface Backend {
   write(memtable: SealedMemtable): Promise<void>;
   /** Makes everything up to the current `position` durable. */
   sync(): Promise<void>;
+  /** Writes to `file`, so that its modification time becomes current. Absent without a file. */
+  renewFile?(): Promise<void>;
   /**
    * Physically removes versions superseded at or before `revision`, and tombstones before it, in small
    * background transactions. A tombstone at `revision` is kept, as in etcd, because a watch may start there.

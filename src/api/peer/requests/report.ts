@@ -43,7 +43,7 @@ export async function fetchReport(
     const isExpectedMember = member.id === noMember || status?.header?.memberId === member.id;
     if (status === undefined || !isExpectedMember) throw new Error(`a different member responded at ${url}`);
 
-    const details = { problems, metrics, etcliteVersion, secret, ignoredSettings };
+    const details = { problems, metrics, etcliteVersion, secret, ignoredSettings, notices: state.notices };
     const repairsInTurn = response.headers.get(repairsHeader.toLowerCase()) === "1";
     return { status, problem, isServing, repairsInTurn, ...details };
   });

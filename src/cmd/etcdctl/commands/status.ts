@@ -165,7 +165,7 @@ function summarize(replies: readonly Reply[]): Summary {
     verdict: verdictOf(problemCount, risk, members.length),
     members,
     failedEndpoints,
-    notices: [...rotationNotices(listed), ...certificateNotices(listed), ...listed.flatMap(settingNotices)],
+    notices: [...rotationNotices(listed), ...certificateNotices(listed), ...listed.flatMap(memberNotices)],
   };
 }
 
@@ -234,8 +234,11 @@ function countProblems(members: Summary["members"], failedEndpoints: Summary["fa
 
 const isAbsent = ({ problems }: MemberSummary): boolean => problems.some(({ kind }) => kind === "absent");
 
-function settingNotices({ member, ignored_settings }: MemberState): string[] {
-  return ignored_settings.map((text) => `${member!.name} ignores a setting: ${text}`);
+function memberNotices({ member, ignored_settings, notices }: MemberState): string[] {
+  return [
+    ...ignored_settings.map((text) => `${member!.name} ignores a setting: ${text}`),
+    ...notices.map((text) => `${member!.name}: ${text}`),
+  ];
 }
 
 /** A verdict with a problem or a risk is printed as an error, so it starts with what is wrong. */

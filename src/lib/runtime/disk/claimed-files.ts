@@ -8,6 +8,7 @@ import {
   rename as plainRename,
   rm as plainRm,
   truncate as plainTruncate,
+  utimes as plainUtimes,
   writeFile as plainWriteFile,
 } from "node:fs/promises";
 import { claimOf } from "./dir-claim.ts";
@@ -27,4 +28,5 @@ export const open = claimed(plainOpen);
 export const rename = claimed(plainRename);
 export const rm = claimed(plainRm);
 export const truncate = claimed(plainTruncate);
+export const utimes = claimed(plainUtimes);
 export const writeFile = claimed(plainWriteFile);

@@ -75,6 +75,9 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
     case "checkpoint":
       writer.checkpoint();
       break;
+    case "renew":
+      writer.checkpoint({ evenIfEmpty: true });
+      break;
     case "sync":
       asCommit(() => writer.sync());
       break;

@@ -72,6 +72,7 @@ export type Request =
   /** Rebuilds the row that a CorruptRowError names, if that is possible. */
   | { readonly kind: "rebuild"; readonly row: RowId }
   | { readonly kind: "checkpoint" }
+  | { readonly kind: "renew" }
   | { readonly kind: "sync" }
   /** Precedes "close". The reply's `done` is false if the writer has failed earlier. */
   | { readonly kind: "seal" }

@@ -490,8 +490,8 @@ export class SqliteWriter {
   }
 
   /** Copies the WAL into the database, syncs both, and truncates the WAL. */
-  checkpoint(): void {
-    if (this.#walBytes() > 0) this.#sealAndCheckpoint("checkpoint");
+  checkpoint({ evenIfEmpty = false } = {}): void {
+    if (evenIfEmpty || this.#walBytes() > 0) this.#sealAndCheckpoint("checkpoint");
   }
 
   #sealAndCheckpoint(occasion: SealOccasion, mode: CheckpointMode = "TRUNCATE"): void {
