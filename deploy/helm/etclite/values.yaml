@@ -152,6 +152,8 @@ extraEnvFrom: []
 extraVolumes: []
 # Mounts of the additional volumes.
 extraVolumeMounts: []
+# Additional init containers, which run before the server. They can mount the volume `data`.
+extraInitContainers: []
 
 # Additional Pod labels.
 podLabels: {}
@@ -173,5 +175,5 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-# Time allowed for a member to stop: a pause of 5 s (at most half of this time), then about a second for leadership transfer and shutdown.
+# Time allowed for a member to stop: a pause of 5 s (at most half of this time), then about a second for leadership transfer and shutdown, and up to 5 s for a snapshot.
 terminationGracePeriodSeconds: 30

@@ -19,9 +19,14 @@ export function writeComposeFile(site: ScenarioContainers): void {
 }
 
 /** Runs the block of `page` that contains `excerpt`, and returns its standard output. */
-export async function runBlock(site: ScenarioContainers, excerpt: string, page = guide): Promise<string> {
+export async function runBlock(
+  site: ScenarioContainers,
+  excerpt: string,
+  page = guide,
+  edit = (block: string) => block,
+): Promise<string> {
   // Debian 12 has Compose only as a separate command.
-  const block = blockOf(site, excerpt, page);
+  const block = edit(blockOf(site, excerpt, page));
   const script = block.replaceAll("docker compose", "docker-compose --project-name store");
   return (await mustExec("sh", ["-ec", script], { cwd: site.dir, timeoutMs: 120_000 })).stdout;
 }

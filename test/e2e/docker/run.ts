@@ -12,6 +12,7 @@ import {
   imageHelp,
   imageOption,
   plainImage,
+  releasedImage,
 } from "../../framework/containers/images.ts";
 import { fetchBinary, fetchPackage, node } from "../../framework/runtimes.ts";
 import { setUpSuite } from "../../framework/suite.ts";
@@ -36,6 +37,7 @@ const setup: Setup = {
   dir,
   filter: options.only,
   images: { etcd: await etcdImage(), etclite: await etcliteImage(binary, dir, options.image) },
+  releasedImage: await releasedImage(dir),
   etcdctl: join(etcd, "etcdctl"),
   node: await fetchBinary(node),
   testcontainersProject: await fetchPackage(testcontainers),

@@ -10,6 +10,7 @@ export interface Setup {
   readonly dir: string;
   readonly filter: string;
   readonly images: { readonly etcd: Image; readonly etclite: Image };
+  readonly releasedImage: Image;
   /** The paths of etcd's own client and of Node. */
   readonly etcdctl: string;
   readonly node: string;

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { enterHost } from "../../framework/containers/host.ts";
 import { Report } from "../../framework/report.ts";
 import { clusterScenarios } from "./clusters.ts";
+import { downgradeScenarios } from "./downgrade.ts";
 import { Engine } from "./engine.ts";
 import { guideScenarios } from "./guide.ts";
 import { launcherScenarios } from "./launchers.ts";
@@ -15,12 +16,13 @@ import { storageScenarios } from "./storage.ts";
 
 const timeoutMs = 180_000;
 const setup = await enterHost<Setup>();
-const engine = await Engine.startDocker(setup.dir, Object.values(setup.images));
+const engine = await Engine.startDocker(setup.dir, [...Object.values(setup.images), setup.releasedImage]);
 const report = new Report({ filter: new RegExp(setup.filter) });
 
 const scenarios = [
   ...guideScenarios,
   ...repairScenarios,
+  ...downgradeScenarios,
   ...storageScenarios,
   ...signalScenarios,
   ...limitScenarios,

@@ -21,6 +21,8 @@ export interface Setup {
   readonly image: Image;
   /** Holds the namespaces of each Pod. */
   readonly sandboxImage: Image;
+  /** Those that the chart's downgrade needs. */
+  readonly otherImages: readonly Image[];
 }
 
 const podSubnet = "10.244.0.0/24";
@@ -167,11 +169,11 @@ export class Node {
   }
 
   async #startContainerd(): Promise<void> {
-    const { dir, image, sandboxImage } = this.setup;
+    const { dir, image, sandboxImage, otherImages } = this.setup;
     this.spawn("containerd", [`--config=${writeContainerdConfig(dir, podSubnet, sandboxImage)}`]);
     await eventually("containerd responds", () => mustExec("ctr", ["version"]), slowRetries);
 
-    for (const { archive } of [image, sandboxImage])
+    for (const { archive } of [image, sandboxImage, ...otherImages])
       await mustExec("ctr", ["--namespace=k8s.io", "images", "import", archive]);
   }
 

@@ -2,6 +2,7 @@
 import { enterHost } from "../../framework/containers/host.ts";
 import { Report } from "../../framework/report.ts";
 import { defaultSteps } from "./defaults.ts";
+import { downgradeSteps } from "./downgrade.ts";
 import { lifecycleSteps } from "./lifecycle.ts";
 import { manualSteps } from "./manual.ts";
 import { Node, type Setup } from "./node.ts";
@@ -17,7 +18,7 @@ const report = new Report();
 
 // The parts mostly wait for probes and pauses, so the longest one runs concurrently with the rest.
 await Promise.all([
-  runParts({ lifecycle: lifecycleSteps }),
+  runParts({ lifecycle: lifecycleSteps, downgrade: downgradeSteps }),
   runParts({ defaults: defaultSteps, manual: manualSteps, "shared-log": sharedLogSteps }),
 ]);
 report.finish();

@@ -1,14 +1,24 @@
 /** `npm run suite -- kubelet`: runs the Helm chart on a real Kubernetes node; see DESIGN.md. */
 
+import { readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { file } from "../../../scripts/release/tar.ts";
 import { requireRootAnd, runOnHost } from "../../framework/containers/host.ts";
-import { etcliteImage, imageHelp, imageOption, sandboxImage } from "../../framework/containers/images.ts";
+import {
+  etcliteImage,
+  type Image,
+  imageHelp,
+  imageOption,
+  plainImage,
+  releasedImage,
+  sandboxImage,
+} from "../../framework/containers/images.ts";
 import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { condaCommands } from "../../framework/tools.ts";
 import type { Setup } from "./node.ts";
 
-const parts = ["lifecycle", "defaults", "manual", "shared-log"];
+const parts = ["lifecycle", "defaults", "manual", "shared-log", "downgrade"];
 const condaPackages = [
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",
@@ -27,6 +37,7 @@ requireRootAnd({
   containerd: "containerd",
   conntrack: "conntrack",
   "/usr/lib/cni/bridge": "containernetworking-plugins",
+  ...(only.includes("downgrade") && { busybox: "busybox-static" }),
   ...(only.includes("shared-log") && { pg_ctlcluster: "postgresql" }),
 });
 
@@ -38,5 +49,13 @@ const setup: Setup = {
   only,
   image: await etcliteImage(binary, dir, options.image),
   sandboxImage: await sandboxImage(dir),
+  otherImages: only.includes("downgrade") ? [await releasedImage(dir), await busyboxImage()] : [],
 };
 process.exit(await runOnHost(join(import.meta.dirname, "releases-child.ts"), setup));
+
+function busyboxImage(): Promise<Image> {
+  return plainImage("busybox:1.37", dir, {
+    entries: [file("usr/local/bin/truncate", readFileSync("/bin/busybox"), 0o755)],
+    config: { Env: ["PATH=/usr/local/bin"] },
+  });
+}

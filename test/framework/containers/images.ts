@@ -7,6 +7,7 @@ import { type Architecture, libc } from "../../../scripts/release/libc.ts";
 import { type Entry, file, writeTar } from "../../../scripts/release/tar.ts";
 import { currentVersion } from "../../../scripts/release/version.ts";
 import { architecture } from "../release-suite.ts";
+import { releasedBuild } from "../released.ts";
 
 export interface Image {
   /** The repository and the tag. */
@@ -62,6 +63,15 @@ export async function plainImage(
   const archive = join(dir, `${name.replace(":", "-")}.tar`);
   writeFileSync(archive, writeTar(files, date));
   return { name, archive };
+}
+
+/** Writes an image of 0.5.0, the last version that does not start on the snapshot of a stopped member. */
+export async function releasedImage(dir: string): Promise<Image> {
+  const binary = readFileSync((await releasedBuild("0.5.0")).binary);
+  return plainImage("etclite:released", dir, {
+    entries: ["etcd", "etcdctl"].map((name) => file(`usr/local/bin/${name}`, binary, 0o755)),
+    config: { User: "0", Env: ["PATH=/usr/local/bin"], Cmd: ["/usr/local/bin/etcd"] },
+  });
 }
 
 /** Writes an image whose only process sleeps. It can hold the namespaces of a Pod. */

@@ -82,6 +82,7 @@ export class Host {
       `--machine=${this.#name}`,
       `--network-namespace-path=/run/netns/${this.#name}`,
       `--bind-ro=${this.#lab.deb}:/etclite.deb`,
+      `--bind-ro=${this.#lab.releasedDeb}:/etclite_0.5.0_amd64.deb`,
       ...(share === undefined ? [] : [`--bind=${share}:/mnt/backups`]),
       ...["--boot", "--quiet", "--register=no", "--keep-unit", "--console=passive"],
       ...["--link-journal=no", "--resolv-conf=off"],

@@ -14,10 +14,13 @@ import { debianImage } from "../../framework/debian.ts";
 import { killOnExit, mustExec } from "../../framework/exec.ts";
 import { repository } from "../../framework/paths.ts";
 import { architecture } from "../../framework/release-suite.ts";
+import { releasedBuild } from "../../framework/released.ts";
 
 export interface Lab {
   readonly dir: string;
   readonly deb: string;
+  /** The package with the binary of 0.5.0. */
+  readonly releasedDeb: string;
   /** The read-only root file system. */
   readonly image: string;
   readonly cgroup: string;
@@ -35,6 +38,7 @@ const hostPackages = {
 const hybridCgroups = "/sys/fs/cgroup/unified";
 
 const debIn = (dir: string): string => join(dir, "etclite.deb");
+const releasedDirIn = (dir: string): string => join(dir, "released");
 
 function cgroupOf(dir: string): string {
   const root = existsSync(hybridCgroups) ? hybridCgroups : "/sys/fs/cgroup";
@@ -53,6 +57,10 @@ export async function runInNamespaces(dir: string, binary: string, deb: string |
   await debianImage(guestPackages);
   if (deb === undefined) buildPackage(dir, binary);
   else copyFileSync(deb, debIn(dir));
+
+  // The suffix sorts below 0.5.0, so that apt sees a downgrade from any build.
+  const releasedVersion = { ...currentVersion(), name: "0.5.0-released" };
+  buildPackage(releasedDirIn(dir), (await releasedBuild("0.5.0")).binary, releasedVersion);
 
   const cgroup = cgroupOf(dir);
   mkdirSync(cgroup);
@@ -77,7 +85,8 @@ export async function enterLab(dir: string): Promise<Lab> {
   await mustExec("mount", ["-t", "tmpfs", "run", "/run"]);
   if (existsSync(hybridCgroups)) await mustExec("mount", ["--bind", hybridCgroups, "/sys/fs/cgroup"]);
   await mustExec("ip", ["link", "add", "lan", "up", "type", "bridge"]);
-  return { dir, deb: debIn(dir), image: await debianImage(guestPackages), cgroup: cgroupOf(dir) };
+  const debs = { deb: debIn(dir), releasedDeb: debIn(releasedDirIn(dir)) };
+  return { dir, ...debs, image: await debianImage(guestPackages), cgroup: cgroupOf(dir) };
 }
 
 async function installHostPackages(): Promise<void> {
@@ -93,14 +102,14 @@ async function installHostPackages(): Promise<void> {
 }
 
 /** Packages `binary` as a release does, from an archive that lacks only the documents. */
-function buildPackage(dir: string, binary: string): void {
+function buildPackage(dir: string, binary: string, version = currentVersion()): void {
   const contents = join(dir, "archive");
-  mkdirSync(contents);
+  mkdirSync(contents, { recursive: true });
   copyFileSync(binary, join(contents, "etcd"));
   for (const path of ["LICENSE", "deploy/systemd/etclite.service"])
     copyFileSync(join(repository, path), join(contents, basename(path)));
 
   const archive = `${contents}.tar`;
   create({ file: archive, cwd: dir, sync: true }, [basename(contents)]);
-  buildDeb(currentVersion(), architecture as Architecture, archive, debIn(dir));
+  buildDeb(version, architecture as Architecture, archive, debIn(dir));
 }

@@ -1,8 +1,9 @@
-/** Installation, reinstallation, removal and purging of the Debian package. */
+/** Installation, reinstallation, downgrade, removal and purging of the Debian package. */
 import assert from "node:assert/strict";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { Debian } from "../../framework/debian.ts";
+import { CodeBlocks } from "../../framework/document-session.ts";
 import { configFile, type Host } from "./host.ts";
 import type { Lab } from "./lab.ts";
 
@@ -38,6 +39,23 @@ export const packageChecks: Record<string, (host: Host) => Promise<void>> = {
     await host.install();
     assert.equal(await host.must(`cat ${configFile}`), before);
     assert.equal(await whileServing(host, "etcdctl get a"), "a\n1\n");
+  },
+
+  async "the documented downgrade to 0.5.0 keeps the data, also after a failed attempt"(host) {
+    const steps = `cd /\n${new CodeBlocks("docs/operations/upgrading.md").take("--allow-downgrades")}`;
+    const assertServes = () => host.eventually("etcdctl get a", /^a\n1\n$/);
+    await serveAndPut(host);
+
+    await host.must("systemctl start etclite");
+    await host.must(steps);
+    await assertServes();
+
+    await host.install();
+    await assertServes();
+    await host.run("apt-get install --yes --allow-downgrades /etclite_0.5.0_amd64.deb");
+    await host.eventually("journalctl --unit=etclite", /invalid database/);
+    await host.must(steps);
+    await assertServes();
   },
 
   async "removal deletes the binary, and purging leaves only the configuration and the data"(host) {

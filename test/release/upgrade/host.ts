@@ -9,6 +9,7 @@ import { mustExec } from "../../framework/exec.ts";
 import { freePortPair } from "../../framework/ports.ts";
 import type { Build } from "../../framework/released.ts";
 import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { prepareStartOf } from "./downgrade-step.ts";
 
 export type Signal = "SIGTERM" | "SIGKILL";
 
@@ -118,6 +119,7 @@ export class Host {
   }
 
   start(): void {
+    prepareStartOf(this.installed.name, this.dataDir);
     this.#logOffset = this.#server?.log().length ?? 0;
     this.#server = new ServerProcess({
       binary: this.installed.binary,

@@ -7,6 +7,7 @@ import type { TestClient } from "../../framework/test-client.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../../robustness/faults/faults.ts";
 import { ViolationError } from "../../robustness/faults/revisions.ts";
 import { agreedState } from "../state.ts";
+import { prepareStartOf } from "./downgrade-step.ts";
 
 /** Number of entries between snapshots. */
 export const snapshotCount = 40;
@@ -41,7 +42,7 @@ export class RollingUpgrade implements Nemesis {
         if (this.#stopped) return;
         await pause(pauseMs);
         log(`${member.name} switches to ${version}`);
-        await this.#restart(member, binary);
+        await this.#restart(member, version, binary);
         await this.#checkOtherRequests();
         this.#count(`to ${version}`);
       }
@@ -60,7 +61,7 @@ export class RollingUpgrade implements Nemesis {
    * version may have to send. If the peers had not yet compacted the entries that it missed, this is repeated
    * with a longer downtime.
    */
-  async #restart(member: ClusterMember, binary: string): Promise<void> {
+  async #restart(member: ClusterMember, version: string, binary: string): Promise<void> {
     const { cluster } = this.#context;
     const other = cluster.members.find((one) => one !== member)!;
     const before = snapshotsOf(member);
@@ -77,6 +78,7 @@ export class RollingUpgrade implements Nemesis {
         async () => (await revisionOf(other)) > target,
       );
       member.binary = binary;
+      prepareStartOf(version, member.dataDir);
       await cluster.startMember(member);
       await member.server!.ready();
       await this.#waitForCatchUp(member);

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect, type EtcdClient } from "../../../src/client/entry/client.ts";
+import { diskSequencesOf } from "../../../src/lib/runtime/files/attachment.ts";
 import type { Build } from "../../framework/released.ts";
 import type { Deploy, Deployment } from "./deployments.ts";
 import { connectTimeoutMs, Host } from "./host.ts";
@@ -20,6 +21,8 @@ interface Run extends Deployment, Pick<Upgrade, "current" | "dir" | "log"> {
 
 /** These do not record the host's boot, so the first start after them checks the database. */
 const versionsWithoutBoot = ["0.1.0", "0.2.0", "0.3.0"];
+/** These record the boot, but not the disk's attachment. That has the same effect where the disk is known. */
+const versionsWithoutDisk = ["0.4.0", "0.5.0"];
 
 /** Sets up a deployment with the released version. `stack` ends it. */
 export async function deployReleased(
@@ -81,10 +84,11 @@ async function rollOut(run: Run, build: Build): Promise<void> {
   for (const host of members) {
     // Only a kill leaves writes of the previous version in the WAL that are not in the database.
     const signal = host === last ? "SIGKILL" : "SIGTERM";
-    const recordsBoot = !versionsWithoutBoot.includes(host.installed.name);
+    const { name: previous } = host.installed;
+    const lacksDisk = versionsWithoutDisk.includes(previous) && diskSequencesOf(host.dir).length > 0;
+    const isChecked = versionsWithoutBoot.includes(previous) || lacksDisk;
     await step(`${host.name} switches to ${build.name} after ${signal}`, host.switchTo(build, signal));
-    if (build === run.current)
-      assert.equal(/checked the database; it is intact/.test(host.log), !recordsBoot);
+    if (build === run.current) assert.equal(/checked the database; it is intact/.test(host.log), isChecked);
     if (host !== last && host === first) await step(`${host.name} leads`, makeLeader(host));
   }
 

@@ -86,8 +86,11 @@ spec:
           whenUnsatisfiable: {{ .Values.spread.zones }}
           labelSelector:
             matchLabels: {{- $selector | nindent 14 }}
-      {{- if .Values.restore.enabled }}
+      {{- if or .Values.restore.enabled .Values.extraInitContainers }}
       initContainers:
+      {{- end }}
+        {{- with .Values.extraInitContainers }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- if .Values.restore.enabled }}
         - name: restore
           command: [/usr/local/bin/etcdutl, restore]
           args:

@@ -322,6 +322,10 @@ export const guides: readonly Document[] = [
     workDir: "empty",
     hasServer: true,
     script: (page) => page.take("snapshot save", "endpoint hashkv"),
+    notRun: {
+      "systemctl stop etclite": "needs systemd; the systemd suite runs it",
+      "docker compose kill": "needs Docker; the docker suite runs it",
+    },
     expected: {
       "a snapshot is saved": /^Snapshot saved at before\.db$/m,
       "the member reports its hash": /^http:\S+, \d+, 1$/m,
