@@ -3,7 +3,7 @@
 #   docker build -f deploy/Dockerfile -t etclite .
 #
 # The image has the same layout and settings as the release image (scripts/release/image.ts). The base image must provide glibc.
-ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
+ARG BUILD_IMAGE=docker.io/library/node:26-trixie-slim
 ARG BASE_IMAGE=gcr.io/distroless/base-nossl-debian13:latest
 
 FROM ${BUILD_IMAGE} AS build

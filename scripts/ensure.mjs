@@ -2,7 +2,7 @@
 // and writes the generated files that Git ignores. Any arguments are then passed to the pinned Bun, because
 // `bun` in a script of package.json can be the user's own version.
 //
-// The scripts run this first, so it is plain JavaScript for Node 20, Bun and Deno. Without Node, `bun run`
+// The scripts run this first, so it is plain JavaScript for Node, Bun and Deno. Without Node, `bun run`
 // stands in for `node`.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

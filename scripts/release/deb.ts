@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { extract } from "tar";
+import { extractSync } from "tar";
 import { normalizeModes } from "./archive.ts";
 import type { Architecture } from "./libc.ts";
 import { root } from "./paths.ts";
@@ -42,7 +42,7 @@ export function buildDeb(
 function stageArchive(archive: string, dir: string): void {
   const doc = join(dir, "doc");
   mkdirSync(doc);
-  extract({ file: archive, cwd: doc, strip: 1, sync: true });
+  extractSync({ file: archive, cwd: doc, strip: 1 });
   renameSync(join(doc, "etcd"), join(dir, "etclite"));
   // Debian requires the name `copyright`, and the README links to LICENSE. In a tree, nfpm keeps each file's
   // modification time despite SOURCE_DATE_EPOCH.

@@ -1,6 +1,6 @@
 /** In-memory tar files for container images. All entries are owned by root and have the same timestamp. */
 import { posix } from "node:path";
-import { Header, Parser, type ReadEntry } from "tar";
+import { entries as entriesIn, Header } from "tar";
 
 /** A file, a link, or a directory (which has neither `data` nor `link`). */
 export interface Entry {
@@ -69,24 +69,13 @@ function content({ data }: Entry): Uint8Array[] {
 
 /** Reads a tar file, gzipped or not. Entries are keyed by path without a leading `./`. */
 export async function readTar(bytes: Uint8Array): Promise<Map<string, Entry>> {
-  const entries = new Map<string, Entry>();
-  await new Promise<void>((resolve, reject) => {
-    const parser = new Parser({ strict: true, onReadEntry: (entry) => collect(entry, entries) });
-    parser.on("end", resolve);
-    parser.on("error", reject);
-    parser.end(Buffer.from(bytes));
-  });
-  return entries;
-}
-
-function collect(read: ReadEntry, into: Map<string, Entry>): void {
-  const path = posix.normalize(read.path).replace(/\/$/, "");
-  const mode = read.mode ?? 0o644;
-  const chunks: Buffer[] = [];
-  read.on("data", (chunk) => chunks.push(chunk));
-  read.on("end", () => {
-    if (read.type === "Directory") into.set(path, dir(path, mode));
-    else if (read.type === "SymbolicLink") into.set(path, link(path, read.linkpath ?? ""));
-    else into.set(path, file(path, Buffer.concat(chunks), mode));
-  });
+  const found = new Map<string, Entry>();
+  for await (const read of entriesIn(bytes, { strict: true })) {
+    const path = posix.normalize(read.path).replace(/\/$/, "");
+    const mode = read.mode ?? 0o644;
+    if (read.type === "Directory") found.set(path, dir(path, mode));
+    else if (read.type === "SymbolicLink") found.set(path, link(path, read.linkpath ?? ""));
+    else found.set(path, file(path, Buffer.from(await read.arrayBuffer()), mode));
+  }
+  return found;
 }

@@ -18,10 +18,10 @@ export interface NpmBinary {
 }
 
 export const bun: NpmBinary = { name: "bun", version: manifest.devDependencies.bun };
-export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
-export const node: NpmBinary = { name: "node", version: "24.21.0" };
-export const betterSqlite3: NpmBinary = { name: "better-sqlite3", version: "13.2.0" };
-export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
+export const deno: NpmBinary = { name: "deno", version: "2.9.10" };
+export const node: NpmBinary = { name: "node", version: "26.15.1" };
+export const betterSqlite3: NpmBinary = { name: "better-sqlite3", version: "13.3.0" };
+export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.10.4" };
 
 /** Returns the oldest supported version of `bun`, `deno` or `node`. */
 export function oldestVersion({ name }: NpmBinary): string {

@@ -12,7 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { describe, it } from "node:test";
-import { extract } from "tar";
+import { extractSync } from "tar";
 import packageJson from "../../package.json" with { type: "json" };
 import { writeTarGz } from "../../scripts/release/archive.ts";
 import { copyDocumentation, shippedDirs } from "../../scripts/release/documentation.ts";
@@ -131,7 +131,7 @@ it("the image has the binary under each name, so that one name can be copied out
     const names = ["etcd", "LICENSE", "THIRD-PARTY-LICENSES.txt", "sbom.cdx.json"];
     const layer = binaryLayer(new Map(names.map((name) => [name, file(name, name, 0o755)])));
     writeFileSync(join(dir, "layer.tar"), writeTar(layer, new Date(0)));
-    extract({ file: join(dir, "layer.tar"), cwd: dir, sync: true, strict: true });
+    extractSync({ file: join(dir, "layer.tar"), cwd: dir, strict: true });
 
     const inodeOf = (name: string) => lstatSync(join(dir, "usr/local/bin", name)).ino;
     for (const name of binaryLinks) assert.equal(inodeOf(name), inodeOf("etcd"), name);

@@ -4,6 +4,7 @@
  */
 
 import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
+import { getNumberFromEnv } from "@opentelemetry/core";
 import {
   convertLegacyOtlpGrpcOptions,
   createOtlpGrpcExportDelegate,
@@ -12,11 +13,11 @@ import { ProtobufTraceSerializer, TraceExporterMetricsHelper } from "@openteleme
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import {
   AlwaysOffSampler,
-  BasicTracerProvider,
+  TracerProvider,
   BatchSpanProcessor,
   ParentBasedSampler,
   TraceIdRatioBasedSampler,
-} from "@opentelemetry/sdk-trace-base";
+} from "@opentelemetry/sdk-trace";
 import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { joinInt64s, splitInt64 } from "./span-int64.ts";
@@ -51,7 +52,7 @@ const statusNames: ReadonlyMap<number, string> = new Map(
 );
 
 export class SpanExporter {
-  readonly #provider: BasicTracerProvider;
+  readonly #provider: TracerProvider;
   readonly #tracer: Tracer;
 
   constructor({ address, serviceName, instanceId, samplingRatePerMillion }: SpanExporterOptions) {
@@ -60,11 +61,23 @@ export class SpanExporter {
       samplingRatePerMillion > 0
         ? new TraceIdRatioBasedSampler(samplingRatePerMillion / million)
         : new AlwaysOffSampler();
-    const exporter = createOtlpExporter(address);
-    this.#provider = new BasicTracerProvider({
+    // etcd's SDK reads these variables itself.
+    const batches = new BatchSpanProcessor({
+      exporter: createOtlpExporter(address),
+      maxQueueSize: waitingSpansMax,
+      maxExportBatchSize: getNumberFromEnv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE") ?? 512,
+      scheduledDelayMillis: getNumberFromEnv("OTEL_BSP_SCHEDULE_DELAY") ?? 5_000,
+      exportTimeoutMillis: getNumberFromEnv("OTEL_BSP_EXPORT_TIMEOUT") ?? 30_000,
+    });
+    const attributeValueLengthLimit =
+      getNumberFromEnv("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT") ??
+      getNumberFromEnv("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT") ??
+      Number.POSITIVE_INFINITY;
+    this.#provider = new TracerProvider({
       resource: resourceFromAttributes({ "service.name": serviceName, ...instance }),
       sampler: new ParentBasedSampler({ root }),
-      spanProcessors: [new BatchSpanProcessor(exporter, { maxQueueSize: waitingSpansMax })],
+      spanProcessors: [batches],
+      spanLimits: { attributeValueLengthLimit },
     });
     this.#tracer = this.#provider.getTracer("go.etcd.io/etcd");
   }

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Attributes } from "@opentelemetry/api";
 import { ProtobufTraceSerializer } from "@opentelemetry/otlp-transformer";
-import { BasicTracerProvider, type ReadableSpan } from "@opentelemetry/sdk-trace-base";
+import { TracerProvider, type ReadableSpan } from "@opentelemetry/sdk-trace";
 import { joinInt64s, splitInt64 } from "./span-int64.ts";
 
 /** Returns the SDK's export request for one span. Only the attributes vary between calls. */
 function requestWith(attributes: Attributes): Buffer {
   const idGenerator = { generateTraceId: () => "1".repeat(32), generateSpanId: () => "2".repeat(16) };
-  const tracer = new BasicTracerProvider({ idGenerator }).getTracer("test");
+  const tracer = new TracerProvider({ idGenerator }).getTracer("test");
   const span = tracer.startSpan("lease_revoke", { attributes, startTime: [1, 0] });
   span.end([2, 0]);
   return Buffer.from(ProtobufTraceSerializer.serializeRequest([span as unknown as ReadableSpan])!);

@@ -5,7 +5,7 @@
  * `pull`, and half-closes the call at its end. A request that the holder has not started therefore still has
  * its body.
  */
-import type { UnderlyingSource } from "node:stream/web";
+import type { UnderlyingDefaultSource } from "node:stream/web";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { onAbort } from "../../client/waiting.ts";
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -79,7 +79,7 @@ class ForwardedFetch implements StreamListener {
   }
 
   #onHead({ status, headers, hasBody }: ResponseHead): void {
-    const source: UnderlyingSource<Uint8Array> = {
+    const source: UnderlyingDefaultSource<Uint8Array> = {
       start: (controller) => {
         this.#output = controller;
       },
@@ -155,7 +155,7 @@ export class ServedFetch implements OpenCall {
   }
 
   async #respond(member: EmbeddedMember, [method, url, ...fields]: CallHead["metadata"]): Promise<void> {
-    const source: UnderlyingSource<Uint8Array> = {
+    const source: UnderlyingDefaultSource<Uint8Array> = {
       start: (controller) => {
         this.#input = controller;
       },

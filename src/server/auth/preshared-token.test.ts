@@ -20,7 +20,7 @@ async function openProvider(authToken: string, files = new MemoryFiles(), enviro
     ttlSeconds: 300,
   });
   const provider = createProvider(
-    { appliedIndex: () => 100, lagMs: () => 0, linearizable: assert.fail },
+    { appliedIndex: () => 100, lagMs: () => 0, linearizable: () => assert.fail() },
     new AuthState(),
   );
   provider.enable();

@@ -40,7 +40,7 @@ export class WebSocketClient {
   private constructor(socket: Socket) {
     this.socket = socket;
     const wake = () => this.#wake?.();
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       this.#received = Buffer.concat([this.#received, chunk]);
       wake();
     });

@@ -22,10 +22,7 @@ interface Runtime {
 
 const runtimes: readonly Runtime[] = [
   {
-    tools: [
-      { ...node, version: "20.20.2" },
-      { name: "npm", version: "10.8.2" },
-    ],
+    tools: [node, { name: "npm", version: "12.2.3" }],
     commands: {
       install: "npm install --no-save",
       start: "npm start --",

@@ -6,7 +6,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { create } from "tar";
+import { createSync } from "tar";
 import { buildDeb } from "../../../scripts/release/deb.ts";
 import type { Architecture } from "../../../scripts/release/libc.ts";
 import { currentVersion } from "../../../scripts/release/version.ts";
@@ -110,6 +110,6 @@ function buildPackage(dir: string, binary: string, version = currentVersion()): 
     copyFileSync(join(repository, path), join(contents, basename(path)));
 
   const archive = `${contents}.tar`;
-  create({ file: archive, cwd: dir, sync: true }, [basename(contents)]);
+  createSync({ file: archive, cwd: dir }, [basename(contents)]);
   buildDeb(version, architecture as Architecture, archive, debIn(dir));
 }

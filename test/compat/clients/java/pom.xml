@@ -5,7 +5,7 @@
   <artifactId>checks</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- Keeps build output out of the source tree. The suite overrides this directory. -->
     <buildDirectory>${java.io.tmpdir}/etclite-java-checks</buildDirectory>

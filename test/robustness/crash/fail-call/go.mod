@@ -1,3 +1,3 @@
 module etclite.test/robustness/crash/fail-call
 
-go 1.26.0
+go 1.27.0
