@@ -10,7 +10,7 @@ const headerBytes = 60;
 export function readAr(bytes: Buffer): Map<string, Buffer> {
   if (bytes.toString("latin1", 0, magic.length) !== magic) throw new Error("not an ar file");
   const parts = new Map<string, Buffer>();
-  for (let at = magic.length; at < bytes.length; ) {
+  for (let at = magic.length; at < bytes.length;) {
     const header = bytes.toString("latin1", at, at + headerBytes);
     const length = Number(header.slice(48, 58));
     const start = at + headerBytes;

@@ -108,7 +108,7 @@ export class DirectoryTarget implements BackupTarget {
     const file = await call(() => this.#at(name, openNoFollow));
     try {
       // Most files are small, so the buffer starts small.
-      for (let at = 0; ; ) {
+      for (let at = 0; ;) {
         const chunk = new Uint8Array(Math.min(Math.max(4 * at, 4096), readBytes));
         const { bytesRead: count } = await call(() => file.read(chunk, 0, chunk.length, at));
         if (count === 0) return;

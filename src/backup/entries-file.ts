@@ -149,7 +149,7 @@ export class EntriesWriter {
    * (lib/runtime/disk/new-file.ts).
    */
   #add(bytes: Uint8Array): void {
-    for (let taken = 0; taken < bytes.length; ) {
+    for (let taken = 0; taken < bytes.length;) {
       if (this.#at === this.#chunk.length) this.#startChunk();
       const part = bytes.subarray(taken, taken + this.#chunk.length - this.#at);
       // Checksum the bytes now, while they are in the CPU cache.

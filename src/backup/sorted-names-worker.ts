@@ -47,7 +47,7 @@ function forEachName(dir: string, libc: Libc, visit: (name: string) => void): vo
 
 function* pages(query: NameQuery, libc: Libc): Generator<readonly string[], void, undefined> {
   const { dir, prefix, passNames } = query;
-  for (let after = query.after; ; ) {
+  for (let after = query.after; ;) {
     const names: string[] = [];
     let limit: string | undefined;
     forEachName(dir, libc, (name) => {

@@ -134,7 +134,7 @@ export async function repeat(
   signal: AbortSignal,
   report: (error: unknown) => void,
 ): Promise<void> {
-  for (let waitMs = 0; !signal.aborted; ) {
+  for (let waitMs = 0; !signal.aborted;) {
     const startedMs = performance.now();
     await step().catch((error: unknown) => signal.aborted || report(error));
     const wasShort = performance.now() - startedMs < repeatMs.max;

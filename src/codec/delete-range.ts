@@ -106,7 +106,7 @@ function encodedSize({ encodedPrevKvs }: DeleteRangeResponse): number {
 export function asPrevKvs(rangeRows: Uint8Array): Uint8Array {
   const rows = new Uint8Array(rangeRows);
   const reader = new Reader(rangeRows);
-  for (let at = 0; reader.more(); ) {
+  for (let at = 0; reader.more();) {
     reader.tag();
     rows[at] = prevKvsTag;
     at += lengthFieldSize(reader.bytesField().length);

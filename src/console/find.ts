@@ -20,7 +20,7 @@ export async function* findKeys(
   permissions: readonly Permission[] | undefined,
 ): AsyncGenerator<{ readonly keys: string[]; readonly lookedAt: number }> {
   for (const { key, rangeEnd } of rangesIn("", permissions, "mayRead")) {
-    for (let next = rangeStart(key); next.length > 0; ) {
+    for (let next = rangeStart(key); next.length > 0;) {
       const result = await read(explore.findKeys, {
         part: fromBinaryKey(part),
         key: next,

@@ -79,7 +79,7 @@ export async function* readKeys(selected: readonly Selected[], at = 0): AsyncGen
   let revision = BigInt(at);
   const batchSize = new AdaptiveBatchSize(keysPerRead);
   for (const one of selected) {
-    for (let keys = rangeOf(one); ; ) {
+    for (let keys = rangeOf(one); ;) {
       const { header, kvs, more } = await batchSize.read((limit) =>
         read(range, { ...keys, revision, limit: BigInt(limit) }),
       );
@@ -121,7 +121,7 @@ export async function* deleteKeys(selected: readonly Selected[]): AsyncGenerator
 export async function findExisting(keys: readonly KeyAndValue[]): Promise<ReadonlyMap<string, Existing>> {
   const existing = new Map<string, Existing>();
   const batchSize = new AdaptiveBatchSize(keysPerTxn);
-  for (let at = 0; at < keys.length; ) {
+  for (let at = 0; at < keys.length;) {
     const { responses } = await batchSize.read((count) =>
       call(txn, {
         success: keys

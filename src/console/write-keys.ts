@@ -63,7 +63,7 @@ export class KeyWriter {
   async write(writes: readonly Write[], onBatch = () => {}): Promise<void> {
     const left = writes.filter(({ key }) => !this.written.has(key) && !this.skipped.has(key));
 
-    for (let at = 0; at < left.length; ) {
+    for (let at = 0; at < left.length;) {
       const batch = firstBatch(left.slice(at, at + keysPerTxn));
       await this.#writeOrSplit(batch, onBatch);
       at += batch.length;

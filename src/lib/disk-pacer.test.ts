@@ -20,7 +20,7 @@ function simulate() {
     let longestMs = 0;
     let transferMs = 0;
     pacer.start();
-    for (let left = 32 * MiB; left > 0; ) {
+    for (let left = 32 * MiB; left > 0;) {
       const bytes = pacer.nextBytes();
       const tookMs = latencyMs + bytes / (1000 * megabytesPerSecond);
       time.nowMs += tookMs;

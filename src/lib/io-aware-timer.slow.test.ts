@@ -21,7 +21,7 @@ after(async () => {
 
 /** Blocks the process for `ms` milliseconds. */
 function pause(ms: number): void {
-  for (const end = performance.now() + ms; performance.now() < end; );
+  for (const end = performance.now() + ms; performance.now() < end;);
 }
 
 describe("IoAwareTimer", () => {

@@ -39,7 +39,7 @@ function catchUp(onTick: (tick: number, cluster: Cluster, link: Message[]) => vo
     const head = link[0];
     onTick(tick, cluster, link);
     if (link[0] !== head) partialBytes = 0;
-    for (let budget = bytesPerTick; budget > 0 && link.length > 0; ) {
+    for (let budget = bytesPerTick; budget > 0 && link.length > 0;) {
       const bytes = Math.min(budget, sizeOf(link[0]!) - partialBytes);
       budget -= bytes;
       carriedBytes += bytes;

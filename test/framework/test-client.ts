@@ -156,7 +156,7 @@ export class TestClient {
   /** Reads all keys in pages. Revision 0 means the current one, read linearizably. */
   async readAll(revision: number): Promise<{ rows: Row[]; revision: number }> {
     const rows: Row[] = [];
-    for (let [key, at] = [allKeys.key, BigInt(revision)]; ; ) {
+    for (let [key, at] = [allKeys.key, BigInt(revision)]; ;) {
       const page = await this.call(KV.method.range, { ...allKeys, key, revision: at, limit: 1_000n });
       at ||= page.header!.revision;
       rows.push(...page.kvs.map(rowOf));

@@ -79,7 +79,7 @@ export class Fuzzer {
     }
     this.#corpus.push(...target.seeds);
     await this.#findNew(target.seeds);
-    for (let batchMs = batchMsMin; !isOver(); ) {
+    for (let batchMs = batchMsMin; !isOver();) {
       const batch: Uint8Array[] = [];
       const endMs = performance.now() + batchMs;
       do {
@@ -221,7 +221,7 @@ export class Fuzzer {
     const endMs = performance.now() + minimizeMs;
     let least = input;
     for (let size = Math.ceil(input.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let at = 0; at < least.length && performance.now() < endMs; ) {
+      for (let at = 0; at < least.length && performance.now() < endMs;) {
         const shorter = Uint8Array.from([...least.subarray(0, at), ...least.subarray(at + size)]);
         if (await this.#failsLike(shorter, kind)) least = shorter;
         else at += size;

@@ -53,7 +53,7 @@ export async function runWithLie(seed: number, lie: (typeof lies)[number] | unde
     const member = random.pick(members);
     // Enough writes to compact the log.
     const write = async () => {
-      for (let left = random.pick([1, 3, 150]); left > 0 && (await put(member)); ) left--;
+      for (let left = random.pick([1, 3, 150]); left > 0 && (await put(member));) left--;
     };
     const start = () => member.start();
     const stop = () => member.isUp && client.wait(member.stop());

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Attributes } from "@opentelemetry/api";
 import { ProtobufTraceSerializer } from "@opentelemetry/otlp-transformer";
-import { TracerProvider, type ReadableSpan } from "@opentelemetry/sdk-trace";
+import { type ReadableSpan, TracerProvider } from "@opentelemetry/sdk-trace";
 import { joinInt64s, splitInt64 } from "./span-int64.ts";
 
 /** Returns the SDK's export request for one span. Only the attributes vary between calls. */

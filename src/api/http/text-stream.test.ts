@@ -11,7 +11,7 @@ it("concurrent conversions share the time budget of an event-loop iteration", as
   });
   const step = () => {
     stepsPerIteration[0]!++;
-    for (const endMs = performance.now() + 1; performance.now() < endMs; );
+    for (const endMs = performance.now() + 1; performance.now() < endMs;);
   };
   function* steps(): Steps<void> {
     step();

@@ -361,7 +361,7 @@ function* rowsOf(
   backend: Backend,
   bucket: string,
 ): Generator<{ readonly key: string; readonly value: Uint8Array }> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const rows = backend.meta(bucket, after, 1000);
     yield* rows;
     after = rows.at(-1)?.key;

@@ -231,7 +231,7 @@ async function* inParts(
   let part = new Uint8Array(partBytes);
   let bytes = 0;
   for await (const chunk of content) {
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       const taken = chunk.subarray(offset, offset + partBytes - bytes);
       part.set(taken, bytes);
       offset += taken.length;

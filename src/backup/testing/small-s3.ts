@@ -39,11 +39,7 @@ export interface S3Response {
  * - A response is sent without executing the request; a function rewrites the regular response.
  */
 export type S3Fault =
-  | "lose response"
-  | "half a response"
-  | "corrupt"
-  | S3Response
-  | ((response: S3Response) => S3Response);
+  "lose response" | "half a response" | "corrupt" | S3Response | ((response: S3Response) => S3Response);
 
 export const errorResponse = (status: number, code: string, message = code): S3Response => ({
   status,

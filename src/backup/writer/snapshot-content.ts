@@ -33,7 +33,7 @@ export async function* snapshotContent(
 /** Returns an empty array at the end. */
 function* nextBatch({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
   const batch: Uint8Array[] = [];
-  for (let bytes = 0; bytes < batchBytes; ) {
+  for (let bytes = 0; bytes < batchBytes;) {
     const { done, value: chunk } = chunks.next();
     if (done) break;
     if (isPause(chunk)) {

@@ -60,7 +60,7 @@ export class Queue {
   /** Yields the first key, and again whenever it or its value changes. Ends only by throwing. */
   async *observe(options: RequestOptions): AsyncGenerator<RangeResponse, never, undefined> {
     let reported: bigint | undefined;
-    for (let head = await this.head(options); ; ) {
+    for (let head = await this.head(options); ;) {
       const [first] = head.kvs;
       const modRevision = first?.mod_revision ?? 0n;
       if (modRevision !== reported) yield head;
@@ -156,7 +156,7 @@ export class QueueEntry {
     options: RequestOptions,
   ): Promise<{ predecessor: KeyValue | undefined; revision: bigint }> {
     const compare = [createdAt(this.key, this.createRevision)];
-    for (let bound = this.createRevision; ; ) {
+    for (let bound = this.createRevision; ;) {
       const success = [{ request_range: before(this.#queue.prefix, bound) }];
       const response = await this.#queue.client.unary(idempotentTxn, { compare, success }, options);
       if (!response.succeeded)
@@ -184,7 +184,7 @@ export class QueueEntry {
   /** Resolves when the acquired key has been deleted. */
   async waitForDeletion(options: RequestOptions): Promise<void> {
     const { key } = this;
-    for (let { revision } = this; ; ) {
+    for (let { revision } = this; ;) {
       if (await nextEvent(this.#queue.watcher, { key }, revision, options)) return;
       throwIfContextDone(options);
       const { kvs, header } = await this.#queue.client.unary(range, { key }, options);

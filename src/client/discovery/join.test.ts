@@ -41,7 +41,7 @@ class FakeService implements DiscoveryService {
 
   async *changes(prefix: string, revision: bigint) {
     this.#mayFail();
-    for (let from = revision; ; ) {
+    for (let from = revision; ;) {
       const found = this.#below(prefix, from);
       from = this.revision + 1n;
       yield* found;

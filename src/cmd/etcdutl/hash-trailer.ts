@@ -31,7 +31,7 @@ async function verifyOnce(disk: Disk, path: string): Promise<BlockChecksums> {
     const hash = createHash("sha256");
     const buffer = new Uint8Array(readBytes);
     const end = size - hashBytes;
-    for (let at = 0; at < end; ) {
+    for (let at = 0; at < end;) {
       const count = await file.read(buffer.subarray(0, Math.min(readBytes, end - at)), at);
       if (count === 0) throw new Error(`${path}: unexpected end of file at offset ${at}`);
       hash.update(buffer.subarray(0, count));

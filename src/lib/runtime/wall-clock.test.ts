@@ -21,7 +21,7 @@ it("does not mistake a process pause for a clock change", () => {
   Date.now = () => {
     Date.now = now;
     const read = now();
-    for (const end = performance.now() + 60; performance.now() < end; );
+    for (const end = performance.now() + 60; performance.now() < end;);
     return read;
   };
   try {

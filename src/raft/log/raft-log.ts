@@ -252,7 +252,7 @@ export class RaftLog {
   /** Returns the index to compact to in order to free at least `bytes`, capped at `limit`. */
   indexAtBytes(bytes: number, limit: number): number {
     let index = this.first as number;
-    for (let dropped = entryBytes(this.#window.at(index)); dropped < bytes && index < limit; ) {
+    for (let dropped = entryBytes(this.#window.at(index)); dropped < bytes && index < limit;) {
       dropped += entryBytes(this.#window.at(++index));
     }
     return index;

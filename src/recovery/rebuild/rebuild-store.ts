@@ -273,7 +273,7 @@ async function recreateLeases(backend: Backend): Promise<LeaseId[]> {
   const ids: LeaseId[] = [];
   const meta: MetaChange[] = [];
   const options = { atRevision: backend.position.revision, limit: keysPerScan, keysOnly: true };
-  for (let from: string | undefined = ""; from !== undefined; ) {
+  for (let from: string | undefined = ""; from !== undefined;) {
     const rows: Version[] = backend.scan({ from, to: undefined }, options);
     for (const { lease: id } of rows) {
       if (id === noLease || lessor.has(id)) continue;

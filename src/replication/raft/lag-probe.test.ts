@@ -41,7 +41,7 @@ function setUp() {
       nowMs += ms;
     },
     pass: (ms: number) => {
-      for (const endMs = nowMs + ms; nowMs < endMs; ) {
+      for (const endMs = nowMs + ms; nowMs < endMs;) {
         nowMs += tickMs;
         lagProbe.tick();
       }

@@ -49,7 +49,7 @@ export async function applyBacklog(options: CatchUpOptions, check: (read: LogRea
 
   try {
     let reading = readAfter(store, index, 2 * tailBytes);
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const read = await reading;
       check(read);
       if (!continues(read, index, term)) return;

@@ -36,7 +36,7 @@ export class SharedLogReader implements LogReader {
     onRun: (run: EntryRun) => void,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<void> {
-    for (let bytes = 0; this.index < to.index && bytes < bytesMax; ) {
+    for (let bytes = 0; this.index < to.index && bytes < bytesMax;) {
       if (this.#records.length === 0) this.#records = await this.#fetch(to);
       const record = this.#records[0]!;
       const run = runOf(record, this.index, Math.min(record.lastIndex, to.index) as RaftIndex);

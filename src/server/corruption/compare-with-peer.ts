@@ -19,8 +19,7 @@ import {
  * unreadable.
  */
 export type PeerComparison =
-  | { readonly result: "equal" }
-  | { readonly result: "differs" | "unknown"; readonly reason: string };
+  { readonly result: "equal" } | { readonly result: "differs" | "unknown"; readonly reason: string };
 
 export type ComparedPeer = PeerHashResult & PeerComparison;
 

@@ -37,8 +37,7 @@ export interface Remedies {
 }
 
 export type Verdict =
-  | { readonly action: "base" | "rejoin" | "halt" }
-  | { readonly action: "stay"; readonly reason: string };
+  { readonly action: "base" | "rejoin" | "halt" } | { readonly action: "stay"; readonly reason: string };
 
 interface Peer {
   readonly member: Member;

@@ -334,7 +334,7 @@ describe("many leases", () => {
     for (let i = 1; i <= count; i++) lessor.renew(id(i), 30_000);
     // Every heap key is stale. Each call corrects a limited number and sets `more`.
     const calls: number[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const result = lessor.expired(85_000, 1000);
       more = result.more;
       calls.push(result.leases.length);
@@ -342,7 +342,7 @@ describe("many leases", () => {
     assert.ok(calls.length > 3 && calls.every((leases) => leases === 0), String(calls));
     assert.equal(lessor.expired(90_000, 1000).leases.length, 1000);
     let checkpoints = 0;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const due = lessor.dueCheckpoints(60_000, 1000);
       assert.ok(due.checkpoints.length <= 1000);
       checkpoints += due.checkpoints.length;

@@ -90,7 +90,7 @@ class ModeledLessor {
 
   /** The server's periodic lease processing, twice a second. */
   tick(): void {
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const expired = this.lessor.expired(this.nowMs, 100);
       more = expired.more;
       for (const id of expired.leases) this.#expire(id);

@@ -32,7 +32,7 @@ export class PackedRows {
   *batches(): Generator<Row[], void, undefined> {
     for (const { bytes, view, used } of this.#blocks) {
       const rows: Row[] = [];
-      for (let at = 0; at < used; ) {
+      for (let at = 0; at < used;) {
         const keyAt = at + headBytes;
         const valueAt = keyAt + view.getUint32(at);
         const end = valueAt + view.getUint32(at + 4);

@@ -32,7 +32,7 @@ export class SnapshotSpool {
    * errors or the disk's.
    */
   async fill(source: SnapshotChunks, run: <T>(steps: DiskSteps<T>) => Promise<T>): Promise<void> {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const block = await run(nextBlock(source));
       if (block.length === 0) break;
       await this.#file.write(block, position);

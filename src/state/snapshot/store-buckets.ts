@@ -106,7 +106,7 @@ function* copyBucket(
   options: LeaseTimesOption = {},
 ): Steps<PackedRows> {
   const rows = new PackedRows();
-  for (let after: BinaryKey | undefined; ; ) {
+  for (let after: BinaryKey | undefined; ;) {
     const page = backend.meta(bucket, after, metaRows);
     for (const { key, value } of page) rows.add(fromBinaryKey(key), valueInCopy(bucket, value, options));
     after = page.at(-1)?.key;

@@ -3,8 +3,7 @@ import type { MemoryBackendOptions } from "./memory/memory-backend.ts";
 import type { SqliteBackendOptions } from "./sqlite/sqlite-backend.ts";
 
 export type BackendOptions =
-  | ({ readonly kind: "sqlite" } & SqliteBackendOptions)
-  | ({ readonly kind: "memory" } & MemoryBackendOptions);
+  ({ readonly kind: "sqlite" } & SqliteBackendOptions) | ({ readonly kind: "memory" } & MemoryBackendOptions);
 
 /**
  * Loads and opens the configured backend.

@@ -13,7 +13,7 @@ export class BlockChecksums {
 
   /** Appends the next bytes of the file. */
   add(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const block = Math.floor(this.#sizeBytes / blockBytes);
       const leftInBlock = (block + 1) * blockBytes - this.#sizeBytes;
       const part = bytes.subarray(at, at + leftInBlock);

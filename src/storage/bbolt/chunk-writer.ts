@@ -25,7 +25,7 @@ export class FileChunkWriter {
   }
 
   append(bytes: Uint8Array): void {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const { bytes: chunk, at } = this.target;
       const count = Math.min(bytes.length - done, chunk.length - at);
       chunk.set(bytes.subarray(done, done + count), at);

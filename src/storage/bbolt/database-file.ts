@@ -114,7 +114,7 @@ export class DatabaseFile {
       const bytes = await this.#tail!.take(length);
       return bytes.length === length ? bytes : this.fail(id, "the file is truncated");
     };
-    for (let id = this.#tailPage; id < pageCount; ) {
+    for (let id = this.#tailPage; id < pageCount;) {
       const first = await take(id, pageBytes);
       const { overflow } = this.#header(id, first);
       const node = this.#parse(

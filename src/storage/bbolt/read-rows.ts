@@ -50,7 +50,7 @@ export async function* readLeaves(
 async function* leavesOf(file: DatabaseFile, root: number): AsyncGenerator<NodePage, void, undefined> {
   const stack: { node: NodePage; next: number }[] = [];
   let budget = file.meta.pageCount;
-  for (let id = root; ; ) {
+  for (let id = root; ;) {
     if (budget <= 0) file.fail(id, "is referenced more than once");
     budget--;
     if (stack.length >= depthMax) file.fail(id, `is more than ${depthMax} levels deep`);

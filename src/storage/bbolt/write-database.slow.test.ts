@@ -35,7 +35,7 @@ async function contentsOf(file: DatabaseFile): Promise<TestBucket[]> {
 /** Returns the number of children of each branch page. */
 async function branches(file: DatabaseFile): Promise<number[]> {
   const found: number[] = [];
-  for (let id = 3; id < file.meta.pageCount; ) {
+  for (let id = 3; id < file.meta.pageCount;) {
     const node = await file.node(id);
     if (!node.isLeaf) found.push(node.count);
     id += 1 + node.overflow;

@@ -117,7 +117,7 @@ export class LiveReader {
     const file = await mapMissingSegment(this.index, () => disk.open(path, "read"));
     try {
       const window = await FileWindow.create(file, path, readBytes);
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const { position, chain } = this.#next;
         const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
         if ("reason" in frame) return frame.reason;

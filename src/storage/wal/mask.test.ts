@@ -33,7 +33,7 @@ describe("chooseMask", () => {
       const payload = new Uint8Array(32 * (1 + random.below(200)));
       const words = new Uint32Array(payload.buffer);
       // Long runs of one word: zeros and likely mask candidates.
-      for (let at = 0; at < words.length; ) {
+      for (let at = 0; at < words.length;) {
         const word = random.pick([0, 0, 1, 0x9e3779b1, 0xffffffff, 0x01010101]);
         const end = Math.min(words.length, at + 1 + random.below(300));
         words.fill(word, at, end);

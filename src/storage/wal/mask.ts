@@ -58,7 +58,7 @@ export function applyMask(view: DataView, end: number, mask: number, start: numb
  * offset of `start`, which determines the sector boundaries.
  */
 export function hasZeroSector(view: DataView, start: number, end: number, position: number): boolean {
-  for (let from = start; from < end; ) {
+  for (let from = start; from < end;) {
     const to = Math.min(end, from + sectorBytes - ((position + from - start) % sectorBytes));
     let zero = true;
     for (let at = from; at < to && zero; at++) zero = view.getUint8(at) === 0;

@@ -97,7 +97,7 @@ export class RecentEntries {
   read(after: RaftIndex, to: RaftIndex, onRun: (run: EntryRun) => void, bytesMax: number): void {
     this.#isActive = true;
     let emitted: number = after;
-    for (let bytes = 0; emitted < to && bytes < bytesMax; ) {
+    for (let bytes = 0; emitted < to && bytes < bytesMax;) {
       const chunk = this.#chunks[0];
       if (chunk === undefined || chunk.first > emitted + 1) return;
       const last = Math.min(chunk.last, to);

@@ -8,7 +8,7 @@ import { Deframer } from "./deframer.ts";
 /** Appends `all` in chunks of random sizes, and takes the messages at random times. */
 function deframeInChunks(deframer: Deframer, all: Buffer, prng: Prng): Uint8Array[] {
   const taken: Uint8Array[] = [];
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const end = Math.min(all.length, at + 1 + prng.below(prng.below(2) === 0 ? 10 : 5_000));
     deframer.append(all, at, end);
     at = end;

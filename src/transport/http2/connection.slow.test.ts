@@ -331,7 +331,7 @@ describe("HTTP/2 connection", () => {
         const bytes = 3_000_000;
         const chunk = 4096;
         client.unary(1, blobPath, Buffer.from(String(bytes)));
-        for (let given = 0, seen = 0; seen < bytes; ) {
+        for (let given = 0, seen = 0; seen < bytes;) {
           const had = seen;
           seen = await client.until("more", () => {
             const length = client.bodyOf(1).length;

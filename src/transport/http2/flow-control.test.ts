@@ -109,7 +109,7 @@ describe("receiving", () => {
         client.call(1, unaryPath);
         let granted = 65_535;
         let seen = 0;
-        for (let at = 0; at < framed.length; ) {
+        for (let at = 0; at < framed.length;) {
           const updates = client.frames.filter(({ type, streamId }) => type === 8 && streamId === 1);
           for (; seen < updates.length; seen++) granted += updates[seen]!.payload.readUInt32BE(0);
           const count = Math.min(16_384, framed.length - at, granted - at);

@@ -46,7 +46,7 @@ describe("FrameReader", () => {
       );
       const recorder = new Recorder();
       const reader = new FrameReader(recorder, 16_384);
-      for (let at = 0; at < all.length; ) {
+      for (let at = 0; at < all.length;) {
         const end = Math.min(all.length, at + 1 + random(random(3) === 0 ? 2000 : 20));
         const chunk = Buffer.from(all.subarray(at, end));
         assert.equal(reader.read(chunk, 0), chunk.length, `seed ${seed}`);

@@ -24,7 +24,7 @@ function framesOf(
   output.send();
   const bytes = Buffer.concat(written);
   const found: string[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 9 + bytes.readUIntBE(at, 3);
     const endMarker = bytes[at + 4] === 1 ? "." : "";
     found.push(`${bytes.readUInt32BE(at + 5)} ${bytes.toString("latin1", at + 9, end)}${endMarker}`);

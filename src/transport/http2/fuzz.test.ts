@@ -77,7 +77,7 @@ function randomFrame(prng: Prng): Buffer {
 
 /** Sends chunks of random sizes, and lets the server run between some of them. */
 async function sendInChunks(client: RawClient, bytes: Buffer, prng: Prng): Promise<void> {
-  for (let at = 0; at < bytes.length && !client.isClosed; ) {
+  for (let at = 0; at < bytes.length && !client.isClosed;) {
     const end = at + 1 + prng.below(prng.chance(0.3) ? 50 : 4_000);
     client.send(bytes.subarray(at, end));
     at = end;

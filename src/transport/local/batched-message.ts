@@ -30,7 +30,7 @@ export class BatchedMessage implements Iterable<Uint8Array> {
    */
   *[Symbol.iterator](): Generator<Uint8Array, void, undefined> {
     try {
-      for (let missingBytes = this.bytes; missingBytes > 0; ) {
+      for (let missingBytes = this.bytes; missingBytes > 0;) {
         const part = this.#nextPart();
         missingBytes -= part.length;
         assert(missingBytes >= 0, "the response has grown");

@@ -340,7 +340,7 @@ export function grpcMessage(message: Uint8Array, flag = 0): Buffer {
 /** Splits a body into gRPC messages. */
 export function grpcMessages(body: Buffer): Buffer[] {
   const messages: Buffer[] = [];
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const length = body.readUInt32BE(at + 1);
     messages.push(body.subarray(at + 5, at + 5 + length));
     at += 5 + length;

@@ -142,7 +142,7 @@ export const applicationCases: Cases = {
     const writes = (async () => {
       for (let value = 1; value <= 10; value++) await putAll(space, ["first", "last"], String(value));
     })();
-    for (let value = 0; value < 10; ) {
+    for (let value = 0; value < 10;) {
       const found = await kv.getMany(keys);
       value = numberIn(found[0]);
       equal([found.length, numberIn(found.at(-1))], [302, value]);

@@ -31,7 +31,7 @@ export function open(): Target {
     run(input) {
       const decoder = new HpackDecoder(options);
       const block = Buffer.from(input);
-      for (let at = 0; at < block.length; ) {
+      for (let at = 0; at < block.length;) {
         const end = Math.min(at + 1 + block[at]!, block.length);
         const list = catchExpected([HpackError], () => decoder.decode(block, at + 1, end));
         if (list === undefined) return;

@@ -28,7 +28,7 @@ const frame = (type: number, flags: number, stream: number, payload: Uint8Array)
 
 function framesOf(input: Uint8Array): Buffer {
   const frames: Uint8Array[] = [];
-  for (let at = 0; at + 4 <= input.length; ) {
+  for (let at = 0; at + 4 <= input.length;) {
     const [type, flags, stream, length] = input.subarray(at, at + 4) as unknown as [
       number,
       number,

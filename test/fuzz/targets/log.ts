@@ -69,7 +69,7 @@ function repair(input: Uint8Array): Uint8Array {
   let chain = crc32cOfView(view, 0, segmentHeaderBytes - 4);
   view.setUint32(segmentHeaderBytes - 4, chain, true);
   const salt = view.getUint32(12, true);
-  for (let at = segmentHeaderBytes; at + frameHeaderBytes <= bytes.length; ) {
+  for (let at = segmentHeaderBytes; at + frameHeaderBytes <= bytes.length;) {
     const payloadBytes = view.getUint32(at + 12, true);
     const end = at + frameHeaderBytes + payloadBytes;
     if (payloadBytes === 0 || payloadBytes % 32 !== 0 || end > bytes.length) break;

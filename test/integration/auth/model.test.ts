@@ -134,7 +134,7 @@ class Run {
       await this.#onBoth(auth.roleAdd, { name });
       if (name !== "unassigned") await this.#onBoth(auth.userGrantRole, { user: "user", role: name });
       const starts = new Set<string>();
-      for (let count = 1 + random.below(4); starts.size < count; ) {
+      for (let count = 1 + random.below(4); starts.size < count;) {
         const [key, end] = randomRange(random);
         if (key === "" || starts.has(key) || (end > "\0" && end <= key)) continue;
         starts.add(key);

@@ -473,7 +473,7 @@ async function clusterLosses(check: Check): Promise<void> {
     const peers = copies.cluster.members.slice(1);
     for (const peer of peers) await peer.kill();
     for (const peer of peers) replace(peer, "", short);
-    for (let term = 0; term <= Math.max(...terms); ) {
+    for (let term = 0; term <= Math.max(...terms);) {
       for (const peer of peers) await peer.kill();
       await copies.startAll(peers);
       await copies.cluster.ready();

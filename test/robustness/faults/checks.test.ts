@@ -14,9 +14,9 @@ function check(...calls: readonly (readonly [RegisterOp, RegisterResult | undefi
       const call = keys.begin("r/0", 1, op);
       call.result = result;
       // Wait for the clock to advance, because calls with equal timestamps count as concurrent.
-      for (const now = performance.now(); performance.now() <= now; );
+      for (const now = performance.now(); performance.now() <= now;);
       keys.ended("r/0", call, result === undefined ? "unknown" : "response");
-      for (const now = performance.now(); performance.now() <= now; );
+      for (const now = performance.now(); performance.now() <= now;);
     }
     keys.checkAll();
     assert.equal(keys.checkedCalls, calls.length);

@@ -66,7 +66,7 @@ export function imageAfter(initial: Image, requests: readonly Request[], { posit
 
     const { offset, bytes } = request;
     const isDurable = index < lastFlush || request.kind === "fua";
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + blockBytes - ((offset + at) % blockBytes);
       const survives = isDurable || random?.chance(survivalRate);
       if (survives) store(image, offset + at, bytes.subarray(at, end));

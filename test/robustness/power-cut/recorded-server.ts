@@ -13,13 +13,7 @@ export const filesDir = "/data/files";
 const startTimeoutMs = 600_000;
 
 export type Phase =
-  | "first start"
-  | "rotation"
-  | "checkpoint"
-  | "compaction"
-  | "snapshot"
-  | "restore"
-  | "backup";
+  "first start" | "rotation" | "checkpoint" | "compaction" | "snapshot" | "restore" | "backup";
 
 export interface Recording {
   /** The phases that the scenario is about. The trial fails unless it cuts the power inside each. */

@@ -26,7 +26,7 @@ export class Operator {
   async recover(): Promise<string[]> {
     const member = this.#member;
     this.followed = [];
-    for (let failure: string | undefined; ; ) {
+    for (let failure: string | undefined; ;) {
       const outcome = failure ?? (await member.outcome());
       if (typeof outcome !== "string") return outcome;
       const reject = (problem: string) =>

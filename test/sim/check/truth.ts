@@ -317,8 +317,7 @@ export class Truth {
 
 /** A put, or a delete if there is no value. */
 type Change =
-  | { readonly key: string }
-  | { readonly key: string; readonly value: string; readonly lease: LeaseId };
+  { readonly key: string } | { readonly key: string; readonly value: string; readonly lease: LeaseId };
 
 const putOf = ({ key, value, lease }: PutRequest): Change => ({
   key: toBinaryKey(key),

@@ -247,7 +247,7 @@ describe("ValueSplitter", () => {
     for (let round = 0; round < 200; round++) {
       const splitter = new ValueSplitter(1_000);
       const found: string[] = [];
-      for (let at = 0; at < body.length; ) {
+      for (let at = 0; at < body.length;) {
         const end = at + 1 + prng.below(9);
         for (const text of splitter.push(body.slice(at, end)))
           found.push(new TextDecoder().decode(text!.bytes));

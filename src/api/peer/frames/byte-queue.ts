@@ -88,7 +88,7 @@ export class ByteQueue {
       return view;
     }
     const copy = unclearedBytes(count);
-    for (let filled = 0; filled < count; ) {
+    for (let filled = 0; filled < count;) {
       const chunk = this.#chunks[0]!;
       const part = chunk.subarray(this.#at, Math.min(chunk.length, this.#at + count - filled));
       copy.set(part, filled);

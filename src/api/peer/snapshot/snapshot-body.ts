@@ -47,7 +47,7 @@ export class SnapshotBody {
     let totalBytes = 0;
     let parts: Uint8Array[] = [];
     let bytes = 0;
-    for (let part: Uint8Array | undefined = this.#decoder.takeRest(); part !== undefined; ) {
+    for (let part: Uint8Array | undefined = this.#decoder.takeRest(); part !== undefined;) {
       hash.update(part);
       parts.push(part);
       bytes += part.length;

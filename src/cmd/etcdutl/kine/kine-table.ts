@@ -91,7 +91,7 @@ export async function readSummary(database: KineDatabase): Promise<KineSummary> 
  */
 export async function* rowSizes(database: KineDatabase): AsyncGenerator<KineRow[]> {
   const { key, value, valueBytes } = database.columns;
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const found = await database.query(
       `SELECT id, ${key} AS key, created, deleted, create_revision, lease, ${valueBytes} AS value_bytes,
          CASE WHEN name = '${apiServerCompactName}' THEN ${value} END AS value

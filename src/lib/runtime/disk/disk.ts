@@ -73,7 +73,7 @@ export type WriteSome = (bytes: Uint8Array, offset: number, position: number) =>
 
 /** Writes all of `bytes`, continuing after short writes (caused by a signal or a nearly full disk). */
 export async function writeAll(writeSome: WriteSome, bytes: Uint8Array, position: number): Promise<void> {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const count = await writeSome(bytes, done, position + done);
     // A write of zero bytes without an error would cause an endless loop.
     if (!(count > 0)) throw Object.assign(new Error("write: no progress"), { code: "EIO" });

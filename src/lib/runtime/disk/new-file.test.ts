@@ -28,7 +28,7 @@ describe(`NewFile (SEED=${seed})`, () => {
       for (const dir of testDirs) {
         const path = join(dir, String(length));
         const file = await NewFile.create(path, length);
-        for (let at = 0; at < length; ) {
+        for (let at = 0; at < length;) {
           const end = at + 1 + random.below(random.pick([10_000, 2_000_000]));
           await file.add(bytes.subarray(at, end));
           at = end;

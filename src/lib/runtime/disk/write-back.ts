@@ -110,7 +110,7 @@ export class WriteBack {
 
     const offsets = pages.offsets();
     this.#pacer.start();
-    for (let at = 0; at < offsets.length; ) {
+    for (let at = 0; at < offsets.length;) {
       if (Atomics.load(this.#suspensions, 0) !== 0) return;
 
       const bytes = this.#pacer.nextBytes(this.priority === "high");

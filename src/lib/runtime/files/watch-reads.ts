@@ -56,7 +56,7 @@ export function watchReads(dir: string): ReadWatch | undefined {
 }
 
 function* namesRead(events: Buffer): Generator<string, void, undefined> {
-  for (let at = 0; at < events.length; ) {
+  for (let at = 0; at < events.length;) {
     const mask = events.readUInt32LE(at + maskAt);
     const end = at + nameAt + events.readUInt32LE(at + nameBytesAt);
     const [name] = events.toString("utf8", at + nameAt, end).split("\0");

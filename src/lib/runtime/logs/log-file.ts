@@ -118,7 +118,7 @@ function streamOf(writer: Writer, writeSome: (bytes: Uint8Array) => number): Log
   return {
     hasReader: true,
     async append(lines) {
-      for (let at = 0; at < lines.length; ) {
+      for (let at = 0; at < lines.length;) {
         try {
           at += await writer.write(lines.subarray(at));
         } catch (error) {
@@ -128,7 +128,7 @@ function streamOf(writer: Writer, writeSome: (bytes: Uint8Array) => number): Log
       }
     },
     appendSync(lines) {
-      for (let at = 0; at < lines.length; ) at += writeSome(lines.subarray(at));
+      for (let at = 0; at < lines.length;) at += writeSome(lines.subarray(at));
     },
   };
 }

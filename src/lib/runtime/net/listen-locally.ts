@@ -74,7 +74,7 @@ function acceptOnDeno(listener: DenoListener, onSocket: (socket: Duplex) => void
 
 function streamOf(connection: DenoConnection): Duplex {
   const write = async (bytes: Uint8Array) => {
-    for (let at = 0; at < bytes.length; ) at += await connection.write(bytes.subarray(at));
+    for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
   };
   const buffer = new Uint8Array(readBytes);
 

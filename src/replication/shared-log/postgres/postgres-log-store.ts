@@ -269,7 +269,7 @@ export class PostgresLogStore implements LogStore {
   async *#getParts([index, id]: Upload, first: number, count: number): AsyncIterable<Uint8Array> {
     const get = (n: number) =>
       this.#connection.bulkQuery<Uint8Array[]>(this.#snapshots.getParts(index, id, n));
-    for (let n = first, next = get(n); n < count; ) {
+    for (let n = first, next = get(n); n < count;) {
       const { rows } = await next;
       if (n + rows.length < count) next = get(n + rows.length);
       next.catch(() => {});

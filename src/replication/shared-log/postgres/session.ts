@@ -130,7 +130,7 @@ const copyHeaderBytes = 19;
 /** Copies the fields of one row out of the driver's buffer, which it reuses. The trailer has none. */
 function copiedFields(row: Buffer): Uint8Array[] {
   const fields: Uint8Array[] = [];
-  for (let at = 2; fields.length < row.readInt16BE(0); ) {
+  for (let at = 2; fields.length < row.readInt16BE(0);) {
     const end = at + 4 + Math.max(0, row.readInt32BE(at));
     fields.push(new Uint8Array(row.subarray(at + 4, end)));
     at = end;

@@ -138,7 +138,7 @@ export class HashSpans {
     span.hash = { crc: 0, bytes: 0 };
     span.rows = 0;
     span.isStale = false;
-    for (let position = after; ; ) {
+    for (let position = after; ;) {
       const page = yield* source.read(position, this.#limits.spanRows);
       const versions = page.filter(({ id }) => id! <= span.lastId);
       span.hash = concatenated(span.hash, yield* source.hash(versions));

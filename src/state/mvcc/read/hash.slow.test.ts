@@ -165,7 +165,7 @@ describe("Hash", () => {
     }));
     store.applyMeta(rows, next(), term);
     let steps = 0;
-    for (const hashing = store.hash(["lease"]); !hashing.next().done; ) steps++;
+    for (const hashing = store.hash(["lease"]); !hashing.next().done;) steps++;
     assert.ok(steps > 50, `${steps} steps`);
   });
 });

@@ -63,7 +63,7 @@ export async function withStore(
 export function countAll(backend: Backend, span: KeySpan, at: number, limit: number): number {
   let total = 0;
   let calls = 0;
-  for (let from: BinaryKey | undefined = span.from; from !== undefined; ) {
+  for (let from: BinaryKey | undefined = span.from; from !== undefined;) {
     const part = backend.count({ from, to: span.to }, rev(at), limit);
     assert.ok(part.count <= limit);
     total += part.count;

@@ -41,7 +41,7 @@ async function importAll(
   random: Prng,
 ): Promise<void> {
   const { versions } = model;
-  for (let at = 0; at < versions.length; ) {
+  for (let at = 0; at < versions.length;) {
     const end = Math.min(versions.length, at + 1 + random.below(60));
     const part = versions.slice(at, end);
     at = end;

@@ -101,7 +101,7 @@ class FileWalk {
 
   /** Freelist trunk pages list the free pages, whose contents are unused. */
   #freePages(first: number): void {
-    for (let trunk = first; trunk !== 0; ) {
+    for (let trunk = first; trunk !== 0;) {
       const at = this.#offsetOf(trunk);
       this.#mark(at, 8 + 4 * this.#file.readUInt32BE(at + 4));
       trunk = this.#file.readUInt32BE(at);
@@ -166,7 +166,7 @@ class FileWalk {
 
   #overflow(first: number, length: number, parts: Buffer[]): void {
     let left = length;
-    for (let page = first; left > 0; ) {
+    for (let page = first; left > 0;) {
       const at = this.#offsetOf(page);
       const here = Math.min(left, this.#usable - 4);
       this.#mark(at, 4 + here);

@@ -132,7 +132,7 @@ export function framesEnd(content: Uint8Array): number {
 function frameBoundaries(content: Uint8Array): number[] {
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
   const offsets = [64];
-  for (let at = 64; at + 32 <= content.length && view.getUint32(at, true) !== 0; ) {
+  for (let at = 64; at + 32 <= content.length && view.getUint32(at, true) !== 0;) {
     at += 32 + view.getUint32(at + 12, true);
     offsets.push(at);
   }

@@ -41,7 +41,7 @@ export async function checkCapacity(
     async (fleet) => {
       const { add, release } = await start(fleet);
       try {
-        for (await add(0); fleet.lost === 0; ) await add(++rounds);
+        for (await add(0); fleet.lost === 0;) await add(++rounds);
       } catch (error) {
         if (!isReplaced) assert.match((error as Error).message, /--memory-limit/);
       }

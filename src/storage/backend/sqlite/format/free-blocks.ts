@@ -119,7 +119,7 @@ export class FreeBlocks {
     let { free } = this.totals;
     const taken: Extent[] = [];
     let missing = count;
-    for (let next: Extent[] = []; missing > 0 && free > 0; ) {
+    for (let next: Extent[] = []; missing > 0 && free > 0;) {
       if (next.length === 0) next = this.#nextExtents();
       const extent = next.shift()!;
       const blocks = Math.min(extent.end - extent.start, missing);

@@ -335,7 +335,7 @@ export function decodeRecords(records: SqliteValue): Row[] | undefined {
   if (!(records instanceof Uint8Array) || !passesCrc(records)) return undefined;
 
   const rows: Row[] = [];
-  for (let end = records.length; end > 0; ) {
+  for (let end = records.length; end > 0;) {
     const row = new Row(records, end, false);
     const isWithinBounds = row.start >= 0 && row.start < end;
     if (!isWithinBounds) return undefined;

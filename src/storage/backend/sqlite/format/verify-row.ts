@@ -41,8 +41,7 @@ export function corruptValue(row: Row, file: string): BackendCorruptError {
 
 /** A row whose key and fields may have a second copy. `key` is formatted by `keyName`. */
 export type RowId =
-  | { readonly table: "log"; readonly seq: number }
-  | { readonly table: KeyTableName; readonly key: string };
+  { readonly table: "log"; readonly seq: number } | { readonly table: KeyTableName; readonly key: string };
 
 /** Corruption that `RowRebuilder` may be able to undo. */
 export class CorruptRowError extends BackendCorruptError {

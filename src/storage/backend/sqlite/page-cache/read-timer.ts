@@ -91,7 +91,7 @@ export class ReadTimer {
    */
   async complete(read: () => unknown): Promise<void> {
     // With a free check, `walkRows` does not shorten the first attempt either.
-    for (let freeChecks = 1; ; ) {
+    for (let freeChecks = 1; ;) {
       this.#freeChecks = freeChecks;
       try {
         read();

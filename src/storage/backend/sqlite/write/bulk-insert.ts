@@ -32,7 +32,7 @@ export class BulkInsert {
   run(parameters: readonly SqliteParameter[]): number {
     const manyParameters = rowsPerStatement * this.#rowParameters;
     let inserted = 0;
-    for (let at = 0; at < parameters.length; ) {
+    for (let at = 0; at < parameters.length;) {
       const hasMany = at + manyParameters <= parameters.length;
       const end = at + (hasMany ? manyParameters : this.#rowParameters);
       const statement = hasMany ? this.#many : this.#one;

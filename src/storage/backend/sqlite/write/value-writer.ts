@@ -258,7 +258,7 @@ export class ValueWriter {
   /** Writes `bytes` to the next reserved blocks and returns those. */
   #write(bytes: Uint8Array): Extent[] {
     const extents: Extent[] = [];
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const { start, end: reservedEnd } = this.#reserved.pop()!;
       const end = Math.min(reservedEnd, start + blocksOf(bytes.length - at));
       if (end < reservedEnd) this.#reserved.push({ start: end, end: reservedEnd });
@@ -273,7 +273,7 @@ export class ValueWriter {
   /** Adds `bytes` to the batch, padded with zeros to complete blocks. */
   #append(bytes: Uint8Array, offset: number): void {
     this.#batch ??= new Uint8Array(batchBytes);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.#batchLength === batchBytes || this.#batchOffset + this.#batchLength !== offset + at)
         this.#flush();
       if (this.#batchLength === 0) this.#batchOffset = offset + at;
@@ -288,7 +288,7 @@ export class ValueWriter {
 
   #flush(): void {
     try {
-      for (let at = 0; at < this.#batchLength; ) {
+      for (let at = 0; at < this.#batchLength;) {
         const count = writeSync(
           this.#open(),
           this.#batch!,

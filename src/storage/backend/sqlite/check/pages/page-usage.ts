@@ -89,7 +89,7 @@ export class PageUsage {
   /** Returns the number of free pages. Each trunk has the next trunk, a count, and that many free pages. */
   #claimFreeList(firstTrunk: number): number {
     let free = 0;
-    for (let trunk = firstTrunk; trunk !== 0; ) {
+    for (let trunk = firstTrunk; trunk !== 0;) {
       if (!this.claim(trunk, PageUse.free, 0)) break;
 
       const bytes = this.#pages.read(trunk);
