@@ -5,10 +5,6 @@
 
 import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
 import { getNumberFromEnv } from "@opentelemetry/core";
-import {
-  convertLegacyOtlpGrpcOptions,
-  createOtlpGrpcExportDelegate,
-} from "@opentelemetry/otlp-grpc-exporter-base";
 import { ProtobufTraceSerializer, TraceExporterMetricsHelper } from "@opentelemetry/otlp-transformer";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import {
@@ -20,6 +16,8 @@ import {
 } from "@opentelemetry/sdk-trace";
 import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
+// biome-ignore lint/correctness/useImportExtensions: the rule mistakes the declaration file for the module.
+import { convertLegacyOtlpGrpcOptions, createOtlpGrpcExportDelegate } from "./otlp-exporter.cjs";
 import { joinInt64s, splitInt64 } from "./span-int64.ts";
 
 export interface SpanExporterOptions {
