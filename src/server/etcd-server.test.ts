@@ -65,6 +65,22 @@ describe("single-member server", () => {
     assert.equal(test.server.header().revision, 3);
   });
 
+  it("reports whether a stop has left every acknowledged write in the backend", async () => {
+    const { openWal } = recordingWal();
+    const { server, put } = await startTestServer({ openWal });
+    await put("k", "1");
+    await server.stop({ closesStore: false });
+    assert.ok(server.isBackendComplete);
+
+    const stopped = Promise.withResolvers<boolean>();
+    const stopBeforeReplay = (next: typeof server) =>
+      void next
+        .stop({ stepsDown: false, closesStore: false })
+        .then(() => stopped.resolve(next.isBackendComplete));
+    void startTestServer({ openWal, hasWal: true, onCreated: stopBeforeReplay }).catch(() => {});
+    assert.equal(await stopped.promise, false);
+  });
+
   it("resolves caughtUp after a restart only when all acknowledged writes are reapplied", async () => {
     const { openWal, entries, last } = recordingWal();
     const before = await startTestServer({ openWal });

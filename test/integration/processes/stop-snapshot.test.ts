@@ -8,8 +8,10 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
@@ -113,6 +115,16 @@ describe("a copy of member/snap/db", { skip: process.platform === "win32" && "ne
     await eventually("the member runs", () => last.log().split("starting etcd server").length === 3);
     await last.stop();
     assert.equal(await keysIn(dbOf(last)), 1);
+  });
+
+  it("is not attempted after a fatal error, with which the log must end", options, async () => {
+    await using cluster = await Cluster.start({ dir: newDir(), size: 1 });
+    const member = cluster.members[0]!;
+    renameSync(member.dataDir, `${member.dataDir}.moved`);
+    await member.client.put("color", "ultramarine").catch(() => {});
+
+    assert.equal(await member.exited, 1);
+    assert.doesNotMatch(member.log(), /snapshot of the stopped member/);
   });
 
   it("is rejected if it is corrupt or incomplete, even with --skip-hash-check", options, async () => {
@@ -272,6 +284,33 @@ describe("an offline command", { skip: process.platform === "win32" && "needs SI
     assert.equal((await etclite("utl", "defrag", `--data-dir=${member.dataDir}`)).status, 0);
     assert.match(await keysIn(dbOf(member)), /contains no data/);
     assert.deepEqual(movedAside(member), []);
+  });
+
+  it("moves the snapshot aside in a restore in place", options, async () => {
+    await using stopped = await stoppedMember();
+    const { member } = stopped;
+    // A linked directory cannot be replaced as a whole.
+    const [snap, linked] = [dirname(dbOf(member)), join(newDir(), "snap")];
+    renameSync(snap, linked);
+    symlinkSync(linked, snap);
+
+    const backup = newDir();
+    await stopped.cluster.startMember(member, "new", { "backup-to": backup });
+    const hasBackup = async () =>
+      /revisions/.test((await etclite("utl", "backups", `--from=${backup}`)).stdout);
+    await eventually("the backup has a recovery point", hasBackup);
+    await member.stop();
+
+    const restore = await etclite(
+      "utl",
+      "restore",
+      "--replace",
+      `--from=${backup}`,
+      `--data-dir=${member.dataDir}`,
+    );
+    assert.equal(restore.status, 0, restore.stderr);
+    assert.match(await keysIn(dbOf(member)), /contains no data/);
+    assert.equal(await keysIn(movedAside(member).find(existsSync)!), 1);
   });
 
   it("moves the snapshot aside in a repair", options, async () => {
