@@ -1,8 +1,9 @@
 /** Reads and generates key files in the format of `age-keygen`. The age library is loaded on demand. */
+
 import { createHash } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import type { Decrypter, Encrypter } from "age-encryption";
 import { messageOf } from "../lib/caught.ts";
+import { readText } from "../lib/runtime/files/read-user-file.ts";
 
 /** The first bytes of every age file. */
 export const ageMagic = Buffer.from("age-encryption.org/v1\n");
@@ -40,7 +41,7 @@ export function keyIdReader(path: string): () => Promise<readonly string[]> {
 }
 
 function readKeyFile(path: string): Promise<string> {
-  return readFile(path, "utf8").catch((error: unknown) => {
+  return readText(path).catch((error: unknown) => {
     const advice =
       "Copy the cluster's key file there; for a new backup, create one with `etclite utl keygen`";
     throw new Error(`cannot read the backup key file: ${messageOf(error)}. ${advice}`);

@@ -3,9 +3,9 @@
  * server.
  */
 
-import { readFileSync } from "node:fs";
 import type { Notice } from "../config/config.ts";
 import { type ConfigSources, loadConfig } from "../config/load.ts";
+import { readText } from "../lib/runtime/files/read-user-file.ts";
 import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import type { CommandOutput } from "./flags/command.ts";
 
@@ -25,7 +25,7 @@ export async function checkConfig(
   env: ConfigSources["env"],
   { out, err }: CommandOutput,
 ): Promise<number> {
-  const loaded = await loadConfig({ args, env, readFile: (path) => readFileSync(path, "utf8"), defaultHost });
+  const loaded = await loadConfig({ args, env, readFile: readText, defaultHost });
   if (loaded.kind === "help" || loaded.kind === "version") {
     out(help);
     return 0;

@@ -1,6 +1,5 @@
 /** Entry point of the server: loads the configuration, opens the server log and starts serving. */
 
-import { readFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import {
   type Config,
@@ -15,6 +14,7 @@ import { redactArgs } from "../config/redact.ts";
 import { messageOf, toError } from "../lib/caught.ts";
 import { type Logger, withStatus } from "../lib/logger.ts";
 import { describeAccessError } from "../lib/runtime/files/access-error.ts";
+import { readText } from "../lib/runtime/files/read-user-file.ts";
 import { openLogOutput } from "../lib/runtime/logs/log-output.ts";
 import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import { reservationLimit } from "../lib/runtime/process/reservation-limit.ts";
@@ -42,7 +42,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
   const loaded = await loadConfig({
     args,
     env: process.env,
-    readFile: (path) => readFileSync(path, "utf8"),
+    readFile: readText,
     defaultHost,
   });
   switch (loaded.kind) {

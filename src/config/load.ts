@@ -44,8 +44,8 @@ export interface ConfigSources {
   /** The command-line arguments, without the executable's name. */
   readonly args: readonly string[];
   readonly env: Environment;
-  /** Reads a file as text. Throws the same errors as `fs.readFileSync`. */
-  readonly readFile: (path: string) => string;
+  /** Reads a file as text. Fails as `readText` does. */
+  readonly readFile: (path: string) => string | Promise<string>;
   readonly defaultHost?: () => string | undefined;
   /** By default, as in etcd, it is an error to set both a flag and its variable. */
   readonly flagsOverrideVariables?: boolean;
@@ -123,7 +123,7 @@ async function fromSources(
   if (configFile !== "") {
     // Imported lazily: most members run without a file, and the YAML parser is slow to load.
     const { readYamlSettings } = await import("./yaml-file.ts");
-    const file = readYamlSettings(readConfigFile(sources, configFile), configFile);
+    const file = readYamlSettings(await readConfigFile(sources, configFile), configFile);
     notices.push(...configFileNotices(configFile, line, env), ...file.notices);
     const { values, given, locations } = file;
     const input = { ...shared, values, explicit: new Set(given), configFile, locations };
@@ -226,9 +226,9 @@ async function finishAll(plain: ReadonlyMap<FieldName, Plain>): Promise<Map<Fiel
   return new Map([...plain].map(([field, value]) => [field, finishValue(options[field].kind, value)]));
 }
 
-function readConfigFile({ readFile }: ConfigSources, path: string): string {
+async function readConfigFile({ readFile }: ConfigSources, path: string): Promise<string> {
   try {
-    return readFile(path);
+    return await readFile(path);
   } catch (cause) {
     throw new ConfigError(`open ${path}: ${errnoMessage(cause)}`);
   }

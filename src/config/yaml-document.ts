@@ -1,8 +1,8 @@
 /**
- * The only module that imports the `yaml` package. Parses a file's first document into a plain tree with
- * positions. Unquoted scalars are left uninterpreted, because etcd follows an older YAML version than the
- * package (see yaml-scalar.ts).
+ * Parses the first document of a configuration file into a plain tree with positions. Unquoted scalars are
+ * left uninterpreted, because etcd follows an older YAML version than the `yaml` package (see yaml-scalar.ts).
  */
+
 import {
   CST,
   isAlias,
@@ -16,6 +16,7 @@ import {
   parseAllDocuments,
   type YAMLError,
 } from "yaml";
+import { hasMoreTokensThan, linkAliases } from "../lib/yaml/linear-parsing.ts";
 
 export interface Position {
   /** Line and column are 1-based. */
@@ -78,6 +79,7 @@ export class YamlError extends Error {
 
 /** Far more than any configuration needs. Guards against exponential expansion of nested aliases. */
 const nodesMax = 10_000;
+const tokensMax = 20 * nodesMax;
 const depthMax = 50;
 const tooDeep = `values are nested more than ${depthMax} levels deep`;
 
@@ -86,6 +88,10 @@ const tooDeep = `values are nested more than ${depthMax} levels deep`;
  * @throws YamlError if it is malformed, nested too deeply or has too many values.
  */
 export function parseYaml(text: string): YamlDocument {
+  if (hasMoreTokensThan(text, tokensMax)) {
+    throw new YamlError({ at: { line: 1, column: 1 }, message: `more than ${nodesMax} values` });
+  }
+
   const { documents, lines, error } = parseLeniently(text.replace(/\r(?!\n)|\u0085/g, "\n"));
   const position = (offset: number): Position => {
     const { line, col } = lines.linePos(offset);
@@ -102,6 +108,8 @@ export function parseYaml(text: string): YamlDocument {
     warnings.push({ at, message: "only the first document in the file is used" });
   }
   if (!first?.contents) return { root: undefined, warnings };
+
+  linkAliases(first);
   const reader = new TreeReader(position, (alias) => alias.resolve(first), warnings);
   return { root: reader.node(first.contents), warnings };
 }
@@ -112,8 +120,8 @@ function describeError({ code, message }: YAMLError): string {
   return message;
 }
 
-/** Each repair parses the file again. */
-const repairsMax = 100;
+/** Each repair parses the file again. This allows a hundred of them in a file of 20 kB. */
+const reparsedCharactersMax = 2_000_000;
 
 /**
  * Accepts what etcd's parser accepts beyond YAML 1.2. If repairs do not make the text valid, the result is
@@ -121,6 +129,7 @@ const repairsMax = 100;
  */
 function parseLeniently(text: string) {
   const original = parseOnce(text);
+  const repairsMax = Math.min(100, reparsedCharactersMax / text.length);
   let parsed = original;
   for (let count = 0; parsed.error !== undefined && count < repairsMax; count++) {
     const repaired = repair(parsed.text, parsed.error);

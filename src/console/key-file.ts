@@ -120,13 +120,13 @@ function leaseIn(id: unknown, isPrinted: boolean, invalid: Invalid): bigint {
   if (!isPrinted && typeof id === "string" && isLeaseId(id)) return leaseIdOf(id);
 
   const expected = isPrinted ? "a 64-bit decimal number" : "up to 16 hexadecimal digits in quotes";
-  throw invalid("lease", `has the lease ${JSON.stringify(id)}, expected ${expected}`);
+  throw invalid("lease", `has the lease ${quoted(id)}, expected ${expected}`);
 }
 
 function keyIn(line: Partial<Line> | null, isPrinted: boolean, invalid: Invalid): KeyAndValue {
   const { key, value = isPrinted ? "" : undefined, encoding } = line ?? {};
   if (encoding !== undefined && encoding !== "base64") {
-    throw invalid("encoding", `has the encoding ${JSON.stringify(encoding)}, expected "base64" or none`);
+    throw invalid("encoding", `has the encoding ${quoted(encoding)}, expected "base64" or none`);
   }
   const decode = (field: "key" | "value", text: unknown): string => {
     if (typeof text !== "string" || (field === "key" && text === "")) {
@@ -141,6 +141,10 @@ function keyIn(line: Partial<Line> | null, isPrinted: boolean, invalid: Invalid)
   };
   return { key: decode("key", key), value: decode("value", value) };
 }
+
+/** Nested aliases of YAML can make a list of any size. */
+const quoted = (value: unknown): string =>
+  typeof value === "object" ? describe(value) : JSON.stringify(value);
 
 function describe(value: unknown): string {
   if (value === undefined) return "missing";

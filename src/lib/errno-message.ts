@@ -1,3 +1,5 @@
+import { UnusableFileError } from "./user-files.ts";
+
 /** Go's messages for OS error codes, which etcd operators search logs for. */
 const messages: Readonly<Record<string, string>> = {
   E2BIG: "argument list too long",
@@ -23,8 +25,9 @@ const messages: Readonly<Record<string, string>> = {
 export const knownErrnoMessage = (cause: unknown): string | undefined =>
   messages[(cause as NodeJS.ErrnoException | undefined)?.code ?? ""];
 
-/** Like `knownErrnoMessage`, but falls back to the error's own message. */
-export const errnoMessage = (cause: unknown): string => knownErrnoMessage(cause) ?? (cause as Error).message;
+/** Like `knownErrnoMessage`, but falls back to the error's own message, without a file's name if it can. */
+export const errnoMessage = (cause: unknown): string =>
+  knownErrnoMessage(cause) ?? (cause instanceof UnusableFileError ? cause.reason : (cause as Error).message);
 
 /** The messages of Go's dialer, by error code. */
 export const dialErrorTexts: Readonly<Record<string, string>> = {

@@ -2,7 +2,7 @@
  * The HTTP transport for S3 and STS: trusted CAs, proxies and timeouts. The AWS SDK for JavaScript reads none
  * of these settings.
  */
-import { readFile } from "node:fs/promises";
+
 import http from "node:http";
 import https from "node:https";
 import { isIP } from "node:net";
@@ -11,6 +11,7 @@ import tls, { type SecureContext } from "node:tls";
 import { HttpRequest } from "@smithy/core/protocols";
 import { NodeHttpHandler } from "@smithy/node-http-handler";
 import { socketLookup } from "../../lib/runtime/dns/lookup-host.ts";
+import { readPem } from "../../lib/runtime/files/read-user-file.ts";
 import { defaultPort, type HttpProxy, proxyFor } from "../../transport/http1/client/proxy.ts";
 import { withDefaultCas } from "../../transport/tls/default-cas.ts";
 import type { Secrets } from "./s3-error.ts";
@@ -27,7 +28,7 @@ export async function loadTrustedCas(bundlePath: string | undefined): Promise<Se
   if (bundlePath === undefined) return tls.createSecureContext(withDefaultCas());
 
   const subject = `the CA bundle ${bundlePath} (AWS_CA_BUNDLE or ca_bundle)`;
-  const bundle = await readFile(bundlePath, "utf8").catch((error: Error) => {
+  const bundle = await readPem(bundlePath).catch((error: Error) => {
     throw new Error(`${subject} cannot be read: ${error.message}`);
   });
   if (!bundle.includes("CERTIFICATE-----")) throw new Error(`${subject} contains no PEM certificate`);

@@ -7,7 +7,7 @@ import { dirname, join, resolve } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { unlessMissing } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-text.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { decodeState, encodeState } from "../../lib/state-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { type HostConfig, knownMembers, listOf } from "./host-config.ts";

@@ -110,7 +110,7 @@ export async function memberEndpoints({ hostConfigFile }: Invocation): Promise<s
 
   const { endpointsOf, readHostConfig } = await import("./host-config.ts");
   try {
-    return await endpointsOf(readHostConfig(hostConfigFile));
+    return await endpointsOf(await readHostConfig(hostConfigFile));
   } catch {
     return undefined;
   }

@@ -1,17 +1,12 @@
 /** The configuration file, which holds named sets of flags (contexts) and the name of the current one. */
-import { existsSync, readFileSync } from "node:fs";
+
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Flag, FlagValues } from "../flags/flags.ts";
+import type { ContextFile } from "./context-document.ts";
 import { configVariable } from "./environment.ts";
 import { badArguments } from "./exit.ts";
 import type { CtlIo } from "./io.ts";
-
-export interface ContextFile {
-  readonly path: string;
-  readonly current: string | undefined;
-  /** Maps context name to flag name to value. */
-  readonly contexts: ReadonlyMap<string, ReadonlyMap<string, string>>;
-}
 
 /**
  * For each flag, the other flags that override it: a context's value is ignored if one of them was given.
@@ -118,31 +113,7 @@ function setFrom(flags: FlagValues, flag: Flag, value: string, where: string): v
  * @throws Exit if the file cannot be read or is malformed.
  */
 export async function readContexts(path: string): Promise<ContextFile> {
-  const { parse } = await import("yaml");
-  let root: unknown;
-  try {
-    root = parse(readFileSync(path, "utf8"));
-  } catch (error) {
-    return badArguments(`${path}: ${(error as Error).message}`);
-  }
-  const { "current-context": current, contexts } = objectOf(root, path);
-  const entries = Object.entries(objectOf(contexts ?? {}, `${path}: contexts`)).map(
-    ([name, settings]) => [name, textsOf(objectOf(settings, `${path}: context ${name}`))] as const,
-  );
-  return { path, current: current === undefined ? undefined : String(current), contexts: new Map(entries) };
+  // Imported lazily, because the YAML parser is slow to load.
+  const { readContextFile } = await import("./context-document.ts");
+  return readContextFile(path).catch((error: Error) => badArguments(error.message));
 }
-
-function objectOf(value: unknown, what: string): Record<string, unknown> {
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-    return value as Record<string, unknown>;
-  }
-  return badArguments(`${what} is not a mapping`);
-}
-
-const textsOf = (settings: Record<string, unknown>): ReadonlyMap<string, string> =>
-  new Map(
-    Object.entries(settings).map(([name, value]) => [
-      name,
-      Array.isArray(value) ? value.join(",") : String(value),
-    ]),
-  );

@@ -5,7 +5,7 @@
 import { dirname, resolve } from "node:path";
 import { parse } from "yaml";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readTextBlocking } from "../../lib/runtime/files/read-text.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import {
   hasMember,
   type KnownMember,
@@ -27,11 +27,11 @@ export interface HostConfig {
  * @throws Error with a remedy if the file is missing or sets no cluster secret; otherwise the system's or the
  * parser's error.
  */
-export function readHostConfig(file: string): HostConfig {
+export async function readHostConfig(file: string): Promise<HostConfig> {
   if (!existsBlocking(file))
     throw new Error(`${file} does not exist: run this on a member's host, or set --config-file`);
 
-  const settings = parse(readTextBlocking(file), { prettyErrors: false });
+  const settings = parse(await readText(file), { prettyErrors: false });
   if (!settings?.["cluster-secret-file"])
     throw new Error(`${file} does not set cluster-secret-file; \`etclite init\` writes a file that does`);
 

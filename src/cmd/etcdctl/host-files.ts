@@ -5,7 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-text.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { withPath } from "../../lib/system-error.ts";
 
 export interface NewFile {

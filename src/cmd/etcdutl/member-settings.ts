@@ -1,9 +1,10 @@
 /** Reads the settings of the member that `utl check` or `utl repair` acts on. */
-import { readFileSync } from "node:fs";
+
 import type { Config } from "../../config/config.ts";
 import type { Environment } from "../../config/environment.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import type { ConfigSources, Loaded } from "../../config/load.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { defaultHost } from "../../lib/runtime/net/default-host.ts";
 import { repairSettings } from "../../recovery/commands.ts";
 import { initialClusterWith, readMembersRecord, recordsMembers } from "../../server/known-members.ts";
@@ -70,8 +71,12 @@ export async function readConfigFlag(flags: CommandCall["flags"]): Promise<Confi
 /** Loads the settings as the server does, so that both derive the same defaults. */
 async function load(sources: Pick<ConfigSources, "args" | "env" | "only">): Promise<Config> {
   const { loadConfig } = await import("../../config/load.ts");
-  const readFile = (file: string) => readFileSync(file, "utf8");
-  const loaded = await loadConfig({ ...sources, readFile, defaultHost, flagsOverrideVariables: true });
+  const loaded = await loadConfig({
+    ...sources,
+    readFile: readText,
+    defaultHost,
+    flagsOverrideVariables: true,
+  });
   if (loaded.kind !== "config") throw new Error(problemOf(loaded));
 
   const { config } = loaded;

@@ -69,7 +69,7 @@ export async function configureHost(setup: ClusterSetup, local: Placement, call:
   const names = files.map(({ name }) => name).join(", ");
   output.err(`Configured ${local.name} at ${local.host}: wrote ${names} to ${dir}.\n`);
 
-  notes.push(await addContext(readHostConfig(configFile)));
+  notes.push(await addContext(await readHostConfig(configFile)));
   output.err(`${notes.join("\n")}\n`);
 }
 

@@ -2,14 +2,9 @@
  * The context with which `etclite ctl` connects to this host's cluster. It is named after the cluster's
  * token.
  */
-import { basename, dirname } from "node:path";
-import { type Document, parseDocument } from "yaml";
+
 import { messageOf } from "../../lib/caught.ts";
-import { replaceFile } from "../../lib/disk.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-text.ts";
+import { readContextFile, writeContextFile } from "../etcdctl/context-document.ts";
 import { contextPath, hostConfigKey } from "../etcdctl/context-file.ts";
 import { endpointsOf, type HostConfig } from "../etcdctl/host-config.ts";
 import { processIo } from "../etcdctl/io.ts";
@@ -25,7 +20,7 @@ export async function addContext(host: HostConfig): Promise<string> {
   try {
     const path = contextPath(processIo());
     if (path === undefined) throw new Error("there is no home directory");
-    const document = await readDocument(path);
+    const { document } = await readContextFile(path);
 
     if (!document.hasIn(["contexts", name])) {
       const endpoints = (await endpointsOf(host)).join();
@@ -40,7 +35,7 @@ export async function addContext(host: HostConfig): Promise<string> {
     if (!current || document.getIn(["contexts", current, secretKey]) === clusterSecretFile)
       document.set("current-context", name);
 
-    await writeDocument(path, document);
+    await writeContextFile(path, document);
     return document.get("current-context") === name
       ? `"etclite ctl" now connects to this cluster as root (context ${name} in ${path}).`
       : `To connect to this cluster as root, run: etclite ctl context ${name}`;
@@ -58,20 +53,13 @@ export async function removeContext({
   if (path === undefined) return;
 
   // Under `sudo -u`, the home directory may be another user's, to which `addContext` has added nothing.
-  const document = await readDocument(path).catch((error: NodeJS.ErrnoException) => {
+  const file = await readContextFile(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "EACCES") throw error;
   });
+  const document = file?.document;
   if (!document || document.getIn(["contexts", name, secretKey]) !== clusterSecretFile) return;
 
   document.deleteIn(["contexts", name]);
   if (document.get("current-context") === name) document.delete("current-context");
-  await writeDocument(path, document);
-}
-
-const readDocument = async (path: string): Promise<Document> =>
-  parseDocument(existsBlocking(path) ? await readText(path) : "");
-
-async function writeDocument(path: string, document: Document): Promise<void> {
-  await nodeDisk.makeDir(dirname(path));
-  await replaceFile(diskForOwner(dirname(path)), dirname(path), basename(path), String(document));
+  await writeContextFile(path, document);
 }

@@ -26,7 +26,7 @@ export async function printToken(
   call: CommandCall,
   { without = [], secretText }: TokenChanges = {},
 ): Promise<void> {
-  const host = readHostConfig(configFileOf(call));
+  const host = await readHostConfig(configFileOf(call));
   await readSecrets(host.clusterSecretFile);
   const { settings, files } = await currentSetup(host);
   const members = parseMembers(String(settings["initial-cluster"])).filter(
@@ -46,7 +46,7 @@ export async function printToken(
  */
 export async function printSetup(setup: ClusterSetup, call: CommandCall): Promise<void> {
   const { output } = call;
-  const host = readHostConfig(configFileOf(call));
+  const host = await readHostConfig(configFileOf(call));
   output.err(
     "Store this token off the hosts: a rebuild needs it and the backup. It gives full access to the cluster.\n",
   );

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { targetKindOf } from "../../backup/open-target.ts";
 import { isMissing } from "../../lib/runtime/files/exists.ts";
-import { readTextBlocking } from "../../lib/runtime/files/read-text.ts";
+import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
 import { formatMembers, mergeMembers, parseMembers } from "../../server/known-members.ts";
 import { generateSecret } from "../../transport/tls/cluster-secret.ts";
@@ -40,7 +40,7 @@ export async function init(call: CommandCall): Promise<void> {
   const members = placementsOf(setup);
   const local = await findListedMember(members, flags.string("name"));
 
-  const host = isRebuild ? readConfiguredHost(setup, call) : undefined;
+  const host = isRebuild ? await readConfiguredHost(setup, call) : undefined;
   if (host === undefined) await configureHost(setup, local, call);
   else await updateHost(host, setup, local, call, { isRebuild });
 
@@ -63,7 +63,7 @@ async function newSetup(listed: readonly Placement[], call: CommandCall): Promis
 
   const members =
     listed.length > 0 ? listed : [parsePlacement(`${flags.string("name") || "etclite"}=127.0.0.1`)];
-  const { clusterToken, secretText } = existingIdentity(call) ?? newIdentity();
+  const { clusterToken, secretText } = (await existingIdentity(call)) ?? newIdentity();
   return {
     settings: {
       "initial-cluster": formatPlacements(members),
@@ -90,12 +90,12 @@ const newIdentity = () => ({
  * A repeated command reuses this identity, and so generates the files that exist. Any other command is
  * rejected for its differing files.
  */
-function existingIdentity(call: CommandCall): ReturnType<typeof newIdentity> | undefined {
+async function existingIdentity(call: CommandCall): Promise<ReturnType<typeof newIdentity> | undefined> {
   try {
-    const host = readHostConfig(configFileOf(call));
+    const host = await readHostConfig(configFileOf(call));
     return {
       clusterToken: host.initialClusterToken,
-      secretText: readTextBlocking(host.clusterSecretFile),
+      secretText: await readText(host.clusterSecretFile),
     };
   } catch (error) {
     const isUnreadable = systemErrorOf(error) !== undefined && !isMissing(error);
@@ -113,7 +113,7 @@ async function rebuiltSetup(listed: readonly Placement[], call: CommandCall): Pr
   const [witness, witnessDir] = [flags.string("witness"), flags.string("witness-dir")];
   if (witness && members.length !== 2) throw new Error("--witness needs exactly two members");
 
-  await requireLost(old, members, readConfiguredHost(old, call));
+  await requireLost(old, members, await readConfiguredHost(old, call));
 
   return {
     settings: {
@@ -168,7 +168,7 @@ async function readWitnessFiles(dir: string): Promise<Record<string, string>> {
     );
   const pair = await readPair(resolve(dir, keyName.replace(/key$/, "crt")), resolve(dir, keyName));
   return {
-    "witness-cacert": readTextBlocking(resolve(dir, "ca.crt")),
+    "witness-cacert": await readPem(resolve(dir, "ca.crt")),
     "witness-cert": pair.cert,
     "witness-key": `${pair.key}\n`,
   };

@@ -50,7 +50,7 @@ export async function join(call: CommandCall): Promise<void> {
     );
 
   const given = await readOptionalToken(call);
-  const host = readConfiguredHost(given, call);
+  const host = await readConfiguredHost(given, call);
 
   if (host === undefined) {
     await joinNewHost(given!, call);

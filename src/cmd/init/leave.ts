@@ -63,7 +63,7 @@ export async function leave(call: CommandCall): Promise<void> {
   const leftFile = `${configFile}.left`;
 
   const isResumed = !existsBlocking(configFile) && existsBlocking(leftFile);
-  const host = readHostConfig(isResumed ? leftFile : configFile);
+  const host = await readHostConfig(isResumed ? leftFile : configFile);
   const [name = host.name] = args;
   if (name !== host.name) return removeDeadHost(host, name, call);
 

@@ -62,7 +62,7 @@ export async function rotate(call: CommandCall): Promise<void> {
   if (isEviction && flags.bool("finish"))
     throw new Error("an eviction finishes by itself: run it without --finish");
 
-  const host = readHostConfig(configFileOf(call));
+  const host = await readHostConfig(configFileOf(call));
   const rotation = { call, host, file: await readSecretFile(host.clusterSecretFile) };
   if (isEviction) return evict(rotation, listOf(flags.string("evict")));
 

@@ -32,7 +32,7 @@ export function checkStartFlag(call: CommandCall): void {
  */
 export async function startMember(call: CommandCall, { needsRestart = true } = {}): Promise<void> {
   const { flags, output } = call;
-  const host = readHostConfig(configFileOf(call));
+  const host = await readHostConfig(configFileOf(call));
   if (!flags.bool("start")) {
     output.err(startAdvice(host, needsRestart));
     return;

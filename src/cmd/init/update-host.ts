@@ -10,7 +10,7 @@ import { parseDocument } from "yaml";
 import type { Config } from "../../config/config.ts";
 import { isLoopback } from "../../lib/loopback.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-text.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import {
   applyEdits,
   formatMembers,
@@ -65,14 +65,14 @@ interface FileChange {
  * Returns this host's configuration, or undefined if it has none.
  * @throws Error with a remedy if it belongs to another cluster than `setup`, or the flags contradict it.
  */
-export function readConfiguredHost(
+export async function readConfiguredHost(
   setup: ClusterSetup | undefined,
   call: CommandCall,
-): HostConfig | undefined {
+): Promise<HostConfig | undefined> {
   const configFile = configFileOf(call);
   if (!existsBlocking(configFile)) return undefined;
 
-  const host = readHostConfig(configFile);
+  const host = await readHostConfig(configFile);
   if (setup !== undefined && host.initialClusterToken !== setup.settings["initial-cluster-token"]) {
     throw new Error(
       `refusing to overwrite ${configFile}, which belongs to another cluster: run \`etclite leave\` first, or choose a --config-file in another directory`,
@@ -154,7 +154,7 @@ export async function updateHost(
   );
   if (extraKeys.length > 0) notes.push(`Kept ${extraKeys.join(", ")}, which the token does not have.`);
 
-  notes.push(await addContext(readHostConfig(host.file)));
+  notes.push(await addContext(await readHostConfig(host.file)));
   output.err(`${notes.join("\n")}\n`);
 
   // A running member reloads only the secret.

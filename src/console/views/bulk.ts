@@ -1,7 +1,9 @@
 /**
  * Bulk actions on keys: export, delete, undo, copy and import. `onChange` is called after keys have changed.
  */
+
 import { messageOf } from "../../lib/caught.ts";
+import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
 import { displayKey, parseKey } from "../bytes.ts";
 import { findLargestDeletion } from "../deletions.ts";
 import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
@@ -168,7 +170,8 @@ export async function importKeys(onChange: () => void): Promise<void> {
   const file = await chooseFile(".json,application/json");
   if (!file) return;
 
-  const keys = parseKeyFile(await file.text());
+  checkFileSize(file.name, file.size, fileBytesMax.keys);
+  const keys = parseKeyFile(decodeText(new Uint8Array(await file.arrayBuffer()), file.name));
   const isDone = await confirmAndWrite(await preview({ verb: "Import", source: file.name, keys }));
   if (isDone) onChange();
 }

@@ -2,11 +2,12 @@
  * Constructs the authentication dependencies: the `--auth-token` provider, password hashing threads, and
  * token fingerprints for logs.
  */
+
 import { hash } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { type Config, ConfigError } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { readBytes } from "../../lib/runtime/files/read-user-file.ts";
 import { watchFiles } from "../../lib/runtime/files/watch-files.ts";
 import { startPasswordThread } from "../../lib/runtime/passwords/password-thread.ts";
 import { randomU32 } from "../../lib/runtime/random.ts";
@@ -37,7 +38,7 @@ export async function openAuthentication(
     logger: logger.at("auth"),
     randomU32,
     digest: config.sharedLog === "" ? undefined : (prefix) => hash("sha256", prefix, "base64url"),
-    files: { read: readFile, watch: watchFiles },
+    files: { read: readBytes, watch: watchFiles },
     environment: process.env,
     ...(trust && derivesTokens(config) && derivedTokens(trust)),
   }).catch((cause) => {
@@ -73,7 +74,7 @@ const derivedTokens = (trust: MemberTrust): Partial<OpenTokensOptions> => ({
   authToken: "jwt,sign-method=HS256",
   authTokenPersistent: true,
   files: {
-    read: readFile,
+    read: readBytes,
     derive: async () => [...trust.tokenKeys],
     watch: (_, changed) => trust.watchTokenKeys(changed),
   },

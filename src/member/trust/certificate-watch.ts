@@ -4,10 +4,10 @@
  */
 
 import type { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Labels, Metrics } from "../../lib/metrics.ts";
+import { readPem } from "../../lib/runtime/files/read-user-file.ts";
 import { formatName } from "../../transport/tls/certificate-names.ts";
 import { certificatesIn } from "../../transport/tls/read-pem.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
@@ -80,7 +80,7 @@ export class CertificateWatch {
   async #readWitnessCertificate(): Promise<void> {
     const file = this.#options.witnessCertFile;
     if (!file) return;
-    this.#witnessCertificates = await readFile(file, "utf8")
+    this.#witnessCertificates = await readPem(file)
       .then((pem) => expiriesInPem({ endpoint: "witness", use: "client", file }, pem))
       .catch(() => this.#witnessCertificates);
   }

@@ -1,10 +1,11 @@
 /** A witness in one key of an etcd or etclite. */
-import { readFile } from "node:fs/promises";
+
 import { Client } from "../../client/client.ts";
 import { deleteRange, range, txn } from "../../client/methods/kv.ts";
 import { Compare_CompareResult, Compare_CompareTarget } from "../../codec/gen/services.ts";
 import { type Config, ConfigError, options } from "../../config/config.ts";
 import type { WitnessUrl } from "../../config/witness-url.ts";
+import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Connect } from "./on-demand-store.ts";
 
@@ -58,7 +59,7 @@ export async function etcdConnector(config: Config, url: WitnessUrl): Promise<Co
 async function readCredentials(config: Config) {
   const fields = ["witnessCacert", "witnessCert", "witnessKey", "witnessPasswordFile"] as const;
   const read = (field: (typeof fields)[number]) =>
-    readFile(config[field], "utf8").catch((error: Error) => {
+    (field === "witnessPasswordFile" ? readText : readPem)(config[field]).catch((error: Error) => {
       throw new ConfigError(`cannot read --${options[field].flag}: ${error.message}`, { settings: [field] });
     });
   const [ca, cert, key, password] = await Promise.all(

@@ -1,7 +1,9 @@
 /** Loads the JWT signing and verification keys as etcd does: PEM files, or raw bytes for HMAC methods. */
+
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
 import { noBytes } from "../../lib/bytes.ts";
+import { messageOf } from "../../lib/caught.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 
@@ -86,9 +88,9 @@ export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Pr
       verify: await importSPKI(spki(verifyKey), method),
       sign: privateKey && (await importPKCS8(pkcs8(privateKey), method)),
     };
-  } catch {
+  } catch (error) {
     // The key's curve does not match the signing method.
-    throw new TokenOptionsError("key is invalid");
+    throw new TokenOptionsError(`key is invalid for ${method}: ${messageOf(error)}`);
   }
 }
 

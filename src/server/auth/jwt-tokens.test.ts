@@ -149,7 +149,7 @@ describe("JwtTokens", () => {
     ["jwt,sign-method=RS256,pub-key=ed.pub", "key is not a valid RSA public key"],
     ["jwt,sign-method=ES256,priv-key=rsa.key", "key is not a valid ECDSA private key"],
     ["jwt,sign-method=EdDSA,pub-key=rsa.pub", "key is not a valid Ed25519 public key"],
-    ["jwt,sign-method=ES256,priv-key=p384.key", "key is invalid"],
+    ["jwt,sign-method=ES256,priv-key=p384.key", /^key is invalid for ES256: ./],
     ["jwt,sign-method=RS256,priv-key=weak.key", /^key is invalid: 1024 bits/],
   ];
   for (const [text, message] of invalidOptions) {

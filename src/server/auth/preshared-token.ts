@@ -2,8 +2,10 @@
  * Pre-shared bearer token, an etclite extension: an `--auth-token` value other than `simple` or `jwt` is
  * itself a token that authenticates as root. Users with passwords still get simple tokens.
  */
+
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Logger } from "../../lib/logger.ts";
+import { decodeText } from "../../lib/user-files.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 import type { TokenProvider, TokenStream } from "./token-provider.ts";
@@ -143,7 +145,7 @@ export class PresharedToken implements TokenProvider {
 const digest = (text: string): Buffer => createHash("sha256").update(text).digest();
 
 async function readSecret(files: KeyFiles, path: string): Promise<string> {
-  const text = new TextDecoder().decode(await files.read(path));
+  const text = decodeText(await files.read(path), path);
   return checkSecret(text.replace(/\r?\n$/, ""), path);
 }
 

@@ -2,7 +2,9 @@
  * Parses from DER (RFC 5280) the certificate fields that `X509Certificate` does not expose on every runtime.
  * Some runtimes validate only the envelope of an extension, so invalid DER inside one is rejected here.
  */
+
 import type { X509Certificate } from "node:crypto";
+import { type Element, walkElements } from "./der.ts";
 
 /** Object identifiers as hex-encoded DER contents, without tag and length. */
 export const oid = {
@@ -63,13 +65,6 @@ interface AlternativeName {
 export const nameKind = { dns: 0x82, ip: 0x87 } as const;
 
 const tag = { boolean: 0x01, integer: 0x02, keyId: 0x80, version: 0xa0, extensions: 0xa3 } as const;
-
-interface Element {
-  readonly tag: number;
-  readonly body: Buffer;
-  /** The element including its tag and length. */
-  readonly encoded: Buffer;
-}
 
 /**
  * Parses a certificate.
@@ -155,26 +150,5 @@ function singleElement(der: Buffer): Element {
   return only;
 }
 
-/** Splits `der` into sibling elements. It does not recurse, so deep nesting is harmless. */
-function elementsOf(der: Buffer | undefined): Element[] {
-  if (der === undefined) return [];
-
-  const found: Element[] = [];
-  let at = 0;
-  while (at < der.length) {
-    // The byte after the tag is the length itself, or 0x80 plus the number of bytes that hold it.
-    const first = der[at + 1] ?? 0x80;
-    const lengthBytes = first < 0x80 ? 0 : first - 0x80;
-    const start = at + 2 + lengthBytes;
-    // 0x80 is the indefinite length form, which DER forbids.
-    if (first === 0x80 || lengthBytes > 4 || start > der.length) throw malformed();
-
-    const length = lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes);
-    const end = start + length;
-    if (end > der.length) throw malformed();
-
-    found.push({ tag: der[at]!, body: der.subarray(start, end), encoded: der.subarray(at, end) });
-    at = end;
-  }
-  return found;
-}
+const elementsOf = (der: Buffer | undefined): Element[] =>
+  der === undefined ? [] : [...walkElements(der, malformed)];

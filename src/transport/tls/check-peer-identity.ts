@@ -12,26 +12,32 @@ import type { TlsSettings } from "./tls-settings.ts";
 export function peerIdentityError(
   socket: TLSSocket,
   settings: TlsSettings,
-  revoked: RevocationList | undefined,
+  revoked: readonly RevocationList[],
 ): string | undefined {
   if (!hasAllowedName(socket, settings)) return "client certificate authentication failed";
-  const revokedSerial = revoked && findRevokedSerial(chainOf(socket), revoked);
+  const revokedSerial = revoked.length === 0 ? undefined : findRevokedSerial(chainOf(socket), revoked);
   return revokedSerial === undefined ? undefined : `transport: certificate serial ${revokedSerial} revoked`;
 }
 
 /**
- * Returns the serial number of a revoked certificate in the chain, if any. As in etcd, the list's issuer is
- * ignored for the leaf. For CAs it must match, because many CAs share a serial number with the first
- * certificate they signed, and the runtime's chain also includes CAs that came from the CA file.
+ * Returns the serial number of a revoked certificate in the chain, if any. As in etcd, a list of another
+ * issuer applies to the leaf, unless its own issuer has one. For CAs the issuer must match, because many CAs
+ * share a serial number with the first certificate they signed, and the runtime's chain also includes CAs
+ * that came from the CA file.
  */
 function findRevokedSerial(
   chain: readonly DetailedPeerCertificate[],
-  { issuer, serials }: RevocationList,
+  lists: readonly RevocationList[],
 ): string | undefined {
-  return chain
-    .filter((certificate, at) => at === 0 || fieldsOf(certificate).issuer.equals(issuer))
-    .map(({ serialNumber }) => normalizeSerial(serialNumber))
-    .find((serial) => serials.has(serial));
+  for (const [at, certificate] of chain.entries()) {
+    const { issuer } = fieldsOf(certificate);
+    const own = lists.filter((list) => list.issuer.equals(issuer));
+    const applicable = at === 0 && own.length === 0 ? lists : own;
+
+    const serial = normalizeSerial(certificate.serialNumber);
+    if (applicable.some((list) => list.has(serial))) return serial;
+  }
+  return undefined;
 }
 
 function hasAllowedName(socket: TLSSocket, { allowedCommonNames, allowedHostnames }: TlsSettings): boolean {

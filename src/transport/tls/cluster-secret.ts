@@ -4,9 +4,11 @@
  */
 
 import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Certificate } from "node:crypto";
-import { readFile, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { zlib } from "../../lib/runtime/lazy-builtins.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
+import { UnusableFileError } from "../../lib/user-files.ts";
 import { algorithm, type CertificateRequest, issue, type Subject } from "./issue.ts";
 import type { IssuedPems, TlsSettings } from "./tls-settings.ts";
 
@@ -133,7 +135,10 @@ export async function readSecretFile(path: string): Promise<SecretFile> {
     throw new Error("cluster-secret-file: expected the path of a file, not the secret itself");
 
   const source = `the cluster secret file ${path}`;
-  const [{ mode }, text] = await Promise.all([stat(path), readFile(path, "utf8")]).catch(({ code }) => {
+  const [{ mode }, text] = await Promise.all([stat(path), readText(path)]).catch((error) => {
+    if (error instanceof UnusableFileError) throw new Error(`the cluster secret file ${error.message}`);
+
+    const { code } = error;
     const remedy = code === "EACCES" ? "run this as its owner, or change the owner with chown" : copyRemedy;
     throw new Error(`${source} cannot be read (${code}): ${remedy}`);
   });

@@ -1,14 +1,16 @@
 /** Loads and validates certificates, keys, CAs and revocation lists. */
 
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
+import { messageOf } from "../../lib/caught.ts";
 import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
+import { readBytes } from "../../lib/runtime/files/read-user-file.ts";
 import { tls } from "../../lib/runtime/lazy-builtins.ts";
+import { fileBytesMax } from "../../lib/user-files.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";
 import { hostCas } from "./default-cas.ts";
-import { type RevocationList, readRevocationList } from "./read-crl.ts";
+import { type RevocationList, readRevocationLists } from "./read-crl.ts";
 import { certificatesIn } from "./read-pem.ts";
 import { keyExchangeGroups, requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
 
@@ -18,7 +20,7 @@ export interface TlsMaterial {
   readonly server: TlsOptions;
   /** Options for outgoing connections. */
   readonly client: ConnectionOptions;
-  readonly revoked: RevocationList | undefined;
+  readonly revoked: readonly RevocationList[];
 }
 
 /**
@@ -40,7 +42,10 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
   const serverPair = issued ?? (await readPair(certFile, keyFile));
   const clientPair = clientCertFile === "" ? serverPair : await readPair(clientCertFile, clientKeyFile);
   const ca = issued?.ca ?? (await readCas(settings));
-  const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));
+  const revoked =
+    crlFile === ""
+      ? []
+      : await readRevocationLists(await read(crlFile, fileBytesMax.revocationList), crlFile);
 
   // As in etcd, every certificate in the file is a trust anchor, even if it is not self-signed.
   const common = {
@@ -105,9 +110,9 @@ function versionsAndCiphers({ minVersion, maxVersion, cipherSuites }: TlsSetting
   };
 }
 
-async function read(path: string): Promise<Buffer> {
+async function read(path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> {
   try {
-    return await readFile(path);
+    return await readBytes(path, bytesMax);
   } catch (cause) {
     throw new Error(`open ${path}: ${describeAccessError(cause, path)}`, { cause });
   }
@@ -127,7 +132,7 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
   try {
     privateKey = createPrivateKey(keyPem[0]);
   } catch (cause) {
-    throw new Error(`tls: failed to parse private key (${keyFile})`, { cause });
+    throw new Error(`tls: failed to parse private key (${keyFile}): ${messageOf(cause)}`, { cause });
   }
   if (!leaf.checkPrivateKey(privateKey)) {
     throw new Error(`tls: private key does not match public key (${certFile}, ${keyFile})`);
@@ -159,6 +164,6 @@ async function readCertificates(path: string): Promise<X509Certificate[]> {
   try {
     return certificatesIn(pem);
   } catch (cause) {
-    throw new Error(`x509: malformed certificate (${path})`, { cause });
+    throw new Error(`x509: malformed certificate (${path}): ${messageOf(cause)}`, { cause });
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Lazily loads the large X.509 library, which is needed only to generate certificates and parse revocation
- * lists.
- */
+/** Lazily loads the large X.509 library, which is needed only to generate certificates. */
 import { webcrypto } from "node:crypto";
 
 export type X509 = typeof import("@peculiar/x509");

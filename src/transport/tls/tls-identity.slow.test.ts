@@ -186,6 +186,20 @@ describe("a port with TLS", () => {
     }
   });
 
+  it("applies each list of a file to the certificates of its issuer", async () => {
+    const other = await TestCa.create("other");
+    const stolen = await other.issue({ commonName: "mallory" });
+    const namesake = await authority.issue({ commonName: "bob", serialNumber: stolen.serialNumber });
+    const lists = [await authority.revoke([]), await other.revoke([stolen.serialNumber])];
+    const crlFile = await dir.put("two.crl", Buffer.concat(lists));
+    const trustedCaFile = await dir.put("two.crt", `${authority.cert}\n${other.cert}\n`);
+
+    await withPort(mutual({ crlFile, trustedCaFile }), async (port) => {
+      assert.equal((await port.attempt(credentials(stolen))).response, undefined);
+      assert.equal((await port.attempt(credentials(namesake))).response, "secure bob");
+    });
+  });
+
   it("enforces TLS versions", async () => {
     const { cert } = authority;
     await withPort(dir.settings({ minVersion: "TLSv1.3" }), async (port) => {

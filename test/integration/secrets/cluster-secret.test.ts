@@ -206,7 +206,7 @@ describe("init and join", () => {
       mkdirSync(join(root, host, "a.etcd/member/snap/etclite/store"), { recursive: true });
       writeFileSync(join(root, host, "a.etcd/member/snap/etclite/store/store.db"), "keys");
 
-      const config = readHostConfig(join(root, host, "etclite.yml"));
+      const config = await readHostConfig(join(root, host, "etclite.yml"));
       const members = parseMembers(listAt(...recordedHosts));
       const { initialClusterToken } = config;
       await writeMembersRecord(config, { initialClusterToken, initialCluster: listOf(host), members });
@@ -215,7 +215,7 @@ describe("init and join", () => {
 
     /** The members that the next start dials, which the next token must carry too. */
     async function requireMembers(host: string, expected: string): Promise<void> {
-      const record = await readMembersRecord(readHostConfig(join(root, host, "etclite.yml")));
+      const record = await readMembersRecord(await readHostConfig(join(root, host, "etclite.yml")));
       assert.equal(formatMembers(applyEdits(record, listOf(host))), expected);
 
       const { stdout: token } = await run(host, "utl join-token");

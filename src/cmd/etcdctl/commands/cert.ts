@@ -1,7 +1,9 @@
 /** `cert list`, `cert revoke` and `cert add`. */
+
 import { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { addCertificate, revokeCertificate, trustStatus } from "../../../client/methods/admin.ts";
+import { messageOf } from "../../../lib/caught.ts";
+import { readBytes } from "../../../lib/runtime/files/read-user-file.ts";
 import { listEntryOf } from "../../../transport/tls/client-certificates.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -64,10 +66,11 @@ export async function add(call: CtlCall): Promise<undefined> {
 }
 
 async function readEntry(path: string) {
-  const pem = await orExit(readFile(path), ExitCode.badArguments);
+  const pem = await orExit(readBytes(path), ExitCode.badArguments);
   try {
     return listEntryOf(new X509Certificate(pem));
-  } catch {
-    return badArguments(`${path}: expected the file USER.crt from \`etclite ctl cert issue\``);
+  } catch (error) {
+    const expected = "expected the file USER.crt from `etclite ctl cert issue`";
+    return badArguments(`${path}: ${expected} (${messageOf(error)})`);
   }
 }

@@ -93,7 +93,7 @@ async function tokenNotices({ hostConfigFile }: CtlCall): Promise<string[]> {
   if (hostConfigFile === undefined) return [];
 
   try {
-    const notice = await staleTokenNotice(readHostConfig(hostConfigFile));
+    const notice = await staleTokenNotice(await readHostConfig(hostConfigFile));
     return notice === undefined ? [] : [notice];
   } catch (error) {
     return [`Cannot check whether the last token is up to date: ${messageOf(error)}`];

@@ -1,11 +1,11 @@
 /** TLS configuration for the proxy's listener and for its upstream connections. */
 
 import { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { ConnectionOptions } from "node:tls";
 import { cipherSuites } from "../../../config/cipher-suites.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { readBytes } from "../../../lib/runtime/files/read-user-file.ts";
 import { names } from "../../../server/datadir/layout.ts";
 import { selfSigned } from "../../../transport/tls/self-signed.ts";
 import { TlsIdentity } from "../../../transport/tls/tls-identity.ts";
@@ -73,12 +73,12 @@ export async function dialTls(flags: FlagValues, logger: Logger): Promise<Connec
   }
   const options: ConnectionOptions = { minVersion: "TLSv1.2", rejectUnauthorized: !skipsVerify };
   if (cert !== "") {
-    options.cert = await readFile(cert);
-    options.key = await readFile(key);
+    options.cert = await readBytes(cert);
+    options.key = await readBytes(key);
     rejectCommonName(options.cert, cert);
   }
   if (cacert !== "") {
-    options.ca = await readFile(cacert);
+    options.ca = await readBytes(cacert);
     options.allowPartialTrustChain = true;
   }
   if (skipsVerify) {

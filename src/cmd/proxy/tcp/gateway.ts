@@ -1,5 +1,7 @@
 /** `etcd gateway start`: a TCP proxy in front of a cluster, for clients that know only one address. */
+
 import { randomInt } from "node:crypto";
+import { messageOf } from "../../../lib/caught.ts";
 import { goQuote } from "../../../lib/go-quote.ts";
 import { createLogger, type Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
@@ -118,8 +120,8 @@ async function checkNoLoop(
 async function resolve(host: string, role: string) {
   try {
     return await lookupHost(host);
-  } catch {
-    throw new Error(`failed to resolve ${role} host: ${host}`);
+  } catch (error) {
+    throw new Error(`failed to resolve ${role} host: ${host} (${messageOf(error)})`);
   }
 }
 

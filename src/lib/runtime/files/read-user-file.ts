@@ -1,18 +1,44 @@
-/** Reads UTF-8 files. Unlike the errors of `readFile`, every error names the file. */
-import { readFileSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+/**
+ * Reads the files that people write or supply, within their limits. Such a file may be a pipe or a device,
+ * which has no size. Every function fails with an `UnusableFileError` or a `node:fs` error that names the file.
+ */
+import { type FileHandle, open } from "node:fs/promises";
 import { withPath } from "../../system-error.ts";
+import { checkFileSize, decodeText, fileBytesMax } from "../../user-files.ts";
 
-/** Rejects with `node:fs` errors. */
-export function readText(path: string): Promise<string> {
-  return readFile(path, "utf8").catch((error: unknown) => Promise.reject(withPath(error, path)));
+const chunkBytes = 64 * 1024;
+
+/** By default, for certificates and keys. */
+export async function readBytes(path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> {
+  const file = await open(path);
+  try {
+    const stats = await file.stat();
+    checkFileSize(path, stats.size, bytesMax);
+    return await (stats.isFile() ? file.readFile() : readStream(file, path, bytesMax));
+  } catch (error) {
+    throw "syscall" in (error as Error) ? withPath(error, path) : error;
+  } finally {
+    await file.close();
+  }
 }
 
-/** Like `readText`, but blocks the thread. */
-export function readTextBlocking(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (error) {
-    throw withPath(error, path);
+async function readStream(file: FileHandle, path: string, bytesMax: number): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for (let total = 0; ;) {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(chunkBytes), 0, chunkBytes, null);
+    if (bytesRead === 0) return Buffer.concat(chunks);
+
+    total += bytesRead;
+    checkFileSize(path, total, bytesMax);
+    chunks.push(Buffer.from(buffer.subarray(0, bytesRead)));
   }
+}
+
+export async function readText(path: string, bytesMax: number = fileBytesMax.settings): Promise<string> {
+  return decodeText(await readBytes(path, bytesMax), path);
+}
+
+/** The comments between PEM blocks may have any encoding. */
+export async function readPem(path: string): Promise<string> {
+  return (await readBytes(path)).toString();
 }

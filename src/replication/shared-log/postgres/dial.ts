@@ -6,11 +6,11 @@
 
 import { createPrivateKey } from "node:crypto";
 import { once } from "node:events";
-import { readFile } from "node:fs/promises";
 import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { PostgresHost, PostgresUrl } from "../../../config/shared-log-url.ts";
 import { errnoMessage } from "../../../lib/errno-message.ts";
+import { readPem } from "../../../lib/runtime/files/read-user-file.ts";
 import { connectVerified, verified } from "../../../transport/tls/connect-verified.ts";
 import { peerCertificateError } from "../../../transport/tls/verify-peer-certificate.ts";
 import { permanent, transient } from "./failures.ts";
@@ -32,8 +32,12 @@ const keepAliveDelayMs = 15_000;
  * Reads a file that the setting `name` refers to.
  * @throws LogStoreError, permanent.
  */
-export function readSettingFile(name: string, path: string): Promise<string> {
-  return readFile(path, "utf8").catch((cause) => {
+export function readSettingFile(
+  name: string,
+  path: string,
+  read: (path: string) => Promise<string> = readPem,
+): Promise<string> {
+  return read(path).catch((cause) => {
     throw permanent(`cannot read ${name} ${path}: ${errnoMessage(cause)}`);
   });
 }

@@ -9,6 +9,7 @@ import { abortable } from "../../../lib/aborted.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
+import { readText } from "../../../lib/runtime/files/read-user-file.ts";
 import { LogStoreError, silenceFactor } from "../log-store.ts";
 import { dial, type Endpoint, readSettingFile } from "./dial.ts";
 import { classify, isDisconnect, permanent, transient } from "./failures.ts";
@@ -189,7 +190,8 @@ export class PrimaryConnection {
 
   async #readLogin(): Promise<Login> {
     const { url, passwordFile } = this.#options;
-    const text = passwordFile && (await readSettingFile("--shared-log-password-file", passwordFile));
+    const text =
+      passwordFile && (await readSettingFile("--shared-log-password-file", passwordFile, readText));
     // Strip the trailing newline that editors and `echo` add.
     const password = text.replace(/\r?\n$/, "") || url.password;
     const applicationName = url.applicationName || `etclite:${url.schema}`;

@@ -47,7 +47,8 @@ describe("a seed file", () => {
       ],
       ['{"kvs": [\n{"key": "YQ==", "lease": 1, "ttl": 5}]}', ':2:36: entry 1 has the unknown field "ttl"'],
       ['{"kvs": [\n{"key": "?"}]}', ":2:9: entry 1 is not valid base64"],
-      [Buffer.from("- key: a\n  value: \xff\n", "latin1"), ":2: expected UTF-8"],
+      ["- key: a\n  value: b\n  value: c\n", ":3:3: duplicate key"],
+      ["- key: a\n  value: !b c\n", ":2:10: expected YAML or JSON: Unresolved tag"],
     ] as const) {
       await assert.rejects(read(content), ({ message }: Error) => {
         assert.equal(message.slice(0, path.length + problem.length), path + problem);
@@ -55,5 +56,39 @@ describe("a seed file", () => {
       });
     }
     await assert.rejects(readSeed(join(dir, "absent")), /absent: no such file or directory/);
+  });
+
+  it("may be UTF-16, but not another encoding", async () => {
+    const text = "- key: /a\n  value: grüße\n";
+    const expected = [{ key: "/a", value: fromText("grüße") }];
+    assert.deepEqual(await read(Buffer.from(`\ufeff${text}`, "utf16le")), expected);
+    await assert.rejects(read(Buffer.from(text, "latin1")), /seed: line 2 is not UTF-8 text/);
+  });
+
+  it("may use one anchor many times", async () => {
+    const entries = Array.from({ length: 300 }, (_, i) => `- { key: k${i}, value: *v }\n`);
+    const found = await read(`- { key: a, value: &v same }\n${entries.join("")}`);
+    assert.deepEqual(new Set(found.map(({ value }) => value)), new Set(["same"]));
+    assert.equal(found.length, 301);
+  });
+
+  it("is rejected if its aliases expand beyond the limit", async () => {
+    const entries = Array.from({ length: 5_500 }, (_, i) => `- { key: k${i}, value: *v }\n`);
+    const text = `- { key: a, value: &v ${"v".repeat(100_000)} }\n${entries.join("")}`;
+    await assert.rejects(read(text), /aliases expanded: the file is larger than the limit of 500 MiB/);
+  });
+
+  it("does not print a list of aliases in an error", async () => {
+    const text = "- { key: a, value: b, lease: [&a [x, x], &b [*a, *a], [*b, *b]] }\n";
+    await assert.rejects(read(text), /has the lease a list, expected/);
+  });
+
+  it("is not parsed as YAML above the limit", async () => {
+    const entries = Array.from({ length: 40_000 }, (_, i) => ({ key: `k${i}`, value: "v" }));
+    const yaml = entries.map(({ key, value }) => `- key: ${key}\n  value: ${value}\n`).join("");
+    await assert.rejects(read(yaml), /seed: a seed in YAML is limited .*: write it as JSON/);
+
+    const json = JSON.stringify([...entries, { key: "last", value: 1 }], undefined, 2);
+    await assert.rejects(read(json), /seed: entry 40001 needs a "key" and a "value"/);
   });
 });

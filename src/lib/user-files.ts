@@ -1,0 +1,59 @@
+/** The files that people write or supply: their size limits, and the one way from their bytes to text. */
+import { getBOMEncoding } from "@exodus/bytes/encoding-browser.js";
+
+const mebibyte = 1024 * 1024;
+
+/** The largest file of each kind, in bytes. */
+export const fileBytesMax = {
+  /** The configuration, contexts, passwords, tokens and other secrets. */
+  settings: mebibyte,
+  pem: 16 * mebibyte,
+  revocationList: 64 * mebibyte,
+  /** Seeds and imports. V8 has no string of 512 MiB. */
+  keys: 500 * mebibyte,
+} as const;
+
+/** A file is readable, but too large or not text. */
+export class UnusableFileError extends Error {
+  /** The message without the file's name. */
+  readonly reason: string;
+
+  constructor(name: string, reason: string) {
+    super(`${name}: ${reason}`);
+    this.reason = reason;
+  }
+}
+
+/** @throws UnusableFileError */
+export function checkFileSize(name: string, bytes: number, bytesMax: number): void {
+  if (bytes > bytesMax) {
+    throw new UnusableFileError(name, `the file is larger than the limit of ${bytesMax / mebibyte} MiB`);
+  }
+}
+
+/**
+ * Follows a byte order mark, and otherwise decodes strictly as UTF-8. A NUL is no text: it shows UTF-16
+ * without its mark, or a file that a power failure has zeroed.
+ * @throws UnusableFileError
+ */
+export function decodeText(bytes: Uint8Array, name: string): string {
+  const encoding = getBOMEncoding(bytes) ?? "utf-8";
+  const notText = (before: string): Error =>
+    new UnusableFileError(name, `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8`);
+
+  let text: string;
+  try {
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw notText(new TextDecoder(encoding).decode(bytes).split("\uFFFD", 1)[0]!);
+  }
+
+  if (text.includes("\0")) throw notText(text.split("\0", 1)[0]!);
+  return text;
+}
+
+function lineCount(text: string): number {
+  let count = 1;
+  for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count++;
+  return count;
+}

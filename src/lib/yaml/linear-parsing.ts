@@ -1,0 +1,33 @@
+/** Keeps the time and memory of the `yaml` package in proportion to its input, and within a limit. */
+import { type Alias, type Document, isAlias, Lexer, type Node, visit } from "yaml";
+
+/**
+ * The parser takes about 300 bytes for each token, however short. Counting them takes no memory. A scalar is
+ * two tokens, and each indicator, comment, space and line break is one.
+ */
+export function hasMoreTokensThan(text: string, tokensMax: number): boolean {
+  let count = 0;
+  for (const _ of new Lexer().lex(text)) if (++count > tokensMax) return true;
+  return false;
+}
+
+/**
+ * Lets each alias find its anchor at once, where the package would search the document. Returns the length of
+ * the text that the aliases repeat, without that of the aliases within it.
+ */
+export function linkAliases(document: Document): number {
+  const anchors = new Map<string, ReturnType<Alias["resolve"]>>();
+  let repeatedLength = 0;
+
+  visit(document, {
+    Node(_, node: Node): void {
+      if (isAlias(node)) {
+        const target = anchors.get(node.source);
+        const [start, end] = target?.range ?? [0, 0];
+        repeatedLength += end - start;
+        node.resolve = () => target;
+      } else if (node.anchor !== undefined) anchors.set(node.anchor, node);
+    },
+  });
+  return repeatedLength;
+}
