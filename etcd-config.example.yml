@@ -6,6 +6,12 @@
 # can also be comma-separated strings. A key without a value keeps its default. To find unknown keys, run
 # "etclite check-config --config-file FILE".
 #
+# A value can refer to environment variables, so that one file serves many devices:
+#
+#   name: ${NODE}
+#   backup-to: s3://fleet-backups/${NODE}
+#   memory-limit: ${MEMORY:-128MiB}
+#
 # See docs/reference/configuration.md for the full reference.
 
 # -------- Member --------

@@ -3,10 +3,9 @@
  * server.
  */
 
-import type { Notice } from "../config/config.ts";
+import { entries, type Notice } from "../config/config.ts";
+import { hostSources } from "../config/host-sources.ts";
 import { type ConfigSources, loadConfig } from "../config/load.ts";
-import { readText } from "../lib/runtime/files/read-user-file.ts";
-import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import type { CommandOutput } from "./flags/command.ts";
 
 const help = `Check a server configuration without starting a server.
@@ -25,7 +24,9 @@ export async function checkConfig(
   env: ConfigSources["env"],
   { out, err }: CommandOutput,
 ): Promise<number> {
-  const loaded = await loadConfig({ args, env, readFile: readText, defaultHost });
+  // Whoever checks a file may not know its secret.
+  const uses = entries.map(([field]) => field).filter((field) => field !== "authToken");
+  const loaded = await loadConfig({ ...hostSources, args, env, uses });
   if (loaded.kind === "help" || loaded.kind === "version") {
     out(help);
     return 0;

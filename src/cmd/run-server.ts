@@ -8,15 +8,14 @@ import {
   type Notice,
   withLocation,
 } from "../config/config.ts";
+import { hostSources } from "../config/host-sources.ts";
 import { loadConfig } from "../config/load.ts";
 import { formatMebibytes } from "../config/memory-budget.ts";
 import { redactArgs } from "../config/redact.ts";
 import { messageOf, toError } from "../lib/caught.ts";
 import { type Logger, withStatus } from "../lib/logger.ts";
 import { describeAccessError } from "../lib/runtime/files/access-error.ts";
-import { readText } from "../lib/runtime/files/read-user-file.ts";
 import { openLogOutput } from "../lib/runtime/logs/log-output.ts";
-import { defaultHost } from "../lib/runtime/net/default-host.ts";
 import { reservationLimit } from "../lib/runtime/process/reservation-limit.ts";
 import { writeAll } from "../lib/runtime/process/stdio.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
@@ -39,12 +38,7 @@ const unstartedStopMs = 5_000;
  * once it is ready.
  */
 export async function runServer(args: readonly string[], showsUrls: boolean): Promise<number> {
-  const loaded = await loadConfig({
-    args,
-    env: process.env,
-    readFile: readText,
-    defaultHost,
-  });
+  const loaded = await loadConfig({ ...hostSources, args, env: process.env });
   switch (loaded.kind) {
     case "version": {
       const { versionText } = await import("../member/version.ts");

@@ -21,6 +21,7 @@ import {
 } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";
 import { decidesBootstrap, ignoredNotice } from "./ignored-settings.ts";
+import { withoutMistakenPaths } from "./mistaken-paths.ts";
 import type { Option } from "./option.ts";
 import { variableOf } from "./option.ts";
 
@@ -46,7 +47,7 @@ export interface AssembleOptions {
  */
 export function assembleConfig(input: AssembleOptions): Config {
   const { explicit, notices } = input;
-  const settings = withRules(settingsOf(input.values), input);
+  const settings = withRules(withoutMistakenPaths(settingsOf(input.values), input), input);
   const { logging, notices: loggingNotices } = checkLogging(settings);
   input.onLogging?.(logging);
   notices.push(...loggingNotices, ...raiseTimeouts(settings, explicit));
@@ -80,9 +81,10 @@ function ignoredSettingsOf(notices: readonly Notice[], settings: Settings): Igno
   };
   return notices
     .flatMap(({ ignored }) => ignored ?? [])
-    .map(({ text, setting }) => ({
+    .map(({ text, setting, isMistake = false }) => ({
       text,
-      decidesBootstrap: setting !== undefined && decidesBootstrap(setting, isSet),
+      decidesBootstrap: isMistake || (setting !== undefined && decidesBootstrap(setting, isSet)),
+      isMistake,
     }));
 }
 

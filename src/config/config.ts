@@ -98,6 +98,8 @@ export interface IgnoredSetting {
   readonly text: string;
   /** Whether a member without data must not start. */
   readonly decidesBootstrap: boolean;
+  /** Whether it is a problem: data is not written where the setting was meant to put it. */
+  readonly isMistake: boolean;
 }
 
 export type AutoCompaction =
@@ -121,7 +123,11 @@ export interface Notice {
   readonly message: string;
   readonly fields?: Readonly<Record<string, string | number | boolean | readonly string[]>>;
   /** Set if the message is about an ignored setting. Not logged. */
-  readonly ignored?: { readonly text: string; readonly setting?: UnusedSetting | undefined };
+  readonly ignored?: {
+    readonly text: string;
+    readonly setting?: UnusedSetting | undefined;
+    readonly isMistake?: true;
+  };
 }
 
 /** An invalid configuration. `message` is etcd's, if etcd has one for the error. */

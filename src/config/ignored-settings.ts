@@ -187,9 +187,12 @@ export const removedMessage = (written: string, flag: string): string =>
 
 /**
  * Checks the ignored settings of a member that has no data.
- * @throws ConfigError if one of them was meant to decide its cluster, its role or its directory.
+ * @throws ConfigError if one of them was meant to decide its cluster, its role or one of its directories.
  */
 export function checkIgnoredSettings({ ignoredSettings }: Pick<Config, "ignoredSettings">): void {
+  const mistakes = ignoredSettings.filter(({ isMistake }) => isMistake);
+  if (mistakes.length > 0) throw new ConfigError(mistakes.map(({ text }) => text).join("; "));
+
   const deciding = ignoredSettings.filter((ignored) => ignored.decidesBootstrap).map(({ text }) => text);
   if (deciding.length === 0) return;
 
@@ -204,4 +207,7 @@ const reportedLengthMax = 300;
 
 /** Returns the ignored settings for a member's status report, whose size is limited. */
 export const reportedSettings = ({ ignoredSettings }: Pick<Config, "ignoredSettings">): string[] =>
-  ignoredSettings.slice(0, reportedCountMax).map(({ text }) => text.slice(0, reportedLengthMax));
+  ignoredSettings
+    .filter(({ isMistake }) => !isMistake)
+    .slice(0, reportedCountMax)
+    .map(({ text }) => text.slice(0, reportedLengthMax));

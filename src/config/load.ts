@@ -35,6 +35,7 @@ import {
   removedMessage,
   unusedSetting,
 } from "./ignored-settings.ts";
+import { type HasData, keepLiteralDirs } from "./literal-dirs.ts";
 import { variableOf } from "./option.ts";
 import type { Plain } from "./parse-value.ts";
 import { redactArgs, redactMessage } from "./redact.ts";
@@ -47,6 +48,14 @@ export interface ConfigSources {
   /** Reads a file as text. Fails as `readText` does. */
   readonly readFile: (path: string) => string | Promise<string>;
   readonly defaultHost?: () => string | undefined;
+  readonly hasData?: HasData;
+  /** The variables for the references in a configuration file, if they are not those of `env`. */
+  readonly fileVariables?: Environment;
+  /**
+   * If set, only these settings of a configuration file need their variables. An operator's shell lacks those
+   * of the service.
+   */
+  readonly uses?: readonly FieldName[] | undefined;
   /** By default, as in etcd, it is an error to set both a flag and its variable. */
   readonly flagsOverrideVariables?: boolean;
   /** If set, the flags and variables of all other settings are parsed, and then ignored. */
@@ -120,19 +129,7 @@ async function fromSources(
     ...(defaultHost && { defaultHost }),
   };
   const configFile = line.configFile === "" ? (env[configFileVariable] ?? "") : line.configFile;
-  if (configFile !== "") {
-    // Imported lazily: most members run without a file, and the YAML parser is slow to load.
-    const { readYamlSettings } = await import("./yaml-file.ts");
-    const file = readYamlSettings(await readConfigFile(sources, configFile), configFile);
-    notices.push(...configFileNotices(configFile, line, env), ...file.notices);
-    const { values, given, locations } = file;
-    const input = { ...shared, values, explicit: new Set(given), configFile, locations };
-    try {
-      return assembleLeniently(input, locations);
-    } catch (cause) {
-      throw withLocation(cause, locations);
-    }
-  }
+  if (configFile !== "") return fromFile(configFile, sources, line, shared);
 
   const variables = sources.flagsOverrideVariables ? withoutVariablesOf(line, env) : env;
   const fromEnv = readEnvironment(variables, line.given);
@@ -152,6 +149,42 @@ async function fromSources(
     explicit.delete(flag);
   }
   return assembleLeniently({ ...shared, values, explicit }, variablesByField(fromEnv, line));
+}
+
+async function fromFile(
+  configFile: string,
+  sources: ConfigSources,
+  line: CommandLine,
+  shared: Omit<AssembleOptions, "values" | "explicit">,
+): Promise<Config> {
+  const { env, fileVariables: variables = env, uses, hasData } = sources;
+  const { notices } = shared;
+
+  // Imported lazily: most members run without a file, and the YAML parser is slow to load.
+  const { readYamlSettings } = await import("./yaml-file.ts");
+  const file = readYamlSettings(await readConfigFile(sources, configFile), configFile, { variables, uses });
+  const unused = Object.fromEntries(Object.entries(env).filter(([name]) => !file.usedVariables.has(name)));
+  notices.push(...configFileNotices(configFile, line, unused), ...file.notices);
+
+  const { given, locations, isPartial } = file;
+  const values = hasData ? await keepLiteralDirs(file, hasData, notices) : file.values;
+  const assemble = (chosen: ReadonlyMap<FieldName, unknown>): Config =>
+    assembleLeniently(
+      { ...shared, values: chosen, explicit: new Set(given), configFile, locations },
+      locations,
+    );
+  try {
+    return assemble(values);
+  } catch (cause) {
+    if (!isPartial || !(cause instanceof ConfigError)) throw withLocation(cause, locations);
+  }
+
+  // Another setting may need one that was left out.
+  try {
+    return assemble(new Map([...values].filter(([field]) => uses!.includes(field))));
+  } catch (cause) {
+    throw withLocation(cause, locations);
+  }
 }
 
 function withoutVariablesOf({ given }: CommandLine, env: Environment): Environment {
@@ -257,7 +290,7 @@ function configFileNotices(path: string, line: CommandLine, env: Environment): N
 
 function failureNotices(cause: ConfigError, notices: readonly Notice[]): Notice[] {
   if (cause instanceof ShadowedVariable) return [...cause.notices];
-  const fields = { error: cause.message };
+  const fields = { error: redactMessage(cause.message, []) };
   const words: Notice[] = [{ level: "warn", message: "failed to verify flags", fields }];
   if (cause instanceof UnsetAdvertiseClientUrls) {
     words.push({ level: "warn", message: "advertise client URLs are not set", fields });

@@ -5,6 +5,7 @@
 
 import {
   CST,
+  type Document,
   isAlias,
   isMap,
   isScalar,
@@ -88,30 +89,41 @@ const tooDeep = `values are nested more than ${depthMax} levels deep`;
  * @throws YamlError if it is malformed, nested too deeply or has too many values.
  */
 export function parseYaml(text: string): YamlDocument {
-  if (hasMoreTokensThan(text, tokensMax)) {
+  const { document, restAt, position } = parseFirstDocument(text);
+  const warnings: YamlProblem[] = [];
+  if (restAt) warnings.push({ at: restAt, message: "only the first document in the file is used" });
+  if (!document?.contents) return { root: undefined, warnings };
+
+  const reader = new TreeReader(position, (alias) => alias.resolve(document), warnings);
+  return { root: reader.node(document.contents), warnings };
+}
+
+export interface FirstDocument {
+  /** Every scalar in it is a string. */
+  readonly document: Document | undefined;
+  /** The text of the later documents, and its position if there are any. */
+  readonly rest: string;
+  readonly restAt: Position | undefined;
+  readonly position: (offset: number) => Position;
+}
+
+/** @throws YamlError if it is malformed or far too large. */
+export function parseFirstDocument(original: string): FirstDocument {
+  if (hasMoreTokensThan(original, tokensMax)) {
     throw new YamlError({ at: { line: 1, column: 1 }, message: `more than ${nodesMax} values` });
   }
 
-  const { documents, lines, error } = parseLeniently(text.replace(/\r(?!\n)|\u0085/g, "\n"));
+  const { text, documents, lines, error } = parseLeniently(original.replace(/\r(?!\n)|\u0085/g, "\n"));
   const position = (offset: number): Position => {
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(line, 1), column: Math.max(col, 1) };
   };
-  const first = documents[0];
-  if (error) {
-    throw new YamlError({ at: position(error.pos[0]), message: describeError(error) });
-  }
-  const warnings: YamlProblem[] = [];
-  const second = documents[1];
-  if (second) {
-    const at = position(second.range[0]);
-    warnings.push({ at, message: "only the first document in the file is used" });
-  }
-  if (!first?.contents) return { root: undefined, warnings };
+  if (error) throw new YamlError({ at: position(error.pos[0]), message: describeError(error) });
 
-  linkAliases(first);
-  const reader = new TreeReader(position, (alias) => alias.resolve(first), warnings);
-  return { root: reader.node(first.contents), warnings };
+  const [document, second] = documents;
+  if (document) linkAliases(document);
+  const rest = second ? text.slice(second.range[0]) : "";
+  return { document, rest, restAt: second && position(second.range[0]), position };
 }
 
 function describeError({ code, message }: YAMLError): string {

@@ -19,6 +19,8 @@ import {
   type UnusedSetting,
 } from "./config.ts";
 import { hasCredentials } from "./credentials.ts";
+import type { Environment } from "./environment.ts";
+import { SettingExpander } from "./expand-setting.ts";
 import {
   intendedFlag,
   invalidValueMessage,
@@ -40,7 +42,9 @@ import {
   settingReplacementOf as replacementOf,
 } from "./removed-flags.ts";
 import { finishValue } from "./schema.ts";
+import { hasReference, UnsetVariable } from "./variables.ts";
 import { type Position, parseYaml, YamlError, type YamlNode, type YamlPair } from "./yaml-document.ts";
+import { canonical, fields, sections } from "./yaml-keys.ts";
 import { scalarValue } from "./yaml-scalar.ts";
 
 export interface FromFile {
@@ -50,19 +54,21 @@ export interface FromFile {
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
   readonly locations: SettingLocations;
+  /** The unexpanded text of each scalar that has a reference. */
+  readonly literals: ReadonlyMap<FieldName, string>;
+  /** The names of the variables that the values contain. */
+  readonly usedVariables: ReadonlySet<string>;
+  /** Whether a setting was left out, because its variable is unset and the caller does not use it. */
+  readonly isPartial: boolean;
+}
+
+export interface FileVariables {
+  readonly variables: Environment;
+  /** The settings whose variables must be set. By default, all. */
+  readonly uses?: readonly FieldName[] | undefined;
 }
 
 const errorsMax = 10;
-
-/** Fields by dotted key, and the dotted names of all sections. */
-const fields = new Map<string, FieldName>();
-const sections = new Set<string>();
-for (const [field, { yaml }] of entries) {
-  if (yaml === undefined) continue;
-  fields.set(yaml, field);
-  for (let dot = yaml.indexOf("."); dot >= 0; dot = yaml.indexOf(".", dot + 1))
-    sections.add(yaml.slice(0, dot));
-}
 
 const secretKeys = entries.flatMap(([, { yaml, flag }]) =>
   mayHoldSecret(flag) && yaml !== undefined ? [yaml] : [],
@@ -72,27 +78,36 @@ const secretKeys = entries.flatMap(([, { yaml, flag }]) =>
  * Parses the contents of the file `name`.
  * @throws ConfigError with messages of the form `name:line:column: ...`.
  */
-export function readYamlSettings(text: string, name: string): FromFile {
-  const reader = new SettingsReader(name);
+export function readYamlSettings(
+  text: string,
+  name: string,
+  from: FileVariables = { variables: {} },
+): FromFile {
+  const reader = new SettingsReader(name, from);
   try {
     const { root, warnings } = parseYaml(text);
     for (const { at, message } of warnings) reader.addWarning(at, message);
     if (root) reader.root(root);
   } catch (cause) {
     if (!(cause instanceof YamlError)) throw cause;
-    // The parser's message can quote the source, so hide it for a secret key. Search backwards for the key,
-    // because a value can start on a later line.
-    const lines = text.split("\n").slice(0, cause.at.line);
-    const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
-    const secret = hasCredentials(lines.at(-1) ?? "")
-      ? /[\w-]*/.exec(line.trim())![0]
-      : secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
-    reader.addError(
-      cause.at,
-      secret === undefined ? cause.message : `${secret}: invalid YAML; put the value in quotes`,
-    );
+    reader.addError(cause.at, describeSyntaxError(cause, text));
   }
   return reader.result();
+}
+
+function describeSyntaxError({ at, message }: YamlError, text: string): string {
+  // The parser's message can quote the source, so hide it for a secret key. Search backwards for the key,
+  // because a value can start on a later line.
+  const lines = text.split("\n").slice(0, at.line);
+  const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
+  const secret = hasCredentials(lines.at(-1) ?? "")
+    ? /[\w-]*/.exec(line.trim())![0]
+    : secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
+  if (secret !== undefined) return `${secret}: invalid YAML; put the value in quotes`;
+
+  return hasReference(lines.at(-1) ?? "")
+    ? `${message}; within brackets, put a reference in quotes`
+    : message;
 }
 
 class SettingsReader {
@@ -111,10 +126,16 @@ class SettingsReader {
    * locations.
    */
   readonly #usedKeys = new Set<string>();
+  readonly #expander: SettingExpander;
+  readonly #uses: readonly FieldName[] | undefined;
+  readonly #literals = new Map<FieldName, string>();
+  #isPartial = false;
   #hasBackup = false;
 
-  constructor(name: string) {
+  constructor(name: string, { variables, uses }: FileVariables) {
     this.#name = name;
+    this.#expander = new SettingExpander(variables);
+    this.#uses = uses;
   }
 
   addWarning(at: Position, message: string): void {
@@ -132,7 +153,15 @@ class SettingsReader {
       const displayed = this.#errors.slice(0, errorsMax);
       throw new ConfigError([...displayed, ...(more > 0 ? [`and ${more} more`] : [])].join("; "));
     }
-    return { values: this.#values, given: this.#given, notices: this.#notices, locations: this.#locations };
+    return {
+      values: this.#values,
+      given: this.#given,
+      notices: this.#notices,
+      locations: this.#locations,
+      literals: this.#literals,
+      usedVariables: this.#expander.used,
+      isPartial: this.#isPartial,
+    };
   }
 
   root(root: YamlNode): void {
@@ -206,11 +235,14 @@ class SettingsReader {
     else this.addError(at, `${problem}, and no other key takes its place: rename it to "${current[0]}"`);
   }
 
-  #setting(field: FieldName, key: string, { at, value }: YamlPair, replacement?: Replacement): void {
+  #setting(field: FieldName, key: string, { at, value: written }: YamlPair, replacement?: Replacement): void {
     const { flag, kind: currentKind } = options[field];
     const kind = replacement?.kind ?? currentKind;
-    this.#given.push(flag);
     this.#usedKeys.add(this.#location(at));
+    const value = this.#expand(field, key, kind, written);
+    if (value === undefined) return;
+
+    this.#given.push(flag);
     this.#locations[field] = `${this.#location(value.at)}: ${key}`;
     // A null value keeps the default, as does an empty string for types where it has no meaning.
     if (isNull(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
@@ -227,6 +259,20 @@ class SettingsReader {
         replacement !== undefined || mayIgnoreValue(field, unusedValue(value), this.#hasBackup);
       if (mayIgnore) this.#ignore(value.at, invalidValueMessage(`"${key}"`, why));
       else this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
+    }
+  }
+
+  /** Returns undefined if the setting has no usable value. */
+  #expand(field: FieldName, key: string, kind: Kind, written: YamlNode): YamlNode | undefined {
+    try {
+      const value = this.#expander.expand(field, kind, written);
+      if (written.kind === "scalar" && value !== written) this.#literals.set(field, written.text);
+      return value;
+    } catch (cause) {
+      const isUnused = cause instanceof UnsetVariable && this.#uses?.includes(field) === false;
+      if (isUnused) this.#isPartial = true;
+      else this.addError(written.at, `${key}: ${messageOf(cause)}`);
+      return undefined;
     }
   }
 
@@ -270,15 +316,6 @@ function unusedValue(node: YamlNode): string | undefined {
   return node.text;
 }
 
-const isKnown = (key: string): boolean =>
-  fields.has(key) || sections.has(key) || replacementOf(key) !== undefined;
-
-/** Go's JSON decoder matches keys case-insensitively. */
-function canonical(key: string): string {
-  const lower = key.toLowerCase();
-  return !isKnown(key) && isKnown(lower) ? lower : key;
-}
-
 /** Orders legacy keys first, so that a current key overrides the one it replaces. */
 function legacyFirst(pairs: readonly YamlPair[]): YamlPair[] {
   const isLegacy = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
@@ -307,10 +344,7 @@ function plainValue(kind: Kind, node: YamlNode): Plain {
   if (node.kind === "list" && takesList(kind)) return node.items.map(textOf);
   if (node.kind !== "scalar") throw new Mismatch(node);
 
-  // YAML 1.1 would read the choice `off` as a boolean.
-  if (kind.type === "choice" && kind.of.includes(node.text)) return node.text;
-
-  const value = plainScalar(kind, scalarValue(node));
+  const value = plainScalar(kind, scalarValue(node, kind));
   if (value === undefined) throw new Mismatch(node);
   return value;
 }

@@ -1,5 +1,6 @@
 /** Interprets unquoted YAML scalars as etcd does (go-yaml v2): YAML 1.1 without base-60 numbers. */
 import { type GoIntegerRange, parseGoInteger } from "../lib/go-number.ts";
+import type { Kind } from "./option.ts";
 import type { YamlScalar } from "./yaml-document.ts";
 
 export type ScalarValue =
@@ -17,7 +18,14 @@ const float = /^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$/;
 const range: GoIntegerRange = { min: -(2n ** 63n), max: 2n ** 64n - 1n };
 const tags = "tag:yaml.org,2002:";
 
-export function scalarValue({ text, plain, tag }: YamlScalar): ScalarValue {
+/** `kind` is that of the setting, if there is one. */
+export function scalarValue(
+  { text, plain, tag }: Pick<YamlScalar, "text" | "plain"> & Partial<Pick<YamlScalar, "tag">>,
+  kind?: Kind,
+): ScalarValue {
+  // YAML 1.1 would read the choice `off` as a boolean.
+  if (kind?.type === "choice" && kind.of.includes(text)) return { type: "text", value: text };
+
   const type = tag?.startsWith(tags) ? tag.slice(tags.length) : tag;
   if (type === "str" || (!plain && type === undefined)) return { type: "text", value: text };
   if (nothing.includes(text)) return { type: "nothing" };

@@ -48,3 +48,28 @@ describe("keys in an export file", () => {
     }
   });
 });
+
+describe("a dump", () => {
+  const header = { revision: "2" };
+  const parse = (fields: object) => parseKeyFile(JSON.stringify({ header, ...fields }));
+  const kv = { key: "YQ==", value: "Yg==" };
+
+  it("may have no keys, or some without a value", () => {
+    assert.deepEqual(parse({}), []);
+    assert.equal(parse({ kvs: [kv, { key: "Yg==" }], count: 2 }).length, 2);
+    assert.throws(() => parse({ members: [] }), /expected a list/);
+  });
+
+  it("is rejected if it is incomplete", () => {
+    assert.throws(() => parse({ kvs: [kv], more: true }), /without --limit/);
+    assert.throws(() => parse({ kvs: [{ key: "YQ==" }] }), /without --keys-only/);
+    assert.throws(() => parse({ count: "3" }), /without --count-only/);
+  });
+
+  it("is rejected if it was decoded", () => {
+    assert.throws(
+      () => parse({ kvs: [{ key: "/app/debug", value: "true" }] }),
+      /not valid base64.*keys=utf8/,
+    );
+  });
+});

@@ -77,7 +77,7 @@ const withQuotedLeases = (text: string): string =>
  * @throws KeyFileError
  */
 export function keysOf(parsed: unknown): KeyAndValue[] {
-  const printed = (parsed as { kvs?: unknown } | null)?.kvs;
+  const printed = printedKeys(parsed);
   const lines = printed ?? parsed;
   if (!Array.isArray(lines)) {
     const expected =
@@ -86,7 +86,7 @@ export function keysOf(parsed: unknown): KeyAndValue[] {
   }
   const isPrinted = lines === printed;
   const seen = new Set<string>();
-  return lines.map((line: Partial<Line> | null, i) => {
+  const keys = lines.map((line: Partial<Line> | null, i) => {
     const invalid = (field: string, problem: string) =>
       new KeyFileError(`entry ${i + 1} ${problem}`, [...(isPrinted ? ["kvs"] : []), i, field]);
     const fields = isPrinted ? printedFields : lineFields;
@@ -105,6 +105,37 @@ export function keysOf(parsed: unknown): KeyAndValue[] {
     const lease = leaseIn(line?.lease, isPrinted, invalid);
     return lease === 0n ? found : { ...found, lease };
   });
+
+  if (isPrinted && keys.length > 0 && lines.every(({ value }) => value === undefined))
+    throw new KeyFileError("no key of the dump has a value: repeat it without --keys-only", ["kvs"]);
+  return keys;
+}
+
+/** A `RangeResponse` in JSON, as etcdctl and the gateway print it. Without keys, it has no `kvs`. */
+interface Dump {
+  readonly header?: unknown;
+  readonly kvs?: unknown;
+  readonly more?: unknown;
+  readonly count?: unknown;
+}
+
+/**
+ * Returns the entries of a dump, or undefined for any other content.
+ * @throws KeyFileError if the dump is incomplete.
+ */
+function printedKeys(parsed: unknown): unknown {
+  const dump: Dump = parsed ?? {};
+  const isResponse = (dump.header as { revision?: unknown } | undefined)?.revision !== undefined;
+  const hasOtherFields =
+    isResponse && Object.keys(dump).some((field) => field !== "header" && field !== "count");
+  const kvs = dump.kvs ?? (isResponse && !hasOtherFields ? [] : undefined);
+  if (!Array.isArray(kvs)) return kvs;
+
+  if (dump.more === true)
+    throw new KeyFileError("the dump is incomplete: repeat it without --limit", ["more"]);
+  if (kvs.length === 0 && Number(dump.count) > 0)
+    throw new KeyFileError("the dump has only a count: repeat it without --count-only", ["count"]);
+  return kvs;
 }
 
 /** Creates the error for a field of the current entry. */
@@ -133,13 +164,23 @@ function keyIn(line: Partial<Line> | null, isPrinted: boolean, invalid: Invalid)
       throw invalid(field, `needs a "key" and a "value", both strings, but "${field}" is ${describe(text)}`);
     }
     if (!isPrinted && encoding === undefined) return fromText(text);
-    try {
-      return fromBase64(text);
-    } catch {
-      throw invalid(field, `is not valid base64 in its "${field}"`);
-    }
+
+    const decoded = tryFromBase64(text);
+    // Plain text often fits the alphabet, but rarely has the padding that a program writes.
+    if (decoded !== undefined && (!isPrinted || toBase64(decoded) === text)) return decoded;
+
+    const hint = isPrinted ? ": a dump must not be decoded, as ?keys=utf8 does" : "";
+    throw invalid(field, `is not valid base64 in its "${field}"${hint}`);
   };
   return { key: decode("key", key), value: decode("value", value) };
+}
+
+function tryFromBase64(text: string): string | undefined {
+  try {
+    return fromBase64(text);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Nested aliases of YAML can make a list of any size. */

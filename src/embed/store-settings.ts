@@ -1,7 +1,10 @@
 /** Converts the options of `Etcd.start` to a configuration, and compares those of two processes. */
+
 import { resolve } from "node:path";
 import { type Config, ConfigError, entries } from "../config/config.ts";
 import { libraryConfig, type SettingsInput } from "../config/from-object.ts";
+import { pathMistake } from "../lib/mistaken-path.ts";
+import { newPathMistake } from "../lib/runtime/files/new-path.ts";
 
 export const anyPort = "http://127.0.0.1:0";
 
@@ -64,7 +67,16 @@ function resolvePathsIn(field: string, value: string): string {
     return value.replaceAll(/(?<=,(?:pub|priv)-key=)[^,]+/g, (path) => resolve(path));
   }
 
-  const isLocalBackup = field === "backupTo" && !/^s3:|^[a-z][a-z0-9+.-]+:\/\//i.test(value);
+  // Resolving would hide these mistakes from the configuration, which reports them.
+  if ((field === "backupTo" || field === "auditLog") && pathMistake(value)) return value;
+
+  const mistake = field.endsWith("Dir") && newPathMistake(value);
+  if (mistake) {
+    const hint = value.startsWith(":memory:") ? "; use { memory: true }" : "";
+    throw new ConfigError(`${field} is ${JSON.stringify(value)}, and ${mistake}${hint}`);
+  }
+
+  const isLocalBackup = field === "backupTo" && !/^s3:/i.test(value);
   const isPath = isLocalBackup || field === "auditLog" || /(Dir|File)$/.test(field);
   return isPath ? resolve(value) : value;
 }

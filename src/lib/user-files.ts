@@ -52,6 +52,13 @@ export function decodeText(bytes: Uint8Array, name: string): string {
   return text;
 }
 
+/** Returns the password or token in a file, without the line ends that editors and `echo` add. */
+export function secretIn(text: string): string {
+  let end = text.length;
+  while (text[end - 1] === "\n" || text[end - 1] === "\r") end--;
+  return text.slice(0, end);
+}
+
 function lineCount(text: string): number {
   let count = 1;
   for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count++;

@@ -7,10 +7,10 @@ import { dirname, join, resolve } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { unlessMissing } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { decodeState, encodeState } from "../../lib/state-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
-import { type HostConfig, knownMembers, listOf } from "./host-config.ts";
+import { type HostConfig, knownMembers, listOf, settingOf } from "./host-config.ts";
 
 /** The settings whose files a token carries, and their names beside the configuration file. */
 export const carriedFiles = {
@@ -20,6 +20,10 @@ export const carriedFiles = {
   "witness-cert": "witness.crt",
   "witness-key": "witness.key",
 } as const;
+
+/** Reads one of `carriedFiles`. */
+export const readCarried = (key: string, path: string): Promise<string> =>
+  key.startsWith("witness-") ? readPem(path) : readText(path);
 
 export interface ClusterSetup {
   /** By their keys in the configuration file. `initial-cluster` is required. */
@@ -52,7 +56,8 @@ export async function currentSetup(host: HostConfig): Promise<ClusterSetup> {
 
   for (const [key, value] of Object.entries(host.settings)) {
     if (key in carriedFiles) {
-      if (value) files[key] = await readText(resolve(dirname(host.file), String(value)));
+      const path = settingOf(host, key);
+      if (path !== "") files[key] = await readCarried(key, resolve(dirname(host.file), path));
     } else if (optionalListeners.includes(key)) {
       const urls = listOf(value).filter(isPortableUrl);
       if (urls.length > 0) settings[key] = urls.join();

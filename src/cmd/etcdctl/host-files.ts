@@ -5,7 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { readBytes } from "../../lib/runtime/files/read-user-file.ts";
 import { withPath } from "../../lib/system-error.ts";
 
 export interface NewFile {
@@ -25,7 +25,7 @@ export async function requireSameOrMissing(
   const others: string[] = [];
   for (const { name, text } of existing) {
     const path = join(dir, name);
-    const oldText = await readText(path);
+    const oldText = String(await readBytes(path));
     if (oldText !== text) others.push(path);
   }
 

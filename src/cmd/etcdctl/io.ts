@@ -134,7 +134,10 @@ async function promptSecret(prompt: string, input: InputReader): Promise<string>
   const restore = isatty(0) ? enterRawMode() : undefined;
   writeAll(1, bytesOf(prompt));
   try {
-    return restore === undefined ? ((await input.line(1))?.text ?? "") : await readTypedLine();
+    if (restore !== undefined) return await readTypedLine();
+
+    // etcdctl drops every carriage return.
+    return (await input.line(1))?.text.replaceAll("\r", "") ?? "";
   } finally {
     restore?.();
     writeAll(1, "\n");

@@ -1,11 +1,10 @@
 /** Reads the settings of the member that `utl check` or `utl repair` acts on. */
 
-import type { Config } from "../../config/config.ts";
+import { type Config, type FieldName, options } from "../../config/config.ts";
 import type { Environment } from "../../config/environment.ts";
 import { configFromObject } from "../../config/from-object.ts";
+import { hostSources } from "../../config/host-sources.ts";
 import type { ConfigSources, Loaded } from "../../config/load.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
-import { defaultHost } from "../../lib/runtime/net/default-host.ts";
 import { repairSettings } from "../../recovery/commands.ts";
 import { initialClusterWith, readMembersRecord, recordsMembers } from "../../server/known-members.ts";
 import type { CommandCall } from "../flags/command.ts";
@@ -32,7 +31,14 @@ export async function readSettings(
   if (hasFile && hasServerFlags)
     throw new Error("--config-file replaces the server's flags: pass only --data-dir and --wal-dir with it");
 
-  if (hasFile) return { config: withDirs((await readConfigFlag(flags))!, flags), hasOnlyDirs: false };
+  const uses: FieldName[] = [
+    ...repairSettings,
+    "sharedLog",
+    "storageBackend",
+    "recovery",
+    "enableAuthorization",
+  ];
+  if (hasFile) return { config: withDirs(await loadFile(flags, uses, env), flags), hasOnlyDirs: false };
 
   const dirFlags = ["data-dir", "wal-dir"].filter((flag) => flags.isGiven(flag));
   if (flags.isGiven("data-dir") && !hasServerFlags)
@@ -46,7 +52,7 @@ export async function readSettings(
   // A logged command has only the flags that a repair reads. The variable of another setting could lack a
   // flag that the server has, as ETCD_LISTEN_CLIENT_URLS needs --advertise-client-urls.
   const only = command === "repair" ? repairSettings : undefined;
-  const config = await load({ args: [...dirArgs, ...serverArgs], env: variables, only });
+  const config = await load({ args: [...dirArgs, ...serverArgs], env: variables, only, uses });
 
   // Otherwise the command would act on a default.etcd that nothing has named.
   const { explicit, configFile } = config;
@@ -62,21 +68,44 @@ function withDirs(config: Config, flags: CommandCall["flags"]): Config {
   return { ...config, dataDir, walDir };
 }
 
-/** Loads `--config-file`. Resolves with undefined without that flag. */
-export async function readConfigFlag(flags: CommandCall["flags"]): Promise<Config | undefined> {
-  const path = flags.string("config-file");
-  return path === "" ? undefined : load({ args: [`--config-file=${path}`], env: {} });
+/**
+ * Loads `--config-file` for a command that `uses` these settings. Resolves with undefined without that flag.
+ * @throws Error if the file is invalid, or the command needs its backup target and that is mistaken.
+ */
+export async function readConfigFlag(
+  flags: CommandCall["flags"],
+  uses: readonly FieldName[],
+): Promise<Config | undefined> {
+  if (flags.string("config-file") === "") return undefined;
+
+  const config = await loadFile(flags, uses, process.env);
+  const mistake = config.ignoredSettings.findLast(({ isMistake }) => isMistake);
+  if (mistake && uses.includes("backupTo") && config.backupTo === "")
+    throw new Error(`${mistake.text}. To read a backup under that literal name, pass it as --from`);
+  return config;
+}
+
+/** The settings that name the backup, unless the flags of a command that reads one replace them. */
+export const backupSettingsUnless = (flags: CommandCall["flags"]): FieldName[] => [
+  ...(flags.isGiven("from") ? [] : (["backupTo"] as const)),
+  ...(flags.isGiven("key-file") ? [] : (["backupKeyFile"] as const)),
+];
+
+function loadFile(
+  flags: CommandCall["flags"],
+  used: readonly FieldName[],
+  env: Environment,
+): Promise<Config> {
+  const isReplaced = (field: FieldName): boolean =>
+    (field === "dataDir" || field === "walDir") && flags.isGiven(options[field].flag);
+  const uses = used.filter((field) => !isReplaced(field));
+  return load({ args: [`--config-file=${flags.string("config-file")}`], env: {}, fileVariables: env, uses });
 }
 
 /** Loads the settings as the server does, so that both derive the same defaults. */
-async function load(sources: Pick<ConfigSources, "args" | "env" | "only">): Promise<Config> {
+async function load(sources: Omit<ConfigSources, "readFile">): Promise<Config> {
   const { loadConfig } = await import("../../config/load.ts");
-  const loaded = await loadConfig({
-    ...sources,
-    readFile: readText,
-    defaultHost,
-    flagsOverrideVariables: true,
-  });
+  const loaded = await loadConfig({ ...hostSources, ...sources, flagsOverrideVariables: true });
   if (loaded.kind !== "config") throw new Error(problemOf(loaded));
 
   const { config } = loaded;

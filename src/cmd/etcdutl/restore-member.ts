@@ -2,8 +2,10 @@
  * Determines which member or shared log a restore creates, from the flags and the member's configuration
  * file.
  */
+
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../../config/bootstrap.ts";
+import type { FieldName } from "../../config/config.ts";
 import { parseSharedLogUrl } from "../../config/shared-log-url.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { HostNames } from "../../lib/host-names.ts";
@@ -23,12 +25,30 @@ export type RestoreDestination = (NewMemberOptions | NewSharedLog) & {
   readonly clusterSecretFile: string;
 };
 
+/** The settings of a configuration file that decide what a restore writes, and where. */
+const destinationSettings: readonly FieldName[] = [
+  "name",
+  "dataDir",
+  "walDir",
+  "storageBackend",
+  "sharedLog",
+  "sharedLogPasswordFile",
+  "clusterSecretFile",
+  "initialCluster",
+  "initialClusterToken",
+  "initialAdvertisePeerUrls",
+  "discoverySrv",
+];
+
 /**
  * A flag that is given overrides the setting in `--config-file`.
  * @throws Error, with etcd's text where it has one, if the file is invalid or the settings are inconsistent.
  */
-export async function restoreDestinationOf({ flags, output }: CommandCall): Promise<RestoreDestination> {
-  const config = await readConfigFlag(flags);
+export async function restoreDestinationOf(
+  { flags, output }: CommandCall,
+  alsoUses: readonly FieldName[] = [],
+): Promise<RestoreDestination> {
+  const config = await readConfigFlag(flags, [...destinationSettings, ...alsoUses]);
   const setting = (flag: string, configured: string | undefined): string =>
     configured === undefined || flags.isGiven(flag) ? flags.string(flag) : configured;
 

@@ -48,7 +48,24 @@ export async function inspectSnapshot(
   return { disk: afterHeader, checksums };
 }
 
+/** The first bytes of each format, in hex. */
+const compressions = {
+  gzip: "1f8b08",
+  zip: "504b0304",
+  zstd: "28b52ffd",
+  xz: "fd377a585a00",
+  bzip2: "425a68",
+  lz4: "04224d18",
+};
+
 function rejectNonSnapshot(path: string, head: Buffer): void {
+  const start = head.toString("hex", 0, 6);
+  const [compression] = Object.entries(compressions).find(([, magic]) => start.startsWith(magic)) ?? [];
+  if (compression) throw new Error(`${path} is compressed with ${compression}: decompress it first`);
+
+  if (head.toString("latin1", 257, 262) === "ustar")
+    throw new Error(`${path} is a tar archive: extract the snapshot from it first`);
+
   if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
     throw new Error(
       `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,

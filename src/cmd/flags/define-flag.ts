@@ -26,3 +26,6 @@ export const duration = (name: string, usage: string, valueMs = 0): Flag => ({
   default: valueMs,
   usage,
 });
+
+/** The path of a file or directory that the command may create. */
+export const newPath = (name: string, usage: string): Flag => ({ ...text(name, usage), isNewPath: true });

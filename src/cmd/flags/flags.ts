@@ -3,10 +3,12 @@
  * value`, `-n value`, `-nvalue`, combined shorthands, flags interspersed with arguments, and `--` as a
  * terminator. Error messages match pflag's.
  */
+
 import { formatGoDuration, parseGoDuration } from "../../lib/go-duration.ts";
 import { goInt64, goUint64, parseGoBool, parseGoInteger } from "../../lib/go-number.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { nearMiss } from "../../lib/near-miss.ts";
+import { newPathMistake } from "../../lib/runtime/files/new-path.ts";
 import { integerExpectation, type Unit } from "../../lib/units.ts";
 
 interface FlagBase {
@@ -20,6 +22,8 @@ interface FlagBase {
   readonly isRequired?: boolean;
   /** The value is a credential, and diagnostic output omits it. */
   readonly isSecret?: boolean;
+  /** The value names something to create, and is rejected if it looks mistaken. */
+  readonly isNewPath?: boolean;
   /** Values offered by shell completion. */
   readonly choices?: readonly string[];
   /** What an integer flag counts. Its value may then be written as a size or a duration. */
@@ -199,11 +203,13 @@ function goQuoteRune(letter: string): string {
 
 function valueFrom(flag: Flag, text: string): FlagValue {
   switch (flag.kind) {
-    case "string":
-      return text;
+    case "string": {
+      const mistake = flag.isNewPath ? newPathMistake(text) : undefined;
+      return mistake === undefined ? text : reject(flag, text, mistake);
+    }
     case "strings":
       if (flag.keepsCommas) return [text];
-      return text === "" ? [] : text.split(",");
+      return text === "" ? [] : splitCsv(text);
     case "bool":
       return (
         parseGoBool(text) ?? reject(flag, text, `strconv.ParseBool: parsing ${goQuote(text)}: invalid syntax`)
@@ -218,6 +224,12 @@ function valueFrom(flag: Flag, text: string): FlagValue {
         return reject(flag, text, (error as Error).message);
       }
   }
+}
+
+/** As in pflag, an item may be in double quotes, within which a quote is doubled. */
+function splitCsv(text: string): string[] {
+  const items = `,${text}`.matchAll(/,(?:"((?:[^"]|"")*)"(?=,|$)|([^,]*))/g);
+  return [...items].map(([, quoted, plain]) => plain ?? quoted!.replaceAll('""', '"'));
 }
 
 function integerFrom(flag: Flag & { readonly kind: "int" | "uint" }, text: string): bigint {

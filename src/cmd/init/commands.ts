@@ -1,7 +1,7 @@
 /** `etclite init`, `join` and `leave`, and the commands of `utl` that use a cluster secret. */
 import { messageOf } from "../../lib/caught.ts";
 import { type Command, type CommandCall, type CommandOutput, runCommand } from "../flags/command.ts";
-import { bool, text } from "../flags/define-flag.ts";
+import { bool, newPath, text } from "../flags/define-flag.ts";
 
 /** Loads the implementation only when the command runs. It rejects with a message for the operator. */
 const action =
@@ -19,13 +19,13 @@ const action =
     }
   };
 
-const configFile = text(
+const configFile = newPath(
   "config-file",
   "The member's configuration file (default: etclite.yml in /etc/etclite if that directory exists, or else in the current one)",
 );
 const hostFlags = [
   configFile,
-  text(
+  newPath(
     "data-dir",
     "The data directory (default: /var/lib/etclite/data for /etc/etclite, or else NAME.etcd beside the file)",
   ),

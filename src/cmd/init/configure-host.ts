@@ -2,11 +2,13 @@
  * Writes the files of a host that has no configuration yet. `init` and `join` differ only in where the setup
  * comes from.
  */
+
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { stringify } from "yaml";
-import type { Config } from "../../config/config.ts";
+import type { Config, FieldName } from "../../config/config.ts";
+import { toYaml } from "../../config/edit-yaml.ts";
 import { loadConfig } from "../../config/load.ts";
+import { escapeReferences } from "../../config/variables.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { takeInventory } from "../../server/datadir/inventory.ts";
@@ -24,11 +26,6 @@ import {
   service,
   serviceUserId,
 } from "./service-access.ts";
-
-/** As in etcd, the server reads YAML 1.1, in which a string such as `n` or `on` needs quotes. */
-export const yamlOptions = { compat: "yaml-1.1" } as const;
-
-const toYaml = (settings: object): string => stringify(settings, yamlOptions);
 
 export function configFileOf({ flags }: CommandCall): string {
   const given = flags.string("config-file");
@@ -53,12 +50,12 @@ export async function configureHost(setup: ClusterSetup, local: Placement, call:
     .map(([key, name]) => ({ key, name, text: setup.files[key]! }));
   const text = [
     "# This member. `etclite help flags` describes all settings. Restart the server after a change.\n",
-    toYaml({ name: local.name, "data-dir": dataDir, ...urlsOf(local) }),
+    toYaml({ name: local.name, "data-dir": escapeReferences(dataDir), ...urlsOf(local) }),
     "\n# The same on every member. Remove auto-compaction-retention under Kubernetes, which compacts by itself.\n",
     "# The member follows later changes of the membership, so initial-cluster needs no edits.\n",
     toYaml({ ...setup.settings, "initial-cluster": initialClusterFor(setup, local) }),
     "\n# The cluster secret provides TLS and authentication. Anyone who can read it has full access.\n",
-    toYaml(Object.fromEntries(carried.map(({ key, name }) => [key, join(dir, name)]))),
+    toYaml(Object.fromEntries(carried.map(({ key, name }) => [key, escapeReferences(join(dir, name))]))),
   ].join("");
 
   // The configuration is last, so that it exists only if the set is complete.
@@ -91,11 +88,27 @@ export function initialClusterFor(setup: ClusterSetup, local: Placement): string
   );
 }
 
-/** Loads `text` as the server would. @throws Error if the server would reject it. */
-export async function parseConfig(configFile: string, text: string): Promise<Config> {
+const identitySettings: readonly FieldName[] = [
+  "name",
+  "dataDir",
+  "clusterSecretFile",
+  "initialClusterToken",
+];
+
+/**
+ * Loads `text` as the server would, except for the settings outside `uses` whose variables are unset.
+ * @throws Error if the server would reject it.
+ */
+export async function parseConfig(
+  configFile: string,
+  text: string,
+  uses: readonly FieldName[] = identitySettings,
+): Promise<Config> {
   const loaded = await loadConfig({
     args: [`--config-file=${configFile}`],
     env: {},
+    fileVariables: process.env,
+    uses,
     readFile: () => text,
     defaultHost: () => undefined,
   });

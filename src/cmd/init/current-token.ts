@@ -1,5 +1,7 @@
 /** Prints the token, which is also the recovery kit, and names what it lacks. */
+import { isSection } from "../../config/written-settings.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { readSecrets } from "../../transport/tls/cluster-secret.ts";
 import {
@@ -11,7 +13,7 @@ import {
 } from "../etcdctl/cluster-setup.ts";
 import { type HostConfig, listOf, readHostConfig } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
-import { configFileOf } from "./configure-host.ts";
+import { configFileOf, parseConfig } from "./configure-host.ts";
 import { encodeJoinToken } from "./join-token.ts";
 
 export interface TokenChanges {
@@ -47,6 +49,9 @@ export async function printToken(
 export async function printSetup(setup: ClusterSetup, call: CommandCall): Promise<void> {
   const { output } = call;
   const host = await readHostConfig(configFileOf(call));
+  // A token cannot be edited, so one with an invalid setting would rebuild nothing.
+  await parseConfig(host.file, await readText(host.file), []);
+
   output.err(
     "Store this token off the hosts: a rebuild needs it and the backup. It gives full access to the cluster.\n",
   );
@@ -62,11 +67,13 @@ export async function printSetup(setup: ClusterSetup, call: CommandCall): Promis
   );
 }
 
-/** Describes the files that `settings` need on every host. */
+/** Describes the files and variables that `settings` need on every host. */
 export function uncarriedFiles(settings: ClusterSetup["settings"]): string[] {
   return Object.entries(settings).flatMap(([key, value]) => {
-    const isSection = typeof value === "object" && value !== null && !Array.isArray(value);
-    if (isSection) return uncarriedFiles(value as ClusterSetup["settings"]);
+    if (isSection(value)) return uncarriedFiles(value);
+
+    const references = String(value).match(/(?<!\$)\$\{\w+\}/g);
+    if (references !== null) return references.map((reference) => `the variable ${reference} (${key})`);
     if (typeof value !== "string" || value === "") return [];
 
     if (value.startsWith("s3://")) return [`the S3 credentials for ${key}`];

@@ -1,8 +1,11 @@
 /** `etclite init`. */
+
 import { randomBytes } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { targetKindOf } from "../../backup/open-target.ts";
+import { backupMistake } from "../../config/mistaken-paths.ts";
+import { goQuote } from "../../lib/go-quote.ts";
 import { isMissing } from "../../lib/runtime/files/exists.ts";
 import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
@@ -156,7 +159,11 @@ async function requireLost(
 function backupSettings(target: string): Record<string, string> {
   if (target === "") return {};
 
+  // The value goes into the configuration file, where it may have references.
   const isUrl = targetKindOf(target) === "s3";
+  const mistake = backupMistake(target, true);
+  if (mistake !== undefined) throw new Error(`--backup-to is ${goQuote(target)}, and ${mistake}`);
+
   return { "backup-to": isUrl ? target : resolve(target) };
 }
 

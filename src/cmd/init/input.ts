@@ -1,12 +1,16 @@
 /** What the commands read: secrets on standard input. */
+
 import { isatty } from "node:tty";
+import { decodeText } from "../../lib/user-files.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 import { processIo } from "../etcdctl/io.ts";
 import { decodeJoinToken, isPartialJoinToken } from "./join-token.ts";
 
 async function readHidden(what: string): Promise<string> {
   const io = processIo();
-  return isatty(0) ? io.promptSecret(`${what} (not shown): `) : Buffer.from(await io.readAll()).toString();
+  return isatty(0)
+    ? io.promptSecret(`${what} (not shown): `)
+    : decodeText(await io.readAll(), "standard input");
 }
 
 /** @throws Error if standard input has no valid token. */

@@ -1,5 +1,7 @@
 /** The encoding of a cluster's setup as one line of text. */
+
 import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { fromYaml12 } from "../../config/written-settings.ts";
 import { decodeChecked, encodeChecked, rejectOtherFormat } from "../../transport/tls/cluster-secret.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 
@@ -17,7 +19,11 @@ export function decodeJoinToken(text: string): ClusterSetup {
   rejectOtherFormat(prefix, text.trim(), "the join token");
 
   const bytes = bytesOf(text);
-  if (bytes) return JSON.parse(inflateRawSync(bytes).toString());
+  if (bytes) {
+    const setup: ClusterSetup = JSON.parse(inflateRawSync(bytes).toString());
+    return { ...setup, settings: fromYaml12(setup.settings) };
+  }
+
   const problem = isPartialJoinToken(text)
     ? "the join token is truncated or altered"
     : `expected a join token, which begins with "${prefix}"`;

@@ -17,6 +17,7 @@ import {
   recordToken,
 } from "../etcdctl/cluster-setup.ts";
 import type { HostConfig } from "../etcdctl/host-config.ts";
+import { settingOf } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
 import {
   checkDistinct,
@@ -183,7 +184,7 @@ async function joinConfiguredHost(
  */
 async function listedMembers(host: HostConfig, given: ClusterSetup | undefined): Promise<Placement[]> {
   const record = await readMembersRecord(host);
-  const known = applyEdits(record, String(host.settings["initial-cluster"] ?? ""));
+  const known = applyEdits(record, settingOf(host, "initial-cluster"));
   const offered = parseMembers(String(given?.settings["initial-cluster"] ?? ""));
   return placementsIn(formatMembers(mergeMembers(known, offered)));
 }

@@ -24,6 +24,7 @@ import {
   listOf,
   localMemberOf,
   readHostConfig,
+  settingOf,
 } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { hasAddressOf } from "./addresses.ts";
@@ -67,6 +68,10 @@ export async function leave(call: CommandCall): Promise<void> {
   const [name = host.name] = args;
   if (name !== host.name) return removeDeadHost(host, name, call);
 
+  // An unset variable must stop the command before it has changed anything.
+  const dataDir = dataDirOf(host);
+  const ownFiles = ownFilesOf(host);
+
   const outcome = isResumed ? undefined : await removeMember(host, name);
   if (outcome === "elsewhere") {
     if (configFile === service.configFile) systemctl("stop", "etclite");
@@ -82,10 +87,10 @@ export async function leave(call: CommandCall): Promise<void> {
   if (configFile === service.configFile) systemctl("stop", "etclite");
   else output.err("If this host's server is still running, stop it.\n");
 
-  await deleteFiles(host);
+  await deleteFiles(host, ownFiles);
   await rm(leftFile);
   output.err(
-    `Deleted this host's configuration and secret. Its data stays in ${host.settings["data-dir"]}.\n` +
+    `Deleted this host's configuration and secret. Its data stays in ${dataDir}.\n` +
       'The secret stays valid. If a copy of it or of a token may remain on this host, run "etclite rotate" on another.\n',
   );
   if (outcome === "elsewhere") return;
@@ -198,9 +203,9 @@ async function isOnThisHost(
 }
 
 /** Returns endpoints of the configured client listeners that cannot lead to another host. */
-async function localEndpointsOf({ settings }: HostConfig): Promise<string[]> {
+async function localEndpointsOf(host: HostConfig): Promise<string[]> {
   const endpoints: string[] = [];
-  for (const url of listOf(settings["listen-client-urls"])) {
+  for (const url of listOf(settingOf(host, "listen-client-urls"))) {
     const endpoint = url.replace(/\/\/(0\.0\.0\.0|\[::\]):/, "//localhost:");
     const isLocal = await hasAddressOf(parseEtcdUrl(endpoint).hostname);
     if (isLocal) endpoints.push(endpoint);
@@ -279,14 +284,18 @@ const abandonAdvice = ({ file, clusterSecretFile }: HostConfig): string =>
 /**
  * Deletes only what `join` has written. The record of the members stays, so that `join` recognizes the data.
  */
-async function deleteFiles(host: HostConfig): Promise<void> {
+async function deleteFiles(host: HostConfig, ownFiles: readonly string[]): Promise<void> {
   const dir = dirname(host.file);
   await removeContext(host);
 
-  for (const [key, name] of Object.entries(carriedFiles)) {
-    const isOwn = resolve(dir, String(host.settings[key] ?? "")) === join(dir, name);
-    if (isOwn) await rm(join(dir, name), { force: true });
-  }
+  for (const file of ownFiles) await rm(file, { force: true });
   await rm(join(dir, tokenRecordName), { force: true });
   await rm(trustRecordOf(host.clusterSecretFile), { force: true });
+}
+
+function ownFilesOf(host: HostConfig): string[] {
+  const dir = dirname(host.file);
+  return Object.entries(carriedFiles)
+    .filter(([key, name]) => resolve(dir, settingOf(host, key)) === join(dir, name))
+    .map(([, name]) => join(dir, name));
 }

@@ -29,6 +29,7 @@ import {
   listOf,
   localMemberOf,
   readHostConfig,
+  settingOf,
 } from "../etcdctl/host-config.ts";
 import { replaceOwnedFile } from "../etcdctl/host-files.ts";
 import { memberNameOf, rotationProgressOf } from "../etcdctl/rotation-progress.ts";
@@ -322,7 +323,7 @@ async function evict(rotation: Rotation, names: readonly string[]): Promise<void
 
 /** A new secret cannot keep a host out of a plaintext peer port. */
 function requirePeerTls(host: HostConfig): void {
-  const plainUrl = listOf(host.settings["listen-peer-urls"]).find((url) => /^(http|unix):/.test(url));
+  const plainUrl = listOf(settingOf(host, "listen-peer-urls")).find((url) => /^(http|unix):/.test(url));
   if (plainUrl === undefined) return;
 
   throw new Error(
@@ -378,7 +379,7 @@ function planEviction(
   const keepsQuorum = stayingVoters.length >= quorumOf(voters.length);
 
   // The evicted host may have added members, but it cannot have edited this host's configuration file.
-  const configured = parseMembers(String(host.settings["initial-cluster"]));
+  const configured = parseMembers(settingOf(host, "initial-cluster"));
   const peers = memberNames.filter((name) => name !== host.name && !evicted.includes(name)).sort();
   const configuredPeers = peers.filter((name) => hasMember(configured, name));
 

@@ -4,10 +4,12 @@
  */
 
 import { rm } from "node:fs/promises";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { parseDocument } from "yaml";
 import type { Config } from "../../config/config.ts";
+import { withSettings } from "../../config/edit-yaml.ts";
+import { escapeReferences, hasReference } from "../../config/variables.ts";
+import type { WrittenSettings } from "../../config/written-settings.ts";
 import { isLoopback } from "../../lib/loopback.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import { readText } from "../../lib/runtime/files/read-user-file.ts";
@@ -22,7 +24,7 @@ import {
 } from "../../server/known-members.ts";
 import { parseSecretFile } from "../../transport/tls/cluster-secret.ts";
 import { secretFileAfterJoin } from "../../transport/tls/secret-rotation.ts";
-import { type ClusterSetup, carriedFiles, isHostSetting } from "../etcdctl/cluster-setup.ts";
+import { type ClusterSetup, carriedFiles, isHostSetting, readCarried } from "../etcdctl/cluster-setup.ts";
 import {
   dataDirOf,
   type HostConfig,
@@ -30,11 +32,12 @@ import {
   listOf,
   localMemberOf,
   readHostConfig,
+  settingOf,
 } from "../etcdctl/host-config.ts";
 import { createFiles, replaceOwnedFile } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { formatPlacements, isSamePlacement, type Placement, placementsIn, urlsOf } from "./addresses.ts";
-import { configFileOf, hasData, initialClusterFor, parseConfig, yamlOptions } from "./configure-host.ts";
+import { configFileOf, hasData, initialClusterFor, parseConfig } from "./configure-host.ts";
 import { addContext } from "./context.ts";
 import {
   grantServiceAccess,
@@ -73,16 +76,18 @@ export async function readConfiguredHost(
   if (!existsBlocking(configFile)) return undefined;
 
   const host = await readHostConfig(configFile);
-  if (setup !== undefined && host.initialClusterToken !== setup.settings["initial-cluster-token"]) {
+  const offered =
+    setup && settingOf({ file: "the token", settings: setup.settings }, "initial-cluster-token");
+  if (offered !== undefined && offered !== host.initialClusterToken) {
     throw new Error(
       `refusing to overwrite ${configFile}, which belongs to another cluster: run \`etclite leave\` first, or choose a --config-file in another directory`,
     );
   }
 
   const dataDir = call.flags.string("data-dir");
-  if (dataDir !== "" && resolve(dataDir) !== host.settings["data-dir"]) {
+  if (dataDir !== "" && resolve(dataDir) !== dataDirOf(host)) {
     throw new Error(
-      `this host's data directory is ${host.settings["data-dir"]}: omit --data-dir. To change it, stop the member, move the directory and edit ${configFile}`,
+      `this host's data directory is ${dataDirOf(host)}: omit --data-dir. To change it, stop the member, move the directory and edit ${configFile}`,
     );
   }
   return host;
@@ -120,19 +125,13 @@ export async function updateHost(
   const wanted = {
     ...sharedSettings(host, setup),
     ...addressSettings(host, local),
-    ...Object.fromEntries(newFiles.map(({ key, path }) => [key, path])),
+    ...Object.fromEntries(newFiles.map(({ key, path }) => [key, escapeReferences(path)])),
     "initial-cluster": takesList
       ? initialClusterFor(setup, local)
       : await mergedMembers(host, setup, local, isMove),
   };
-  const changes = Object.entries(wanted).filter(
-    ([key, value]) => !isDeepStrictEqual(host.settings[key], value),
-  );
-
-  // Editing the document keeps the operator's comments.
-  const document = parseDocument(oldText, yamlOptions);
-  for (const [key, value] of changes) document.set(key, value);
-  const text = document.toString({ lineWidth: 0 });
+  const changes = changesOf(host, wanted, takesList || isMove);
+  const text = withSettings(oldText, changes);
   const config = await parseConfig(host.file, text);
 
   // A running member ignores the list, and needs no restart for it.
@@ -163,6 +162,35 @@ export async function updateHost(
   return hasNewList || changedKeys.length > 0 || hasOtherFile;
 }
 
+/**
+ * Returns the wanted settings that differ from the host's. A reference is never replaced by an address, nor by
+ * its own contents.
+ * @param needsList Whether the member depends on the new `initial-cluster`.
+ * @throws Error if only a change of a variable can give the member what it needs.
+ */
+function changesOf(host: HostConfig, wanted: WrittenSettings, needsList: boolean): [string, unknown][] {
+  return Object.entries(wanted).filter(([key, value]) => {
+    const written = host.settings[key];
+    if (isDeepStrictEqual(written, value)) return false;
+    if (!hasReference(String(written))) return true;
+
+    const isAddress = key === "initial-cluster" || key.endsWith("-urls");
+    if (!isAddress) return !expandsTo(host, key, value);
+    if (settingOf(host, key) === value || (key === "initial-cluster" && !needsList)) return false;
+
+    throw new Error(`${key} in ${host.file} has a variable: change that so that the setting is ${value}`);
+  });
+}
+
+/** False if a variable is unset. */
+function expandsTo(host: HostConfig, key: string, value: unknown): boolean {
+  try {
+    return settingOf(host, key) === String(value);
+  } catch {
+    return false;
+  }
+}
+
 /** Whether the token's members replace those that the host knows. */
 async function takesListFromToken(
   host: HostConfig,
@@ -177,7 +205,7 @@ async function takesListFromToken(
   const offered = parseMembers(String(setup.settings["initial-cluster"]));
 
   // The record may be lost with the data, and a member without listed peers bootstraps a cluster at once.
-  const configured = offered.length === 1 ? parseMembers(String(host.settings["initial-cluster"])) : [];
+  const configured = offered.length === 1 ? parseMembers(settingOf(host, "initial-cluster")) : [];
   const remembered = record?.members ?? configured;
   return remembered.every(({ name }) => hasMember(offered, name));
 }
@@ -207,10 +235,10 @@ function addressSettings(host: HostConfig, local: Placement): Record<string, str
   };
 
   const settings: Record<string, string> = {};
-  for (const [key, value] of Object.entries(host.settings)) {
+  for (const key of Object.keys(host.settings)) {
     if (!key.endsWith("-urls")) continue;
 
-    const urls = listOf(value);
+    const urls = listOf(settingOf(host, key));
     const moved = urls.map((url) => move(key, url)).join();
     if (moved !== urls.join()) settings[key] = moved;
   }
@@ -229,7 +257,7 @@ async function mergedMembers(
   local: Placement,
   isMove: boolean,
 ): Promise<string> {
-  const configuredText = String(host.settings["initial-cluster"]);
+  const configuredText = settingOf(host, "initial-cluster");
   const configured = parseMembers(configuredText);
   const offered = parseMembers(String(setup.settings["initial-cluster"]));
 
@@ -258,8 +286,8 @@ async function fileChanges(host: HostConfig, { files }: ClusterSetup): Promise<F
     const offered = files[key];
     if (offered === undefined) continue;
 
-    const path = resolve(dir, String(host.settings[key] || join(dir, name)));
-    const oldText = existsBlocking(path) ? await readText(path) : undefined;
+    const path = resolve(dir, settingOf(host, key) || name);
+    const oldText = existsBlocking(path) ? await readCarried(key, path) : undefined;
     const hasSecret = key === secretKey && oldText !== undefined && hasValidSecret(oldText);
     const text = hasSecret ? secretFileAfterJoin(oldText, offered) : offered;
 

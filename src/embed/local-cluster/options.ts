@@ -1,7 +1,9 @@
 /** The options of a local cluster, and their validation. */
+
 import { ConfigError, type FieldName, options as serverOptions } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import type { Logger, LogLevel } from "../../lib/logger.ts";
+import { newPathMistake } from "../../lib/runtime/files/new-path.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 /** A permission for all keys that start with `prefix`. */
@@ -139,6 +141,9 @@ export function checkOptions(options: EtcdClusterOptions): SettingsInput {
   if (typeof witness !== "boolean") throw invalid("witness", witness, "true or false");
   if (witness && members !== 2) throw invalid("members", members, `2 with ${spell("witness")}`);
   if (dataDir !== undefined && !isText(dataDir)) throw invalid("dataDir", dataDir, "the path of a directory");
+
+  const mistake = dataDir && newPathMistake(dataDir);
+  if (mistake) throw invalid("dataDir", dataDir, `the path of a directory (${mistake})`);
 
   checkUsers(users, spell("users"));
   checkSettingNames(settings, members, spell);

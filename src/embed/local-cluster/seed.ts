@@ -9,7 +9,7 @@ import { checkFileSize, fileBytesMax } from "../../lib/user-files.ts";
 import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
 import { parseOneDocument } from "../../lib/yaml/one-document.ts";
 
-/** An entry with a key and a value has 17 tokens. Parsing this many takes about 170 MiB. */
+/** An entry with a key and a value has 17 tokens. Parsing this many takes about 200 MiB. */
 const yamlTokensMax = 600_000;
 const yamlCharactersMax = 16 * 1024 * 1024;
 const tooLargeForYaml = "a seed in YAML is limited to 16 MiB and about 35,000 keys: write it as JSON";

@@ -2,7 +2,7 @@
 import { type Alias, type Document, isAlias, Lexer, type Node, visit } from "yaml";
 
 /**
- * The parser takes about 300 bytes for each token, however short. Counting them takes no memory. A scalar is
+ * The parser takes about 400 bytes for each token, however short. Counting them takes no memory. A scalar is
  * two tokens, and each indicator, comment, space and line break is one.
  */
 export function hasMoreTokensThan(text: string, tokensMax: number): boolean {

@@ -11,7 +11,8 @@ import { fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
 import { authUserAdd } from "../../state/requests/auth/user-add.ts";
 import { proposalOf } from "../../state/requests/message-kind.ts";
 import { openAuthentication } from "./authentication.ts";
-import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
+import { enableAuthorization } from "./enable-authorization.ts";
+import { readRootPassword } from "./root-password-file.ts";
 
 describe("a member that stops while it enables authentication", () => {
   /** The server fails each attempt, and stops during the first one or after it. */
@@ -33,7 +34,7 @@ describe("a member that stops while it enables authentication", () => {
     };
     const logger = createLogger({ sink: { write }, wallMs: () => 0 });
 
-    const password = { isTerminal: false, file: "", given: "secret", signal: stop.signal };
+    const password = { isTerminal: false, file: "", given: { password: "secret" }, signal: stop.signal };
     await assert.rejects(enableAuthorization(server, logger, password), { name: "AbortError" });
     return warnings;
   }
@@ -117,15 +118,20 @@ describe("--root-password-file", () => {
   };
 
   it("sets the root password, without the trailing newline", async () => {
-    assert.equal(await given("one two\n"), "one two");
-    assert.equal(await given(" kept \n\n"), " kept \n");
+    for (const saved of ["one two\n", "one two\r\n\r\n", "\ufeffone two\r"]) {
+      assert.deepEqual(await given(saved), { password: "one two" });
+    }
     const test = await startTestServer({
       authentication: fakeAuthentication(undefined, { startsEnabled: true }),
     });
     const lines: string[] = [];
     const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 });
     const file = join(dir, "none");
-    const done = enableAuthorization(test.server, logger, { isTerminal: false, file, given: "chosen" });
+    const done = enableAuthorization(test.server, logger, {
+      isTerminal: false,
+      file,
+      given: { password: "chosen" },
+    });
     await test.run();
     await done;
     assert.equal(String.fromCharCode(...test.server.auth.state.user("root")!.password), "hash of chosen");
@@ -141,7 +147,7 @@ describe("--root-password-file", () => {
     const test = await startTestServer({
       authentication: fakeAuthentication(undefined, { startsEnabled: true }),
     });
-    for (const given of ["first", "first", "second"]) {
+    for (const given of ["first", "first", "second"].map((password) => ({ password }))) {
       assert.doesNotMatch(lines.join(""), /does not match/);
       const done = enableAuthorization(test.server, logger, { isTerminal: false, file: "", given });
       await test.run();
@@ -150,6 +156,38 @@ describe("--root-password-file", () => {
     }
     assert.match(lines.join(""), /the password in --root-password-file does not match/);
     assert.equal(String.fromCharCode(...test.server.auth.state.user("root")!.password), "hash of first");
+  });
+
+  it("never gives root a doubtful password, but does not stop a member that has root", async () => {
+    const lines: string[] = [];
+    const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 });
+    const test = await startTestServer({
+      authentication: fakeAuthentication(undefined, { startsEnabled: true }),
+    });
+    const start = async (text: string) => {
+      const options = { isTerminal: false, file: "", given: await given(text) };
+      const outcome = enableAuthorization(test.server, logger, options).then(() => "started", String);
+      await test.run();
+      return outcome;
+    };
+
+    for (const text of [
+      "one \n",
+      "\tone",
+      "one\u00a0",
+      "one\u200b",
+      "\none",
+      "one\ntwo",
+      "o\x1bne",
+      "o\0n\0",
+    ]) {
+      assert.match(await start(text), /--root-password-file: .*(white space|second line|control|UTF-8)/);
+      assert.equal(test.server.auth.state.user("root"), undefined);
+    }
+
+    assert.equal(await start("one\n"), "started");
+    assert.equal(await start("one \n"), "started");
+    assert.match(lines.join(""), /root user was left unchanged.*white space/);
   });
 
   it("is rejected if it contains no valid password", async () => {
@@ -168,7 +206,7 @@ describe("a root user without a password", () => {
     const root = { name: "root", hashedPassword: "", options: { noPassword: true } };
     test.server.propose({ ...proposalOf(authUserAdd, root), caller: undefined }, () => {});
     await test.run();
-    const target = { isTerminal: false, file: "", given: "chosen" };
+    const target = { isTerminal: false, file: "", given: { password: "chosen" } };
     const rejected = assert.rejects(
       enableAuthorization(test.server, silentLogger, target),
       /^ConfigError: --enable-authorization: the root user has no password, .*user delete root/,

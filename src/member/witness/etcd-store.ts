@@ -6,6 +6,7 @@ import { Compare_CompareResult, Compare_CompareTarget } from "../../codec/gen/se
 import { type Config, ConfigError, options } from "../../config/config.ts";
 import type { WitnessUrl } from "../../config/witness-url.ts";
 import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
+import { secretIn } from "../../lib/user-files.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import type { Connect } from "./on-demand-store.ts";
 
@@ -67,6 +68,6 @@ async function readCredentials(config: Config) {
   );
   return {
     tls: { ...(ca !== undefined && { ca }), ...(cert !== undefined && { cert, key }) },
-    user: { name: config.witnessUser, password: password?.replace(/\r?\n$/, "") ?? "" },
+    user: { name: config.witnessUser, password: secretIn(password ?? "") },
   };
 }

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
@@ -64,6 +66,26 @@ describe("openTokens", () => {
 });
 
 describe("a pre-shared token", () => {
+  it("is never a path or a reference, which anyone could guess", async () => {
+    const inTmp = join(tmpdir(), "mistyped", "etclite-token");
+    const paths = [import.meta.filename, "./secrets/etclite-token", "~/secrets/etclite-token", inTmp];
+    const references = [
+      "$ETCLITE_ROOT_TOKEN",
+      "%ETCLITE_ROOT_TOKEN%",
+      "$(ETCLITE_ROOT_TOKEN)",
+      `\${A:-${secret}}`,
+    ];
+
+    for (const text of [...paths, ...references, `"${secret}"`]) {
+      const reason = /is a path|nothing has expanded|in quotes/;
+      await assert.rejects(openProvider(text), reason);
+      await assert.rejects(openProvider(`\${TOKEN}`, undefined, { TOKEN: text }), reason);
+    }
+
+    const random = "/q3Zk/8Jm+Lw0pXc7VbT1sYdRfE=";
+    assert.deepEqual((await openProvider(random)).provider.identify(random, 4), root);
+  });
+
   it("authenticates as root with or without the Bearer prefix, and warns about plain text", async () => {
     const { provider, logger } = await openProvider(secret);
     assert.deepEqual(provider.identify(secret, 4), root);

@@ -4,8 +4,9 @@
  */
 
 import { createHash, timingSafeEqual } from "node:crypto";
+import { existsSync } from "node:fs";
 import type { Logger } from "../../lib/logger.ts";
-import { decodeText } from "../../lib/user-files.ts";
+import { decodeText, secretIn } from "../../lib/user-files.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 import type { TokenProvider, TokenStream } from "./token-provider.ts";
@@ -41,9 +42,9 @@ export class PresharedSecret {
     if (variable !== undefined) {
       const value = environment[variable];
       if (!value) throw new TokenOptionsError(`--auth-token: the variable ${variable} is not set`);
-      return new PresharedSecret(checkSecret(value, `the variable ${variable}`));
+      return new PresharedSecret(checkLiteral(value, `the variable ${variable}`));
     }
-    const secret = checkSecret(text, "--auth-token");
+    const secret = checkLiteral(text, "--auth-token");
     logger.warn(
       "the token in --auth-token acts as root and is in plain text: anyone who can read the command line, environment or " +
         "configuration file of this process has full access; use file:PATH or $" +
@@ -146,7 +147,27 @@ const digest = (text: string): Buffer => createHash("sha256").update(text).diges
 
 async function readSecret(files: KeyFiles, path: string): Promise<string> {
   const text = decodeText(await files.read(path), path);
-  return checkSecret(text.replace(/\r?\n$/, ""), path);
+  return checkSecret(secretIn(text), path);
+}
+
+/**
+ * Like `checkSecret`, for a secret that is not in a file. A path or a reference would be easy to guess. A
+ * random token in base64 may start with a slash, but no directory is named like it.
+ */
+function checkLiteral(secret: string, source: string): string {
+  const mistaken = (reason: string): Error =>
+    new TokenOptionsError(`${tokenErrorMessages.invalidOptions}: ${source} ${reason}`);
+
+  if (/^["'].*["']$/s.test(secret)) throw mistaken("is in quotes: remove them");
+  if (/^\$\w+$|\$\{|\$\(\w+\)|^%\w+%$/.test(secret))
+    throw mistaken(`has a variable that nothing has expanded: write \${VARIABLE} as the whole value`);
+
+  const [, topDir] = /^(\/[^/]+)\//.exec(secret) ?? [];
+  const startsAsPath = /^(~|\.\.?)[/\\]|^[a-z]:\\|^file[:=]/i.test(secret);
+  const isPath = startsAsPath || existsSync(secret) || (topDir !== undefined && existsSync(topDir));
+  if (isPath) throw mistaken("is a path: to read the token from a file, write file:PATH");
+
+  return checkSecret(secret, source);
 }
 
 /** @throws TokenOptionsError if the secret is invalid. The message never includes it. */

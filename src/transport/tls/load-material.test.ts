@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createPrivateKey } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { after, before, describe, it } from "node:test";
 import { TestCa } from "../testing/test-ca.ts";
 import { loadMaterial } from "./load-material.ts";
@@ -45,6 +45,23 @@ describe("loadMaterial", () => {
     ];
     for (const [changes, reason] of cases) {
       await assert.rejects(loadMaterial(dir.settings(changes)), reason);
+    }
+  });
+
+  it("names what a file has in place of the expected PEM block", async () => {
+    const { cert, key } = await authority.issue({ dns: ["localhost"] });
+    const cipher = { cipher: "aes-128-cbc", passphrase: "secret" };
+    const encrypted = createPrivateKey(key).export({ type: "pkcs8", format: "pem", ...cipher });
+    const cases: [string, string | Uint8Array, RegExp][] = [
+      ["certFile", key, /it has a PRIVATE KEY; the files may have been switched/],
+      ["keyFile", cert, /it has a CERTIFICATE; the files may have been switched/],
+      ["keyFile", encrypted, /it is encrypted/],
+      ["certFile", cert.slice(0, 100), /its CERTIFICATE is truncated/],
+      ["trustedCaFile", Buffer.from(`\ufeff${cert}`, "utf16le"), /it is UTF-16/],
+      ["certFile", new X509Certificate(cert).raw, /it is DER/],
+    ];
+    for (const [field, contents, reason] of cases) {
+      await assert.rejects(loadMaterial(dir.settings({ [field]: await dir.put("odd", contents) })), reason);
     }
   });
 

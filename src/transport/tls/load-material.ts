@@ -124,9 +124,12 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
   const keyBytes = await read(keyFile);
   const keyPem = pemPrivateKey.exec(keyBytes.toString("utf8"));
   const [leaf] = chain;
-  if (leaf === undefined)
-    throw new Error(`tls: failed to find any PEM data in certificate input (${certFile})`);
-  if (keyPem === null) throw new Error(`tls: failed to find any PEM data in key input (${keyFile})`);
+  if (leaf === undefined) throw missingBlock("certificate", certFile, await read(certFile));
+  if (keyPem === null) throw missingBlock("key", keyFile, keyBytes);
+  if (keyPem[0].includes("ENCRYPTED"))
+    throw new Error(
+      `tls: failed to parse private key (${keyFile}): it is encrypted; decrypt it with \`openssl pkey\``,
+    );
 
   let privateKey: ReturnType<typeof createPrivateKey>;
   try {
@@ -154,8 +157,30 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
  */
 export async function readCaBundle(path: string): Promise<string[]> {
   const found = await readCertificates(path);
-  if (found.length === 0) throw new Error(`no CA certificates in ${path}`);
+  if (found.length === 0)
+    throw new Error(`no CA certificates in ${path}${describeContents(await read(path))}`);
   return found.map((certificate) => certificate.toString());
+}
+
+function missingBlock(wanted: "certificate" | "key", path: string, bytes: Buffer): Error {
+  const what = bytes.includes("-----BEGIN") ? `the PEM block of a ${wanted}` : "any PEM data";
+  return new Error(`tls: failed to find ${what} in ${wanted} input (${path})${describeContents(bytes)}`);
+}
+
+/** Names what a file has in place of the expected PEM block, as the end of a message. */
+function describeContents(bytes: Buffer): string {
+  const text = bytes.toString("latin1");
+  const label = /-----BEGIN ([A-Z0-9 ]+)-----/.exec(text)?.[1];
+  if (label !== undefined) {
+    const isComplete = text.includes(`-----END ${label}-----`);
+    return isComplete
+      ? `: it has a ${label}; the files may have been switched`
+      : `: its ${label} is truncated`;
+  }
+
+  if (text.includes("-\0B\0E\0G\0I\0N")) return ": it is UTF-16; save it as UTF-8";
+  if (/^0[\x80-\x84]/.test(text)) return ": it is DER or PKCS #12; convert it to PEM";
+  return text.trim() === "" ? ": it is empty" : "";
 }
 
 const pemPrivateKey = /-----BEGIN ([A-Z0-9 ]*PRIVATE KEY)-----[\s\S]*?-----END \1-----/;

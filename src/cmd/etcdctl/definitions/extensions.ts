@@ -1,6 +1,6 @@
 /** Definitions of the commands that etclite adds to etcdctl. */
 import type { Command } from "../../flags/command.ts";
-import { bool, int, text } from "../../flags/define-flag.ts";
+import { bool, int, newPath, text } from "../../flags/define-flag.ts";
 import type { Runner } from "../define-command.ts";
 
 const group = "etclite extensions";
@@ -35,7 +35,7 @@ const certCommand = (run: Runner): Command => ({
           "offline",
           'Contact no member. The certificate is rejected until "etclite ctl cert add" adds it',
         ),
-        text("out", "The directory for the files (default: USER)"),
+        newPath("out", "The directory for the files (default: USER)"),
       ],
       run: run(async () => (await import("../commands/cert-issue.ts")).issue),
     },

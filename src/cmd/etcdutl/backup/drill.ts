@@ -21,7 +21,7 @@ import { MeteredTarget } from "../../../backup/restore/metered-target.ts";
 import { type Restored, restoreBackup } from "../../../backup/restore/restore-backup.ts";
 import { directoryOf } from "../../../backup/target-identity.ts";
 import { describeWriter } from "../../../backup/timeline-file.ts";
-import type { Config } from "../../../config/config.ts";
+import type { Config, FieldName } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -39,7 +39,7 @@ import { headroomBytesMax } from "../../../storage/backend/sqlite/write/headroom
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
-import { readConfigFlag } from "../member-settings.ts";
+import { backupSettingsUnless, readConfigFlag } from "../member-settings.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
 
@@ -124,8 +124,21 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
 
 const cannotRestoreItself = "a member with this configuration and an empty disk would wait for an operator";
 
+/** Where the drill must not write, and what decides whether the member would restore itself. */
+const drilledSettings: readonly FieldName[] = [
+  "name",
+  "dataDir",
+  "walDir",
+  "recovery",
+  "initialCluster",
+  "initialClusterState",
+  "initialClusterToken",
+  "enableAuthorization",
+  "clusterSecretFile",
+];
+
 async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catalog">> {
-  const config = await readConfigFlag(flags);
+  const config = await readConfigFlag(flags, [...drilledSettings, ...backupSettingsUnless(flags)]);
   const from = flags.string("from") || config?.backupTo;
   if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
 

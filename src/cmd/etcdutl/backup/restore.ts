@@ -1,4 +1,5 @@
 /** `etclite utl restore`: validates the flags and calls restore-backup.ts. */
+
 import { stat } from "node:fs/promises";
 import { openTarget } from "../../../backup/open-target.ts";
 import { type Goal, timeText } from "../../../backup/plan-restore.ts";
@@ -18,6 +19,7 @@ import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
+import { backupSettingsUnless } from "../member-settings.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
 
@@ -32,7 +34,7 @@ export async function restore(call: CommandCall): Promise<number> {
   }
   const logger = loggerTo(output);
   try {
-    const destination = await restoreDestinationOf(call);
+    const destination = await restoreDestinationOf(call, backupSettingsUnless(flags));
     const from = flags.string("from") || destination.backupTo;
     if (from === "") throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
     if (await isFile(from)) {

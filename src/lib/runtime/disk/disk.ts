@@ -12,7 +12,21 @@
  * where the runtime does not.
  */
 
-import { close, constants, fstat, ftruncate, mkdir, open, read, readdir, rename, rm, write } from "node:fs";
+import {
+  close,
+  constants,
+  existsSync,
+  fstat,
+  ftruncate,
+  mkdir,
+  mkdirSync,
+  open,
+  read,
+  readdir,
+  rename,
+  rm,
+  write,
+} from "node:fs";
 import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { type Disk, type DiskFile, errnoCodeOf, type OpenMode } from "../../disk.ts";
@@ -190,6 +204,23 @@ class NodeFile implements DiskFile {
 const diskFailures: readonly unknown[] = ["EIO", "ENOSPC", "EDQUOT", "ESTALE"];
 
 /**
+ * For most errors of a recursive `mkdir`, such as EROFS, Node reports the ENOENT of its following `stat`.
+ * Creating the topmost missing directory alone shows the real one.
+ */
+function causeOfFailedMkdir(dir: string, error: unknown): unknown {
+  if ((error as NodeJS.ErrnoException).code !== "ENOENT") return error;
+
+  let topmost = resolve(dir);
+  while (dirname(topmost) !== topmost && !existsSync(dirname(topmost))) topmost = dirname(topmost);
+  try {
+    mkdirSync(topmost, dirMode);
+    return error;
+  } catch (cause) {
+    return (cause as NodeJS.ErrnoException).code === "EEXIST" ? error : cause;
+  }
+}
+
+/**
  * Creates a directory durably. A directory entry is durable only once its parent is synced, so the parent of
  * every new directory is synced. The parent of an existing directory is synced too, in case its creator was
  * killed before doing so.
@@ -198,7 +229,7 @@ const diskFailures: readonly unknown[] = ["EIO", "ENOSPC", "EDQUOT", "ESTALE"];
 export async function makeDir(dir: string, onUnsynced?: (error: Error) => void): Promise<void> {
   const first = await promisified<string | undefined>((done) =>
     mkdir(dir, { recursive: true, mode: dirMode }, done),
-  );
+  ).catch((error: unknown) => Promise.reject(causeOfFailedMkdir(dir, error)));
   if (first === undefined) {
     await syncDir(dirname(resolve(dir))).catch((error: NodeJS.ErrnoException) => {
       // A user who did not create the directory may lack permission to open its parent, which may also be on

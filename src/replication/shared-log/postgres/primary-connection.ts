@@ -10,6 +10,7 @@ import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
 import { readText } from "../../../lib/runtime/files/read-user-file.ts";
+import { secretIn } from "../../../lib/user-files.ts";
 import { LogStoreError, silenceFactor } from "../log-store.ts";
 import { dial, type Endpoint, readSettingFile } from "./dial.ts";
 import { classify, isDisconnect, permanent, transient } from "./failures.ts";
@@ -192,8 +193,7 @@ export class PrimaryConnection {
     const { url, passwordFile } = this.#options;
     const text =
       passwordFile && (await readSettingFile("--shared-log-password-file", passwordFile, readText));
-    // Strip the trailing newline that editors and `echo` add.
-    const password = text.replace(/\r?\n$/, "") || url.password;
+    const password = secretIn(text) || url.password;
     const applicationName = url.applicationName || `etclite:${url.schema}`;
     return {
       ...url,

@@ -1,0 +1,52 @@
+/** Reads `--root-password-file`. */
+import { type Config, ConfigError } from "../../config/config.ts";
+import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
+import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { secretIn, UnusableFileError } from "../../lib/user-files.ts";
+import { passwordBytesMax } from "../../server/auth/password-queue.ts";
+
+export interface GivenPassword {
+  readonly password: string;
+  /**
+   * Why root must not get this password: nobody would know it. The file is read at every start, so that stops
+   * a member only if it has to create root.
+   */
+  readonly doubt?: ConfigError;
+}
+
+const invalid = (reason: string): ConfigError =>
+  new ConfigError(`--root-password-file: ${reason}`, { settings: ["rootPasswordFile"] });
+
+/**
+ * Resolves with undefined if the flag is not set.
+ * @throws ConfigError if the file is unreadable, or the password is empty or too long.
+ */
+export async function readRootPassword({
+  rootPasswordFile: file,
+}: Config): Promise<GivenPassword | undefined> {
+  if (file === "") return undefined;
+
+  let password: string;
+  try {
+    password = secretIn(await readText(file));
+  } catch (cause) {
+    if (cause instanceof UnusableFileError) return { password: "", doubt: invalid(cause.message) };
+    throw invalid(`open ${file}: ${describeAccessError(cause, file)}`);
+  }
+
+  if (password === "") throw invalid(`${file} contains no password`);
+
+  const invisible = invisibleIn(password);
+  if (invisible) return { password, doubt: invalid(`the password in ${file} ${invisible}: remove that`) };
+
+  if (Buffer.byteLength(password) > passwordBytesMax) {
+    throw invalid(`the password in ${file} is longer than ${passwordBytesMax} bytes`);
+  }
+  return { password };
+}
+
+function invisibleIn(password: string): string | undefined {
+  if (/[\r\n]/.test(password)) return "has a second line";
+  if (/^[\s\p{Cf}]|[\s\p{Cf}]$/u.test(password)) return "starts or ends with white space";
+  return /[^\P{Cc}\t]/u.test(password) ? "has a control character" : undefined;
+}
