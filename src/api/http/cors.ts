@@ -63,6 +63,19 @@ function headersFor(origin: string, extra?: HeaderFields): CorsHeaders {
   return { rpc, other };
 }
 
+/** Adds the headers that a preflight asks for. If there are no others, the response stays etcd's. */
+function withRequestedHeaders(fields: HeaderFields, { headers }: HttpRequest): HeaderFields {
+  const usual = fields["Access-Control-Allow-Headers"]!.split(", ");
+  const requested = (headers.get("access-control-request-headers") ?? "").toLowerCase().split(",");
+  const others = requested
+    .map((name) => name.trim())
+    .filter((name) => /^[\w.-]+$/.test(name) && !usual.includes(name));
+  if (others.length === 0) return fields;
+
+  const Vary = [fields["Vary"] ?? [], "Access-Control-Request-Headers"].flat().join(", ");
+  return { ...fields, "Access-Control-Allow-Headers": [...usual, ...others].join(", "), Vary };
+}
+
 const loopbackHeaders = headersFor("*", { Vary: "Origin" });
 
 export class Cors {
@@ -86,7 +99,8 @@ export class Cors {
   addHeaders(request: HttpRequest, response: HttpResponse): HttpResponse {
     const allowed = this.#headersOf(request.headers.get("origin"));
     if (allowed === undefined) return response;
-    const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
+    const usual = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
+    const fields = request.method === "OPTIONS" ? withRequestedHeaders(usual, request) : usual;
     if (response instanceof CompleteResponse)
       return new CompleteResponse(response.head.with(fields), response.parts, response.isChunked);
     for (const [name, value] of Object.entries(fields)) response.headers.set(name, value);

@@ -25,6 +25,12 @@ const defaults = { args: [], format: "simple", debug: false, limit: 0n, timeoutM
 describe("flags", () => {
   it("have defaults", () => assert.deepEqual(parsed(), defaults));
 
+  it("read a list as CSV", () => {
+    const list: Flag = { name: "list", kind: "strings", default: [], usage: "some items" };
+    const items = (text: string) => parseArgv(["--list", text], [list]).values.strings("list");
+    assert.deepEqual(items('"a,b",c,"d""e",'), ["a,b", "c", 'd"e', ""]);
+  });
+
   it("accept long and short forms", () => {
     for (const argv of [
       ["-w", "json"],

@@ -265,6 +265,19 @@ describe("CORS", () => {
     assert.equal(exposed, cors.exposedHeaders.join(", "));
   });
 
+  it("allows the headers that a preflight asks for, and otherwise those of etcd", async () => {
+    const allowedFor = async (requested: string) => {
+      const headers = { origin: "http://page.example", "access-control-request-headers": requested };
+      const preflight = await fetch(`${app.url}/v3/kv/range`, { method: "OPTIONS", headers });
+      return preflight.headers.get("access-control-allow-headers");
+    };
+    assert.equal(await allowedFor("Content-Type"), "accept, content-type, authorization");
+    assert.match(
+      (await allowedFor("grpc-metadata-token,grpc-timeout"))!,
+      /, grpc-metadata-token, grpc-timeout$/,
+    );
+  });
+
   it("sends etcd's headers on other paths", async () => {
     const response = await fetch(`${app.url}/version`);
     assert.equal(response.headers.get("access-control-allow-headers"), "accept, content-type, authorization");
