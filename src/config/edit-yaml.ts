@@ -16,7 +16,8 @@ import { canonical } from "./yaml-keys.ts";
 export const toYaml = (value: unknown): string => stringify(value, { compat: "yaml-1.1", lineWidth: 0 });
 
 /**
- * Sets top-level keys in a file that is a map. Comments, references and the spelling of all other values stay.
+ * Sets top-level keys in a file that is a map. Comments, references and the spelling of all other values
+ * stay.
  * @throws YamlError
  */
 export function withSettings(text: string, changes: Iterable<readonly [string, unknown]>): string {

@@ -36,8 +36,8 @@ interface Reference {
 type Part = string | Reference;
 
 /**
- * Replaces each `${NAME}` and `${NAME:-default}`. A default may contain references. The contents of a variable
- * are not expanded again.
+ * Replaces each `${NAME}` and `${NAME:-default}`. A default may contain references. The contents of a
+ * variable are not expanded again.
  * @throws UnsetVariable, or an Error that does not quote the text if a reference is malformed.
  */
 export function expand(text: string, variables: Environment): Expanded {

@@ -1,6 +1,7 @@
 /**
  * Parses the first document of a configuration file into a plain tree with positions. Unquoted scalars are
- * left uninterpreted, because etcd follows an older YAML version than the `yaml` package (see yaml-scalar.ts).
+ * left uninterpreted, because etcd follows an older YAML version than the `yaml` package (see
+ * yaml-scalar.ts).
  */
 
 import {

@@ -163,8 +163,8 @@ export async function updateHost(
 }
 
 /**
- * Returns the wanted settings that differ from the host's. A reference is never replaced by an address, nor by
- * its own contents.
+ * Returns the wanted settings that differ from the host's. A reference is never replaced by an address, nor
+ * by its own contents.
  * @param needsList Whether the member depends on the new `initial-cluster`.
  * @throws Error if only a change of a variable can give the member what it needs.
  */

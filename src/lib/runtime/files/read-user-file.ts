@@ -1,6 +1,7 @@
 /**
  * Reads the files that people write or supply, within their limits. Such a file may be a pipe or a device,
- * which has no size. Every function fails with an `UnusableFileError` or a `node:fs` error that names the file.
+ * which has no size. Every function fails with an `UnusableFileError` or a `node:fs` error that names the
+ * file.
  */
 import { type FileHandle, open } from "node:fs/promises";
 import { withPath } from "../../system-error.ts";
