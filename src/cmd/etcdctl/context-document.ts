@@ -7,6 +7,7 @@ import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
 import { unlessMissing } from "../../lib/runtime/files/exists.ts";
 import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { rejectStreamPath } from "../../lib/runtime/files/stream-path.ts";
 import { type OneDocument, parseOneDocument } from "../../lib/yaml/one-document.ts";
 
 export interface ContextFile {
@@ -49,6 +50,9 @@ export async function readContextFile(path: string): Promise<ContextFile> {
 
 /** Replaces the file at `path`, or the one that it links to. */
 export async function writeContextFile(path: string, document: Document): Promise<void> {
+  // A user may have named /dev/null, to have no contexts.
+  await rejectStreamPath(path, "a context");
+
   const file = (await unlessMissing(realpath(path))) ?? path;
   const dir = dirname(file);
   await nodeDisk.makeDir(dir);

@@ -8,6 +8,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -276,6 +277,16 @@ describe("etclite utl import-kine", () => {
     assert.equal(status, 1);
     assert.match(err, /kine\.db already exists/);
     assert.deepEqual([readdirSync(dirname(to)), readFileSync(to, "utf8")], [["kine.db"], "precious"]);
+  });
+
+  it("rejects a link to standard output", {
+    skip: process.platform === "win32" && "needs /dev",
+  }, async () => {
+    const [from, to] = [stoppedKine([compactedAt(0)]), newPath("out")];
+    symlinkSync("/dev/stdout", to);
+    const { status, err } = await utl("import-kine", "--from", from, "--to", to);
+    assert.equal(status, 1);
+    assert.match(err, /cannot write a snapshot to .*: name a regular file/);
   });
 
   it("fails if kine writes during the import", async () => {

@@ -1,16 +1,53 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { encode } from "../../../src/codec/messages.ts";
 import type { GrpcHandler } from "../../../src/transport/grpc.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
-import { exec } from "../../framework/exec.ts";
+import { exec, mustExec } from "../../framework/exec.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
+import { SecuredServer } from "../auth/secured-server.ts";
 
 describe("snapshot save", () => {
+  it("fails, and replaces nothing, if the destination is not a file", {
+    skip: process.platform === "win32" && "needs mkfifo",
+  }, async () => {
+    const server = await SecuredServer.start();
+    const cwd = mkdtempSync(join(tmpdir(), "etclite-snapshot-"));
+    await mustExec("mkfifo", ["pipe"], { cwd });
+    symlinkSync("/dev/stdout", join(cwd, "stdout"));
+    symlinkSync(".", join(cwd, "share"));
+
+    const { binary, leadingArgs = [] } = sourceCommand();
+    const command = [binary, ...leadingArgs, "ctl", `--endpoints=${server.url}`, "snapshot", "save"];
+    const save = (path: string) => exec("sh", ["-c", 'exec "$@" > output', "sh", ...command, path], { cwd });
+    try {
+      for (const path of ["-", "pipe", "stdout", "share"]) {
+        const { status, stderr } = await save(path);
+        assert.equal(status, 128, path);
+        assert.match(stderr, /: name a (regular )?file/);
+      }
+      const files = readdirSync(cwd).filter((name) => lstatSync(join(cwd, name)).isFile());
+      assert.deepEqual(files, ["output"]);
+
+      assert.equal((await save("./-")).status, 0);
+    } finally {
+      await server.stop();
+      rmSync(cwd, { recursive: true });
+    }
+  });
+
   it("keeps the previous file if its last write is short", {
     skip: process.platform === "win32" && "needs ulimit",
   }, async () => {

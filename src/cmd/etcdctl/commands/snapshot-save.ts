@@ -1,7 +1,7 @@
 /** `snapshot save`: downloads one member's database to a file, atomically. */
 
 import { createHash } from "node:crypto";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Client } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
@@ -13,6 +13,7 @@ import { humanBytes } from "../../../lib/human-bytes.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
 import { syncHandle } from "../../../lib/runtime/disk/drive-cache.ts";
 import { syncDir } from "../../../lib/runtime/disk/sync-dir.ts";
+import { rejectStreamPath } from "../../../lib/runtime/files/stream-path.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { loggerTo } from "../log-line.ts";
@@ -26,6 +27,8 @@ export async function snapshotSave(call: CtlCall): Promise<undefined> {
   if (path === undefined || call.args.length !== 1) {
     return badArguments("snapshot save expects one argument <filename>");
   }
+  await orExit(checkDestination(path), ExitCode.badArguments);
+
   const options = await call.clientOptions();
   if (options.endpoints.length !== 1) {
     const remedy = call.isNamedEtcdctl ? "" : "; select one with --endpoints or ETCDCTL_ENDPOINTS";
@@ -40,6 +43,14 @@ export async function snapshotSave(call: CtlCall): Promise<undefined> {
   client.close();
   call.io.out(`Snapshot saved at ${path}\n`);
   if (version !== "") call.io.out(`Server version ${version}\n`);
+}
+
+/** The final rename would replace anything but a real directory, including a link to one. */
+async function checkDestination(path: string): Promise<void> {
+  await rejectStreamPath(path, "a snapshot");
+
+  const found = await stat(path).catch(() => undefined);
+  if (found?.isDirectory()) throw new Error(`${path} is a directory: name a file in it`);
 }
 
 /** Returns the server's version, which is empty for servers before 3.6. */

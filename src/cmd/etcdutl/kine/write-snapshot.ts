@@ -7,6 +7,7 @@ import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { requireFreeSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { syncHandle } from "../../../lib/runtime/disk/drive-cache.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
+import { rejectStreamPath } from "../../../lib/runtime/files/stream-path.ts";
 import { finishAsync, isPause } from "../../../lib/steps.ts";
 import { withSpaceFor } from "../../../server/datadir/copy-space.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
@@ -19,13 +20,15 @@ import { hashBytes } from "../hash-trailer.ts";
 /**
  * Creates `path` atomically and durably, readable only by its owner, and returns its size in bytes. `verify`
  * is called when all rows have been read; if it rejects, no file is created.
- * @throws Error if `path` exists or its disk has too little space. Errors of the buckets are passed through.
+ * @throws Error if `path` exists or is a stream, or its disk has too little space. Errors of the buckets are
+ * passed through.
  */
 export async function writeSnapshot(
   path: string,
   buckets: readonly BucketSource[],
   verify: () => Promise<void>,
 ): Promise<number> {
+  await rejectStreamPath(path, "a snapshot");
   await rejectExisting(path);
   const part = `${path}.part`;
   const file = await open(part, "wx", 0o600).catch((error: NodeJS.ErrnoException) => {

@@ -10,6 +10,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { stat } from "node:fs/promises";
@@ -39,6 +40,21 @@ describe("log output", () => {
     const lines = readFileSync(path, "utf8").split("\n");
     assert.deepEqual(lines, ["before", ...Array.from({ length: 1_000 }, (_, i) => `line ${i}`), ""]);
     assert.equal(output.droppedLines, 0);
+  });
+
+  it("does not rotate a descriptor that is redirected to a file", {
+    skip: process.platform === "win32" && "needs /dev/fd",
+  }, async () => {
+    const [path, link] = [join(dir, "redirected.log"), join(dir, "stdout")];
+    const descriptor = openSync(path, "a");
+    symlinkSync(`/dev/fd/${descriptor}`, link);
+
+    const rotation = { maxBytes: 8, maxAgeDays: 0, maxBackups: 0, localTime: false, compress: false };
+    const output = await openLogOutput([link], { rotation });
+    output.write("first\nsecond\n", false);
+    await output.close(60_000);
+    closeSync(descriptor);
+    assert.equal(readFileSync(path, "utf8"), "first\nsecond\n");
   });
 
   it("writes to several outputs", async () => {

@@ -10,6 +10,7 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { errnoMessage } from "../../errno-message.ts";
 import type { LogSink } from "../../logger.ts";
 import { waitAtMost } from "../../wait-at-most.ts";
+import { isStreamPath } from "../files/stream-path.ts";
 import { systemClock } from "../system-clock.ts";
 import { preciseWallMs } from "../wall-clock.ts";
 import { type LogFile, openRegularFile, openSpecialFile, standardStream } from "./log-file.ts";
@@ -114,7 +115,9 @@ async function openFile(output: string, rotation: LogRotation | undefined): Prom
   const found = await stat(path).catch(() => undefined);
   if (found !== undefined && !found.isFile()) return openSpecialFile(path);
 
-  return rotation ? RotatingFile.open(path, rotation, preciseWallMs) : openRegularFile(path);
+  // A rotation would rename /dev/stdout itself if that is redirected to a file.
+  const isRotated = rotation !== undefined && !(await isStreamPath(path));
+  return isRotated ? RotatingFile.open(path, rotation, preciseWallMs) : openRegularFile(path);
 }
 
 /** Buffers the lines for one file, with at most one write in flight. */
