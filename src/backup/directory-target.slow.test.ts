@@ -1,13 +1,28 @@
 import assert from "node:assert/strict";
-import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, writeFile } from "node:fs/promises";
+import { execFileSync } from "node:child_process";
+import {
+  chmod,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rm,
+  stat,
+  symlink,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { DirectoryTarget, linkOrRename } from "./directory-target.ts";
+import { timelineId } from "./names.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
 import { readAll } from "./target.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";
+
+const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o777;
 
 describe("DirectoryTarget", () => {
   const tempDirs: string[] = [];
@@ -109,20 +124,61 @@ describe("DirectoryTarget", () => {
     assert.ok(!(await readdir(dir)).includes("a"));
   });
 
-  it("shares files with the group only below a group-writable directory", async () => {
-    for (const [parentMode, dirMode, fileMode] of [
-      [0o770, 0o770, 0o660],
-      [0o755, 0o700, 0o600],
-    ] as const) {
-      const dir = await freshDir();
-      await chmod(dirname(dir), parentMode);
-      await new DirectoryTarget(dir).create("a/file", [new Uint8Array(1)], 1);
-      const modes = await Promise.all(
-        ["", ".unfinished", "a", "a/file"].map(async (name) => (await stat(join(dir, name))).mode & 0o777),
-      );
-      // Windows has no modes.
-      if (process.platform !== "win32") assert.deepEqual(modes, [dirMode, dirMode, dirMode, fileMode]);
+  describe("permissions", { skip: process.platform === "win32" && "Windows has no modes" }, () => {
+    const [privateModes, sharedModes] = [
+      [0o700, 0o600],
+      [0o770, 0o660],
+    ];
+
+    /** Uploads the first file of a new timeline, and returns the modes of both. */
+    async function modesOfUpload(dir: string, random = 1): Promise<number[]> {
+      const timeline = timelineId(0, random);
+      await new DirectoryTarget(dir).create(`${timeline}/file`, [new Uint8Array(1)], 1);
+      return Promise.all([join(dir, timeline), join(dir, timeline, "file")].map(modeOf));
     }
+
+    for (const mode of [0o770, 0o2770, 0o755, 0o771, 0o775, 0o2775, 0o777, 0o1777]) {
+      const isShared = (mode & 0o777) === 0o770;
+      const expected = isShared ? sharedModes : privateModes;
+
+      it(`${isShared ? "shares" : "does not share"} a backup in or below a directory with ${mode.toString(8)}`, async () => {
+        const [target, parent] = [dirname(await freshDir()), dirname(await freshDir())];
+        for (const dir of [target, parent]) await chmod(dir, mode);
+
+        assert.deepEqual(await modesOfUpload(target), expected);
+        assert.deepEqual(await modesOfUpload(target, 2), expected);
+        assert.deepEqual(await modesOfUpload(join(parent, "new/backups")), expected);
+        assert.equal(await modeOf(join(parent, "new")), expected[0]);
+      });
+    }
+
+    it("keeps sharing a public directory whose timelines are shared", async () => {
+      const dir = dirname(await freshDir());
+      await chmod(dir, 0o755);
+      await modesOfUpload(dir);
+      execFileSync("chmod", ["-R", "g+rwX", dir]);
+      assert.deepEqual(await modesOfUpload(dir, 2), sharedModes);
+    });
+
+    it("does not take another group-writable directory for a shared timeline", async () => {
+      const dir = dirname(await freshDir());
+      await mkdir(join(dir, "photos"));
+      execFileSync("chmod", ["-R", "777", dir]);
+      assert.deepEqual(await modesOfUpload(dir), privateModes);
+    });
+
+    it("says how to share a public directory when access is denied", async () => {
+      const dir = dirname(await freshDir());
+      const { makeDir } = nodeDisk;
+      nodeDisk.makeDir = () => Promise.reject(Object.assign(new Error("denied"), { code: "EACCES" }));
+      try {
+        await assert.rejects(modesOfUpload(dir), /: denied$/);
+        await chmod(dir, 0o775);
+        await assert.rejects(modesOfUpload(dir), /: denied; .* chmod -R g\+rwX,o= on /);
+      } finally {
+        nodeDisk.makeDir = makeDir;
+      }
+    });
   });
 
   it("lists a large directory in sorted order over several passes", async () => {

@@ -11,6 +11,7 @@ import { NewFile } from "../lib/runtime/disk/new-file.ts";
 import { existingDir } from "../lib/runtime/files/exists.ts";
 import { requireDisks } from "../lib/runtime/files/mounts.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
+import { type Owned, shareWithGroup, sharingAdviceFor, sharingGroupOf } from "./group-sharing.ts";
 import { type OpenDir, openDirNoFollow, openNoFollow, unpinned, withoutPins } from "./no-follow.ts";
 import { sortedNames } from "./sorted-names.ts";
 import {
@@ -138,7 +139,7 @@ export class DirectoryTarget implements BackupTarget {
     try {
       const file = await call(() => NewFile.create(part, totalBytes));
       try {
-        await call(() => shareWithGroup(file.handle, this.#dir, 0o660));
+        await call(async () => shareWithGroup(file.handle, await sharingGroupOf(this.#dir), 0o660));
         for await (const chunk of checkedContent(content, totalBytes, signal))
           await call(() => file.add(chunk));
         await call(() => file.finish());
@@ -224,7 +225,7 @@ export class DirectoryTarget implements BackupTarget {
     let dir = unpinned(this.#dir);
     for (const part of name.split("/").filter(Boolean)) {
       const path = join(dir.path, part);
-      const opening = creates ? openOrMakeDir(path) : openDirNoFollow(path);
+      const opening = creates ? openOrMakeDir(path, this.#dir) : openDirNoFollow(path);
       dir = await opening.finally(dir.close);
     }
     return dir;
@@ -234,9 +235,12 @@ export class DirectoryTarget implements BackupTarget {
     return enqueue(run).catch((error) => this.#fail(action, error));
   }
 
-  #fail(action: string, error: Error): never {
+  async #fail(action: string, error: Error): Promise<never> {
     const message = `${this.location}: could not ${action}: ${withoutPins(error.message)}`;
-    throw targetError(message, error);
+    if (codeOf(error) !== "EACCES") throw targetError(message, error);
+
+    const advice = await enqueue(() => sharingAdviceFor(this.#dir)).catch(() => undefined);
+    throw targetError(advice === undefined ? message : `${message}; ${advice}`, error);
   }
 }
 
@@ -279,13 +283,16 @@ async function makeSharedDir(dir: string): Promise<void> {
   if (existing !== undefined || isRoot) return;
 
   await makeSharedDir(dirname(dir));
-  const created = await openOrMakeDir(dir);
+  const created = await openOrMakeDir(dir, dirname(dir));
   await created.close();
 }
 
-async function openOrMakeDir(path: string): Promise<OpenDir> {
+/** A new directory is shared like the entries of `sharedLike`. */
+async function openOrMakeDir(path: string, sharedLike: string): Promise<OpenDir> {
   const existing = await unlessMissing(openDirNoFollow(path));
   if (existing !== undefined) return existing;
+
+  const groupId = await sharingGroupOf(sharedLike);
   await nodeDisk.makeDir(path);
   const dir = await openDirNoFollow(path);
   const owned: Owned = {
@@ -293,35 +300,8 @@ async function openOrMakeDir(path: string): Promise<OpenDir> {
     chown: (uid, gid) => chown(dir.path, uid, gid),
     chmod: (mode) => chmod(dir.path, mode),
   };
-  await shareWithGroup(owned, dirname(path), 0o2770);
+  await shareWithGroup(owned, groupId, 0o2770);
   return dir;
-}
-
-interface Owned {
-  stat(): Promise<{ readonly uid: number; readonly gid: number }>;
-  chown(uid: number, gid: number): Promise<void>;
-  chmod(mode: number): Promise<void>;
-}
-
-/**
- * Backups are private to their user unless the operator made `parent` group-writable. Then `file` gets that
- * group and `mode`, whatever the umask is, so that members with other user IDs can continue and expire the
- * backup. A directory like /tmp does not count.
- */
-async function shareWithGroup(file: Owned, parent: string, mode: number): Promise<void> {
-  try {
-    const { mode: parentMode, gid } = await stat(parent);
-    const isGroupWritable = (parentMode & 0o020) !== 0;
-    const isPublicTemporary = (parentMode & 0o1002) === 0o1002;
-    if (process.platform === "win32" || !isGroupWritable || isPublicTemporary) return;
-
-    const own = await file.stat();
-    if (own.gid !== gid) await file.chown(own.uid, gid);
-    // systemd's RestrictSUIDSGID forbids the setgid bit, which is only a convenience here.
-    await file.chmod(mode).catch(() => file.chmod(mode & 0o777));
-  } catch {
-    // This user is not in that group, or the mount fixes owners and modes. The path stays as it was created.
-  }
 }
 
 /**
