@@ -19,7 +19,7 @@ import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { DirectoryTarget, linkOrRename } from "./directory-target.ts";
 import { timelineId } from "./names.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";
-import { readAll } from "./target.ts";
+import { namesWith, readAll } from "./target.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";
 
 const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o777;
@@ -178,6 +178,45 @@ describe("DirectoryTarget", () => {
       } finally {
         nodeDisk.makeDir = makeDir;
       }
+    });
+  });
+
+  describe("in a Git repository", () => {
+    /** Uploads a file to `target` in a new project with `files`, and returns what Git would commit. */
+    async function committedWith(target: string, files: Record<string, string>): Promise<string[]> {
+      const cwd = dirname(await freshDir());
+      await mkdir(join(cwd, "backups"));
+      for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, name), text);
+
+      const backup = new DirectoryTarget(join(cwd, target));
+      await backup.create(`${timelineId(0, 1)}/file`, [new Uint8Array(1)], 1);
+      await writeFile(join(cwd, target, ".unfinished/1.part"), "");
+      assert.ok(!(await namesWith(backup, "")).includes(".gitignore"));
+      for (const [name, text] of Object.entries(files))
+        assert.equal(await readFile(join(cwd, name), "utf8"), text);
+
+      execFileSync("git", ["init", "--quiet"], { cwd });
+      const listed = execFileSync("git", ["ls-files", "--others", "--exclude-standard"], { cwd });
+      return listed.toString().trim().split("\n");
+    }
+
+    it("hides an empty or a new directory", async () => {
+      assert.deepEqual(await committedWith("backups", { "app.js": "" }), ["app.js"]);
+      assert.deepEqual(await committedWith("var/new", { "app.js": "" }), ["app.js"]);
+    });
+
+    it("hides only its own data in a directory with other files", async () => {
+      assert.deepEqual(await committedWith(".", { "app.js": "" }), [".gitignore", "app.js"]);
+      assert.deepEqual(await committedWith("backups", { "backups/.gitkeep": "" }), [
+        "backups/.gitignore",
+        "backups/.gitkeep",
+      ]);
+    });
+
+    it("keeps the user's .gitignore", async () => {
+      assert.deepEqual(await committedWith("backups", { "backups/.gitignore": "*\n!.gitignore\n" }), [
+        "backups/.gitignore",
+      ]);
     });
   });
 

@@ -8,10 +8,11 @@ import { basename, dirname, join, resolve } from "node:path";
 import { createCallQueue } from "../lib/call-queue.ts";
 import { nodeDisk } from "../lib/runtime/disk/disk.ts";
 import { NewFile } from "../lib/runtime/disk/new-file.ts";
-import { existingDir } from "../lib/runtime/files/exists.ts";
+import { existingDir, listIfExists } from "../lib/runtime/files/exists.ts";
 import { requireDisks } from "../lib/runtime/files/mounts.ts";
 import { randomU64 } from "../lib/runtime/random.ts";
 import { type Owned, shareWithGroup, sharingAdviceFor, sharingGroupOf } from "./group-sharing.ts";
+import { timelineIdGlob } from "./names.ts";
 import { type OpenDir, openDirNoFollow, openNoFollow, unpinned, withoutPins } from "./no-follow.ts";
 import { sortedNames } from "./sorted-names.ts";
 import {
@@ -26,6 +27,8 @@ import {
 
 /** Incomplete files are written to a directory with this prefix, which is never listed. */
 const unfinishedPrefix = ".unfinished";
+/** Never listed either. */
+const gitIgnoreName = ".gitignore";
 const readBytes = 1024 * 1024;
 /** An incomplete file that has not been written to for this long belongs to a process that was killed. */
 const idleMs = 10 * 60 * 1000;
@@ -40,6 +43,7 @@ export const enqueue = createCallQueue();
 export class DirectoryTarget implements BackupTarget {
   readonly location: string;
   readonly #dir: string;
+  #hasGitIgnore = false;
 
   /** The directory is created with the first file. */
   constructor(dir: string) {
@@ -66,7 +70,8 @@ export class DirectoryTarget implements BackupTarget {
         const names = page?.value;
         if (!names) return;
 
-        const files = names.map((name) => ({ name: parent + name, bytes: 0 }));
+        const paths = names.map((name) => parent + name).filter((name) => name !== gitIgnoreName);
+        const files = paths.map((name) => ({ name, bytes: 0 }));
         yield options.skipSizes
           ? files
           : await this.#withSizes(dir, files, options).catch((error) => this.#fail(action, error));
@@ -122,6 +127,29 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   async create(
+    name: string,
+    content: BackupContent,
+    totalBytes: number,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    // The backup does not need that file, so a failure only makes the next upload try again.
+    if (!this.#hasGitIgnore) await this.#hideFromGit().catch(() => {});
+    await this.#write(name, content, totalBytes, signal);
+  }
+
+  /** Keeps Git from committing a backup inside a project. An existing .gitignore is the user's. */
+  async #hideFromGit(): Promise<void> {
+    const names = await enqueue(() => listIfExists(this.#dir));
+    if (!names.includes(gitIgnoreName)) {
+      // A directory with other files may be the project itself, so only the names that hold data are ignored.
+      const patterns = names.length === 0 ? "*\n" : `/${timelineIdGlob}/\n/${unfinishedPrefix}*/\n`;
+      const bytes = new TextEncoder().encode(patterns);
+      await this.#write(gitIgnoreName, [bytes], bytes.length);
+    }
+    this.#hasGitIgnore = true;
+  }
+
+  async #write(
     name: string,
     content: BackupContent,
     totalBytes: number,

@@ -49,6 +49,9 @@ const filePattern = new RegExp(
   `^(${idSource})/(?:timeline\\.json|(?:snapshot|entries${numberSource})${numberSource.repeat(3)}\\.(db|log))$`,
 );
 
+/** Matches every timeline ID, in the syntax of a shell or of Git. */
+export const timelineIdGlob = `${"[0-9]".repeat(8)}T??????Z-????????`;
+
 export const isTimelineId = (text: string): boolean => idPattern.test(text);
 
 const numbers = (...values: readonly number[]): string =>
