@@ -138,7 +138,7 @@ export const fieldsByMessage: Readonly<Record<string, string>> = {
   "ListRecoveryPointsResponse": "etclitepb.ListRecoveryPointsResponse 1:target:target:string 2:chains:chains:BackupChain:list 3:problems:problems:string:list",
   "ListSizesRequest": "etclitepb.ListSizesRequest 1:prefix_length:prefixLength:int64 2:key:key:bytes 3:range_end:rangeEnd:bytes 4:separator:separator:bytes 5:revision:revision:int64 6:serializable:serializable:bool 7:resume_revision:resumeRevision:int64",
   "ListSizesResponse": "etclitepb.ListSizesResponse 1:header:header:ResponseHeader 2:entries:entries:EntrySize:list 3:others:others:EntrySize 4:next:next:bytes 5:resume_revision:resumeRevision:int64",
-  "MemberState": "etclitepb.MemberState 1:member:member:Member 2:status:status:StatusResponse 3:problem:problem:string 4:metrics:metrics:string 5:etclite_version:etcliteVersion:string 6:problems:problems:Problem:list 7:secret:secret:SecretUse 8:ignored_settings:ignoredSettings:string:list 9:is_serving:isServing:bool 10:notices:notices:string:list",
+  "MemberState": "etclitepb.MemberState 1:member:member:Member 2:status:status:StatusResponse 3:problem:problem:string 4:metrics:metrics:string 5:etclite_version:etcliteVersion:string 6:problems:problems:Problem:list 7:secret:secret:SecretUse 8:ignored_settings:ignoredSettings:string:list 9:is_serving:isServing:bool 10:notices:notices:string:list 11:instance_id:instanceId:uint64",
   "Problem": "etclitepb.Problem 1:kind:kind:string 2:text:text:string 3:remedy:remedy:string 4:is_critical:isCritical:bool 5:age_ms:ageMs:int64",
   "RemainingLog": "etclitepb.RemainingLog 1:cluster_id:clusterId:uint64 2:last_term:lastTerm:uint64 3:last_index:lastIndex:uint64",
   "RemoveWitnessRequest": "etclitepb.RemoveWitnessRequest",

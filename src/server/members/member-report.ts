@@ -32,4 +32,6 @@ export interface MemberReport {
   readonly secret?: MessageInit<"SecretUse"> | undefined;
   readonly ignoredSettings?: string[];
   readonly notices?: string[];
+  /** Random at each start, so that it differs between servers with the same IDs. Missing or 0 if unknown. */
+  readonly instanceId?: bigint;
 }

@@ -45,6 +45,6 @@ export async function fetchReport(
 
     const details = { problems, metrics, etcliteVersion, secret, ignoredSettings, notices: state.notices };
     const repairsInTurn = response.headers.get(repairsHeader.toLowerCase()) === "1";
-    return { status, problem, isServing, repairsInTurn, ...details };
+    return { status, problem, isServing, repairsInTurn, instanceId: state.instanceId, ...details };
   });
 }

@@ -10,6 +10,7 @@ import { humanBytes } from "../../../lib/human-bytes.ts";
 import { withoutSecrets } from "../../../lib/without-secrets.ts";
 import type { CtlCall } from "../call.ts";
 import { staleTokenNotice } from "../cluster-setup.ts";
+import { groupByCluster, mergeProblems } from "../cluster-views.ts";
 import { memberEndpoints } from "../connect.ts";
 import { diagnose } from "../diagnose.ts";
 import { badArguments, Exit, ExitCode } from "../exit.ts";
@@ -35,7 +36,14 @@ interface Summary {
   readonly verdict: string;
   readonly members: readonly MemberSummary[];
   readonly failedEndpoints: readonly { readonly endpoint: string; readonly error: string }[];
+  /** The clusters of those failed endpoints that have responded. */
+  readonly otherClusters: readonly OtherCluster[];
   readonly notices: readonly string[];
+}
+
+interface OtherCluster {
+  readonly endpoints: readonly string[];
+  readonly members: readonly MemberSummary[];
 }
 
 interface MemberSummary {
@@ -69,8 +77,12 @@ export async function status(call: CtlCall): Promise<undefined> {
   const check = async () => {
     // A member may join, move or leave during the wait.
     const endpoints = (await memberEndpoints(call)) ?? options.endpoints;
-    const replies = await Promise.all(endpoints.map((endpoint) => query(endpoint, options, timeoutMs)));
-    return summarize(replies);
+    const queryAll = () => Promise.all(endpoints.map((endpoint) => query(endpoint, options, timeoutMs)));
+    const replies = await queryAll();
+
+    // A member that has restarted between two replies looks like two servers.
+    const isOneCluster = clustersIn(replies).length <= 1;
+    return summarize(isOneCluster ? replies : await queryAll());
   };
 
   let summary = await check();
@@ -137,27 +149,30 @@ async function query(
   }
 }
 
+const clustersIn = (replies: readonly Reply[]): ClusterStateResponse[][] =>
+  groupByCluster(replies.flatMap(({ state }) => state ?? []));
+
 function summarize(replies: readonly Reply[]): Summary {
-  // The view of the member that has reached the most peers defines the cluster. The other views add to it.
-  const views = replies.flatMap(({ state }) => state ?? []).sort((a, b) => reachOf(b) - reachOf(a));
-  const [best] = views;
-  const related = views.filter((view) => isFromMemberOf(best!, view));
+  const [views = [], ...others] = clustersIn(replies);
+  const listed = views[0]?.members ?? [];
+  const members = summarizeMembers(views);
 
-  const listed = best?.members ?? [];
-  const reports = related.flatMap((view) => view.members);
-  const members = listed.map((seen) => summarizeMember(seen, reports, best!.leader));
-  members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-
+  const isIn = (cluster: readonly ClusterStateResponse[], { state }: Reply) =>
+    state !== undefined && cluster.includes(state);
   const failedEndpoints = replies
-    .filter(({ state }) => state === undefined || !related.includes(state))
+    .filter((reply) => !isIn(views, reply))
     .map(({ endpoint, error }) => ({
       endpoint,
       error: error ?? "serves another cluster than the other endpoints",
     }));
+  const otherClusters = others.map((cluster) => ({
+    endpoints: replies.filter((reply) => isIn(cluster, reply)).map(({ endpoint }) => endpoint),
+    members: summarizeMembers(cluster),
+  }));
 
-  const problemCount = countProblems(members, failedEndpoints);
-  const reportedRisk = related.find((view) => view.risk)?.risk ?? "";
-  const risk = best ? reportedRisk : "No member has reported its state.";
+  const otherProblems = otherClusters.flatMap(({ members }) => members).flatMap(({ problems }) => problems);
+  const problemCount = countProblems(members, failedEndpoints) + otherProblems.length;
+  const risk = riskOf(views, others.length);
 
   return {
     ok: problemCount === 0 && risk === "",
@@ -165,19 +180,26 @@ function summarize(replies: readonly Reply[]): Summary {
     verdict: verdictOf(problemCount, risk, members.length),
     members,
     failedEndpoints,
+    otherClusters,
     notices: [...rotationNotices(listed), ...certificateNotices(listed), ...listed.flatMap(memberNotices)],
   };
 }
 
-/** The number of members that have responded to the author of `view`. */
-const reachOf = (view: ClusterStateResponse): number => view.members.filter(({ status }) => status).length;
+function riskOf(views: readonly ClusterStateResponse[], otherClusterCount: number): string {
+  if (views.length === 0) return "No member has reported its state.";
 
-/** Whether one of the members in `cluster` is the author of `view`. */
-function isFromMemberOf(cluster: ClusterStateResponse, view: ClusterStateResponse): boolean {
-  const { cluster_id, member_id } = view.header!;
-  if (cluster_id !== cluster.header!.cluster_id) return false;
+  const reported = views.find(({ risk }) => risk)?.risk ?? "";
+  return otherClusterCount === 0 ? reported : `The endpoints are not one cluster. ${reported}`.trimEnd();
+}
 
-  return cluster.members.some(({ member }) => member!.ID === member_id);
+/** The first view lists the members. The other views add to what it says of them. */
+function summarizeMembers(views: readonly ClusterStateResponse[]): MemberSummary[] {
+  const [best] = views;
+  if (best === undefined) return [];
+
+  const reports = views.flatMap((view) => view.members);
+  const members = best.members.map((seen) => summarizeMember(seen, reports, best.leader));
+  return members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
 }
 
 /** `seen` and `clusterLeader` are from the best view, and `reports` from all views. */
@@ -189,10 +211,9 @@ function summarizeMember(
   const { ID, clientURLs } = seen.member!;
 
   // In a partition, the member responds in one view and not in another, and each reports different problems.
-  const disagrees = (report: MemberState) => Boolean(report.status) !== Boolean(seen.status);
-  const opposite = reports.find((report) => report.member!.ID === ID && disagrees(report));
-  const status = seen.status ?? opposite?.status;
-  const problems = [...seen.problems, ...(opposite?.problems ?? [])];
+  const own = reports.filter(({ member }) => member!.ID === ID);
+  const status = own.find((report) => report.status)?.status;
+  const problems = mergeProblems(own);
 
   const leader = status?.header ? status.leader : clusterLeader;
   return {
@@ -251,8 +272,14 @@ export function verdictOf(problemCount: number, risk: string, memberCount: numbe
 }
 
 /** Returns the table of members, followed by paragraphs that are wrapped at `width` columns. */
-function describe({ ok, verdict, members, failedEndpoints, notices }: Summary, width: number): string {
-  const paragraphs = problemParagraphs(members);
+function describe(summary: Summary, width: number): string {
+  const { ok, verdict, members, failedEndpoints, otherClusters, notices } = summary;
+
+  // The members of two clusters may have the same names.
+  const otherMembers = otherClusters.flatMap(({ endpoints, members }) =>
+    members.map((member) => ({ ...member, name: `${member.name} (via ${endpoints[0]})` })),
+  );
+  const paragraphs = problemParagraphs([...members, ...otherMembers]);
 
   // The advice for a port on which nothing listens would mislead here.
   const absent = members.filter(isAbsent);
