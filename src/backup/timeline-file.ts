@@ -4,6 +4,7 @@
  */
 
 import type { RaftIndex } from "../lib/ids.ts";
+import { printable } from "../lib/printable.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
 import { formatName, isTimelineId } from "./names.ts";
 import { type BackupTarget, readAll } from "./target.ts";
@@ -57,7 +58,7 @@ export interface TimelineInfo {
 
 /** For example `infra1 on edge-7`. */
 export function describeWriter({ memberName, host }: TimelineInfo): string {
-  return host === undefined ? memberName : `${memberName} on ${host}`;
+  return printable(host === undefined ? memberName : `${memberName} on ${host}`);
 }
 
 /** Names a timeline in a message, with its writer if its metadata is readable. */

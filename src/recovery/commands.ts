@@ -5,6 +5,7 @@
 import { isAbsolute, resolve } from "node:path";
 import { type Config, type FieldName, options } from "../config/config.ts";
 import { redactValue } from "../config/redact.ts";
+import { shellQuote } from "../lib/shell-word.ts";
 import { failedWith } from "./failure.ts";
 
 /** The settings that a repair reads and that name a file or a directory. Only `backupTo` may be a URL. */
@@ -144,12 +145,10 @@ function commandLine({ library }: Config, command: string, flags: Flags): string
 
   const args = Object.entries(flags).flatMap(([flag, value]) => {
     if (typeof value === "boolean") return `--${flag}=${value}`;
-    return value === "" ? [] : `--${flag} ${quote(withoutUserInfo(value))}`;
+    return value === "" ? [] : `--${flag} ${shellQuote(withoutUserInfo(value))}`;
   });
   return `${executable} utl ${command} ${args.join(" ")}`;
 }
 
 /** As in etcd, a peer URL may have a user and a password. They are no part of the address. */
 const withoutUserInfo = (urls: string): string => urls.replace(/:\/\/[^/,]*@/g, "://");
-
-const quote = (value: string): string => `'${value.replaceAll("'", "'\\''")}'`;

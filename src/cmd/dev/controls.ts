@@ -6,6 +6,7 @@ import { ConfigError } from "../../config/config.ts";
 import type { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { MemberStatus } from "../../embed/local-cluster/options.ts";
 import { formatGoDuration, parseGoDuration } from "../../lib/go-duration.ts";
+import { shellWord } from "../../lib/shell-word.ts";
 
 export interface Control {
   /** The name, followed by the arguments. Brackets mark an optional argument. */
@@ -100,7 +101,5 @@ function describeMember({ name, endpoint, state, isLeader, isPartitioned, delayM
 
 /** Returns one POSIX shell command per variable. */
 export function exportCommands(env: Readonly<Record<string, string>>): string[] {
-  const quote = (value: string) =>
-    /^[\w./:,@-]+$/.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`;
-  return Object.entries(env).map(([name, value]) => `export ${name}=${quote(value)}`);
+  return Object.entries(env).map(([name, value]) => `export ${name}=${shellWord(value)}`);
 }

@@ -1,6 +1,7 @@
 /** Renders `top`: one row per member, fitted to the terminal width, followed by any problems. */
 import type { StatusResponse } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { printable } from "../../lib/printable.ts";
 
 /** The result of polling one member. */
 export interface MemberSample {
@@ -36,7 +37,7 @@ export function drawMembers(
   const width = columns ?? Number.POSITIVE_INFINITY;
   const table = columnsFor(now, before).map((column) => ({
     ...column,
-    cells: now.map((sample) => cellOf(column, sample)),
+    cells: now.map((sample) => printable(cellOf(column, sample))),
   }));
   const widthOf = ({ head, cells }: (typeof table)[number]) =>
     Math.max(head.length, ...cells.map((cell) => cell.length));
@@ -60,7 +61,7 @@ export function drawMembers(
   const rows = now.map((_, row) => line(table.map(({ cells }) => cells[row]!)));
   const problems = now
     .filter(({ problem }) => problem !== "")
-    .flatMap(({ name, problem }) => ["", ...wrapped(`${name}: ${problem}`, width)]);
+    .flatMap(({ name, problem }) => ["", ...wrapped(printable(`${name}: ${problem}`), width)]);
   const lines = [summaryOf(now), "", line(table.map(({ head }) => head)), ...rows, ...problems];
   return lines.map((text) => `${text.slice(0, width)}\n`).join("");
 }
@@ -72,7 +73,7 @@ function summaryOf(now: readonly MemberSample[]): string {
 
 function describeLeader(responding: readonly MemberSample[]): string {
   const leader = responding.find(({ status }) => isLeader(status!));
-  if (leader) return `leader is ${leader.name}`;
+  if (leader) return `leader is ${printable(leader.name)}`;
 
   const hasLeader = responding.some(({ status }) => status!.leader !== 0n);
   return hasLeader ? "the leader is not responding" : "no leader";

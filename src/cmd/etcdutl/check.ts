@@ -4,6 +4,7 @@
  */
 
 import { isatty } from "node:tty";
+import { printableLines } from "../../lib/printable.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
 import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
 import { type DirReport, inspectDir } from "../../server/datadir/offline/inspect.ts";
@@ -68,5 +69,5 @@ function textOf({ log, store, notes, problems }: DirReport, start: StartDescript
   lines.push(startLine(start));
   const count = problems.length;
   lines.push(count === 0 ? "no problems found" : `${count} ${count === 1 ? "problem" : "problems"} found`);
-  return `${lines.join("\n")}\n`;
+  return printableLines(lines);
 }

@@ -1,4 +1,6 @@
 /** Describes what a restore does to the certificates and the secret of a cluster with a cluster secret. */
+
+import { printable } from "../../lib/printable.ts";
 import { readHostTrust } from "../../server/trust/trust-record.ts";
 import { type KnownCertificate, TrustState } from "../../state/auth/trust-state.ts";
 
@@ -46,7 +48,7 @@ export async function describeRestoredTrust(
 }
 
 function usersOf(certificates: readonly KnownCertificate[]): string {
-  const users = [...new Set(certificates.map(({ user }) => user))].sort();
+  const users = [...new Set(certificates.map(({ user }) => printable(user)))].sort();
   const rest = users.length > usersMax ? ` and ${users.length - usersMax} more users` : "";
   return `${certificates.length} of ${users.slice(0, usersMax).join(", ")}${rest}`;
 }

@@ -2,6 +2,7 @@
 
 import { messageOf, toError } from "../../lib/caught.ts";
 import { knownErrnoMessage } from "../../lib/errno-message.ts";
+import { printableMessage } from "../../lib/printable.ts";
 import { withFsckRemedy } from "../../lib/system-error.ts";
 import type { CommandOutput } from "../flags/command.ts";
 
@@ -10,7 +11,7 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /** Prints the error and returns `code`. */
 export function failWith(output: CommandOutput, code: ExitCode, error: unknown): ExitCode {
-  output.err(`Error: ${messageOf(withFsckRemedy(error))}\n`);
+  output.err(`Error: ${printableMessage(messageOf(withFsckRemedy(error)))}\n`);
   return code;
 }
 

@@ -2,6 +2,7 @@ import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { printableLines } from "../../lib/printable.ts";
 import { disableJit } from "../../lib/runtime/memory/jit.ts";
 import { collectUnderPressure, processMemory } from "../../lib/runtime/memory/memory-pressure.ts";
 import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
@@ -147,7 +148,7 @@ const doubtTexts: Record<RepairReport["doubts"][number], string> = {
 
 function textOf(report: RepairReport): string {
   const lines = report.hasPeers ? linesInCluster(report) : linesOfSingle(report);
-  return `${[...lines, outcomeOf(report)].join("\n")}\n`;
+  return printableLines([...lines, outcomeOf(report)]);
 }
 
 function outcomeOf({ quarantine, droppedEntries, walLoss }: RepairReport): string {

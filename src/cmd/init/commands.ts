@@ -1,5 +1,6 @@
 /** `etclite init`, `join` and `leave`, and the commands of `utl` that use a cluster secret. */
 import { messageOf } from "../../lib/caught.ts";
+import { printableMessage } from "../../lib/printable.ts";
 import { type Command, type CommandCall, type CommandOutput, runCommand } from "../flags/command.ts";
 import { bool, newPath, text } from "../flags/define-flag.ts";
 
@@ -10,11 +11,13 @@ const action =
     name: Name,
   ) =>
   async (call: CommandCall): Promise<number> => {
+    // The messages quote the names of members and users.
+    const output = { ...call.output, err: (text: string) => call.output.err(printableMessage(text)) };
     try {
-      await (await load())[name](call);
+      await (await load())[name]({ ...call, output });
       return 0;
     } catch (error) {
-      call.output.err(`Error: ${messageOf(error)}\n`);
+      output.err(`Error: ${messageOf(error)}\n`);
       return 1;
     }
   };

@@ -8,10 +8,12 @@ import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { ClusterStateResponse, MemberState } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
+import { printable } from "../../lib/printable.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { DirInUseError, lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { shellWord } from "../../lib/shell-word.ts";
 import { memberDirOf } from "../../server/datadir/layout.ts";
 import { hasMember } from "../../server/known-members.ts";
 import { trustRecordOf } from "../../server/trust/trust-record.ts";
@@ -139,7 +141,7 @@ async function removeDeadHost(host: HostConfig, name: string, { output }: Comman
   const outcome = await removeMember(host, name);
   if (outcome === "no member") {
     const names = (await knownMembers(host)).map((member) => member.name);
-    output.err(`${name} is not a member of the cluster. This host knows: ${names.join(", ")}.\n`);
+    output.err(`${name} is not a member of the cluster. This host knows: ${printable(names.join(", "))}.\n`);
     if (names.includes(name))
       output.err(
         `If it has never joined, delete it from initial-cluster on each host, and restart the members in turn.\n`,
@@ -153,7 +155,7 @@ async function removeDeadHost(host: HostConfig, name: string, { output }: Comman
 
   output.err(
     `Removed ${name} from the cluster. Store the new output of "etclite utl join-token".\n` +
-      `That host still has the secret, and joins again if it starts. To prevent that, run: etclite rotate --evict ${name} --force\n`,
+      `That host still has the secret, and joins again if it starts. To prevent that, run: etclite rotate --evict ${shellWord(name)} --force\n`,
   );
   if (host.settings["witness"]) output.err(afterLeavingPair);
 }
@@ -273,8 +275,8 @@ function checkRemaining(host: HostConfig, { members }: ClusterStateResponse, nam
   if (voters.length - down.length >= quorumOf(voters.length)) return;
 
   throw new Error(
-    `without ${name} the cluster would have no quorum, because ${down.join(", ")} does not respond: start that first, ` +
-      `or if it is gone for good, run \`etclite leave ${down[0]}\``,
+    `without ${name} the cluster would have no quorum, because ${printable(down.join(", "))} does not respond: start that first, ` +
+      `or if it is gone for good, run \`etclite leave ${printable(shellWord(down[0]!))}\``,
   );
 }
 

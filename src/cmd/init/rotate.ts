@@ -4,7 +4,9 @@ import type { Client } from "../../client/client.ts";
 import * as admin from "../../client/methods/admin.ts";
 import type { MemberState } from "../../codec/gen/plain.ts";
 import { messageOf } from "../../lib/caught.ts";
+import { printable } from "../../lib/printable.ts";
 import { quorumOf } from "../../lib/quorum.ts";
+import { shellWord } from "../../lib/shell-word.ts";
 import { hasMember, parseMembers } from "../../server/known-members.ts";
 import { readHostTrust } from "../../server/trust/trust-record.ts";
 import {
@@ -124,7 +126,7 @@ function requireNoOtherRotation(file: SecretFile, states: readonly MemberState[]
   if (ahead === undefined) return;
 
   throw new Error(
-    `${memberNameOf(ahead)} has a newer secret: run \`etclite rotate\` there to print its token, and \`etclite join\` here`,
+    `${printable(memberNameOf(ahead))} has a newer secret: run \`etclite rotate\` there to print its token, and \`etclite join\` here`,
   );
 }
 
@@ -223,7 +225,7 @@ async function settledStates({ host, file }: Rotation, client: Client): Promise<
 function requireReadyToFinish({ call, file }: Rotation, states: readonly MemberState[]): void {
   const obstacles = obstaclesToFinish(file, states);
   if (obstacles.length === 0) return;
-  const list = obstacles.map((line) => `- ${line}`).join("\n");
+  const list = obstacles.map((line) => `- ${printable(line)}`).join("\n");
 
   const voters = states.filter(({ member }) => !member!.isLearner);
   const changed = withCurrentSecret(file, voters);
@@ -248,11 +250,11 @@ function obstaclesToFinish(file: SecretFile, states: readonly MemberState[]): st
     ...oldHosts.map((name) => `${name} has the old secret: run \`etclite join\` there with the new token`),
     ...silentHosts.map(
       (name) =>
-        `${name} does not respond: start or repair it and run \`etclite join\` there, or run \`etclite leave ${name}\` if it is gone`,
+        `${name} does not respond: start or repair it and run \`etclite join\` there, or run \`etclite leave ${shellWord(name)}\` if it is gone`,
     ),
     ...oldUsers.map(
       (user) =>
-        `the user ${user} has an old certificate: replace each with its own files from \`etclite ctl cert issue ${user} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
+        `the user ${user} has an old certificate: replace each with its own files from \`etclite ctl cert issue ${shellWord(user)} --out DIR\`, and restart a client that does not reload them; or revoke it with \`etclite ctl cert revoke\``,
     ),
   ];
 }
@@ -346,13 +348,14 @@ function checkEvictedNames(
   }
 
   const memberNames = namesOf(members);
-  if (names.length === 0) throw new Error(`--evict needs a member's name, one of ${memberNames.join(", ")}`);
+  if (names.length === 0)
+    throw new Error(`--evict needs a member's name, one of ${printable(memberNames.join(", "))}`);
 
   const isKnown = (name: string) => memberNames.includes(name) || file.evicted.includes(name);
   const unknown = names.filter((name) => !isKnown(name));
   if (unknown.length > 0 && !call.flags.bool("force")) {
     throw new Error(
-      `there is no member ${unknown.join(", ")}: the members are ${memberNames.join(", ")}. If it was removed or renamed, or only a token was stolen, add --force`,
+      `there is no member ${unknown.join(", ")}: the members are ${printable(memberNames.join(", "))}. If it was removed or renamed, or only a token was stolen, add --force`,
     );
   }
 }

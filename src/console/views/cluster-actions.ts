@@ -15,6 +15,7 @@ import {
   reclaimSpace,
   startedMembers,
 } from "../maintenance.ts";
+import { startCommandOf } from "../start-command.ts";
 import { showRecoveryPoints } from "./recovery-points.ts";
 
 const refresh = () => cluster.poll().catch(() => {});
@@ -227,15 +228,10 @@ function addMember(results: HTMLElement): Promise<void> {
 }
 
 function showStartCommand(results: HTMLElement, added: Member, members: readonly Member[]): void {
-  const initialCluster = members
-    .map((member) => (member.ID === added.ID ? added : member))
-    .flatMap((member) => member.peerURLs.map((url) => `${memberName(member)}=${url}`));
-  const command = [
-    `etclite --name=${added.name}`,
-    `--initial-advertise-peer-urls=${added.peerURLs.join(",")}`,
-    `--initial-cluster=${initialCluster.join(",")}`,
-    "--initial-cluster-state=existing",
-  ].join(" \\\n  ");
+  const named = members.map((member) =>
+    member.ID === added.ID ? added : { ...member, name: memberName(member) },
+  );
+  const command = startCommandOf(added, named);
   const text = "Use an empty data directory, and add the member's listen URLs, client URLs and TLS flags.";
   showCard(results, `Start ${added.name}`, [h("p", {}, text), commandBlock(command)]);
 }

@@ -2,6 +2,7 @@
 
 import type { BackupChain, ListRecoveryPointsResponse } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { shellQuote } from "../../lib/shell-word.ts";
 import { call } from "../api.ts";
 import { cluster } from "../cluster.ts";
 import { h, showCard, showDialog } from "../dom.ts";
@@ -36,7 +37,7 @@ function contentOf({ target, chains, problems }: ListRecoveryPointsResponse): HT
   if (latest === undefined) return [h("p", {}, `${target} has no recovery points yet.`), ...warnings];
   const hasHistories = chains.some(({ timeline }) => timeline !== latest.timeline);
   const command = [
-    `etclite utl restore --from '${target.replaceAll("'", "'\\''")}'`,
+    `etclite utl restore --from ${shellQuote(target)}`,
     ...(hasHistories ? [`--timeline ${latest.timeline}`] : []),
     `--to-revision ${latest.to_revision} --data-dir restored.etcd`,
   ];

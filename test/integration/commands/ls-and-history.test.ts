@@ -1,4 +1,4 @@
-/** Tests `ctl ls --size`, and what `ctl history` prints of a binary value. */
+/** Tests `ctl ls --size`, and how `history`, `ls` and `diff` print stored text. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
@@ -22,6 +22,23 @@ describe("etclite's commands for looking at keys", () => {
     await put("object", bytes("grüße"));
     const { out } = await run("history", "object");
     assert.match(out, /version 1 {2}Deployment web\n.*version 2 {2}4 bytes\n.*version 3 {2}grüße\n$/);
+  });
+
+  it("escapes keys and values for a terminal, but not for a script or in get", async () => {
+    const [key, value] = ["text/\x1b[35m\nkey", "a\r\nb\u009b2J\\ü"];
+    const [shownKey, shownValue] = ["text/\\x1b[35m\\x0akey", "a\\x0d\\x0ab\\xc2\\x9b2J\\\\ü"];
+    await put(key, bytes(value));
+    const shown = async (...args: string[]) =>
+      (await ctl([...args, "--endpoints", server.url], { hasScreen: true })).out;
+
+    assert.equal(await shown("ls", "text/"), `${shownKey}\n`);
+    assert.equal(await shown("diff", "1", "--prefix", "text/"), `+ ${shownKey} = ${shownValue}\n`);
+    assert.equal((await shown("history", key)).split("version 1  ")[1], `${shownValue}\n`);
+
+    assert.equal(await shown("get", key), `${key}\n${value}\n`);
+    assert.equal((await run("ls", "text/")).out, `${key}\n`);
+    assert.equal((await run("diff", "1", "--prefix", "text/")).out, `+ ${key} = ${value}\n`);
+    assert.equal((await run("history", key)).out.split("version 1  ")[1], `${value}\n`);
   });
 
   it("ls --size lists the largest entries first, with deleted ones, under a NOSPACE alarm", async () => {

@@ -3,7 +3,9 @@
 import { X509Certificate } from "node:crypto";
 import { addCertificate, revokeCertificate, trustStatus } from "../../../client/methods/admin.ts";
 import { messageOf } from "../../../lib/caught.ts";
+import { printable, printableJson, printableLines } from "../../../lib/printable.ts";
 import { readBytes } from "../../../lib/runtime/files/read-user-file.ts";
+import { shellWord } from "../../../lib/shell-word.ts";
 import { listEntryOf } from "../../../transport/tls/client-certificates.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -17,13 +19,13 @@ export async function list(call: CtlCall): Promise<undefined> {
     .map(({ expires_ms, ...names }) => ({ ...names, expires: new Date(Number(expires_ms)).toISOString() }))
     .sort((a, b) => (`${a.user} ${a.expires}` < `${b.user} ${b.expires}` ? -1 : 1));
   if (call.format === "json") {
-    call.io.out(`${JSON.stringify({ certificates: rows })}\n`);
+    call.io.out(`${printableJson(JSON.stringify({ certificates: rows }))}\n`);
     return;
   }
 
   for (const { serial, user, secret_id, expires, status } of rows) {
     const note = status === "restored" ? ", restored from a snapshot" : "";
-    call.io.out(`${serial}, ${user}, secret ${secret_id}, expires ${expires}${note}\n`);
+    call.io.out(printableLines([`${serial}, ${user}, secret ${secret_id}, expires ${expires}${note}`]));
   }
 }
 
@@ -49,9 +51,8 @@ export async function revoke(call: CtlCall): Promise<undefined> {
     );
 
   await orExit(client.unary(revokeCertificate, { serial: found.serial }, call.timeout));
-  call.io.out(
-    `Certificate ${found.serial} of ${found.user} revoked. To issue another: etclite ctl cert issue ${found.user}\n`,
-  );
+  const advice = `To issue another: etclite ctl cert issue ${shellWord(found.user)}`;
+  call.io.out(printableLines([`Certificate ${found.serial} of ${found.user} revoked. ${advice}`]));
 }
 
 export async function add(call: CtlCall): Promise<undefined> {
@@ -61,7 +62,7 @@ export async function add(call: CtlCall): Promise<undefined> {
 
   for (const certificate of certificates) {
     await orExit(client.unary(addCertificate, { certificate }, call.timeout));
-    call.io.out(`Certificate ${certificate.serial} of ${certificate.user} added\n`);
+    call.io.out(`Certificate ${certificate.serial} of ${printable(certificate.user)} added\n`);
   }
 }
 

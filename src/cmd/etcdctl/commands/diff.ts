@@ -6,6 +6,7 @@ import { prefixEnd } from "../../../lib/bytes.ts";
 import { goInt64 } from "../../../lib/go-number.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
+import { storedText } from "../print/stored-text.ts";
 import { bytesOf, parseInteger } from "../words.ts";
 
 const pageKeys = 500n;
@@ -35,7 +36,8 @@ type Rows = AsyncGenerator<KeyValue, undefined, undefined>;
 
 async function compare({ io }: CtlCall, older: Rows, newer: Rows): Promise<void> {
   const line = (mark: string, ...chunks: readonly (Uint8Array | string)[]): void => {
-    io.out(Buffer.concat([mark, " ", ...chunks, "\n"].map((chunk) => Buffer.from(chunk as string))));
+    const shown = chunks.map((chunk) => (typeof chunk === "string" ? chunk : storedText(io, chunk)));
+    io.out(Buffer.concat([mark, " ", ...shown, "\n"].map((chunk) => Buffer.from(chunk as string))));
   };
 
   let before = await nextOf(older);

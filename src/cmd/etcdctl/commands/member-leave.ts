@@ -1,5 +1,6 @@
 /** `member leave`: removes the member at --endpoints from the cluster. */
 import * as methods from "../../../client/methods/cluster.ts";
+import { printable } from "../../../lib/printable.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 
@@ -30,7 +31,7 @@ export async function leave(call: CtlCall): Promise<undefined> {
     const hex = learner.ID.toString(16);
     throw new Exit(
       ExitCode.error,
-      `member ${learner.name || hex} is still a learner: retry after it has been promoted, or remove it with: member remove ${hex}`,
+      `member ${printable(learner.name) || hex} is still a learner: retry after it has been promoted, or remove it with: member remove ${hex}`,
     );
   }
   const response = await orExit(client.unary(methods.memberRemove, { ID: id }, timeout));

@@ -7,6 +7,7 @@ import type { ClusterStateResponse, MemberState } from "../../../codec/gen/plain
 import { messageOf } from "../../../lib/caught.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
+import { printable, printableJson } from "../../../lib/printable.ts";
 import { withoutSecrets } from "../../../lib/without-secrets.ts";
 import type { CtlCall } from "../call.ts";
 import { staleTokenNotice } from "../cluster-setup.ts";
@@ -94,10 +95,12 @@ export async function status(call: CtlCall): Promise<undefined> {
   const notices = [...summary.notices, ...(await tokenNotices(call))];
   const report = { ...summary, notices };
   const text =
-    call.format === "json" ? `${JSON.stringify(report)}\n` : describe(report, io.screen?.columns ?? Infinity);
+    call.format === "json"
+      ? `${printableJson(JSON.stringify(report))}\n`
+      : describe(report, io.screen?.columns ?? Infinity);
   io.out(withoutSecrets(text));
 
-  if (!summary.ok) throw new Exit(ExitCode.error, summary.verdict);
+  if (!summary.ok) throw new Exit(ExitCode.error, printable(summary.verdict));
 }
 
 /** A notice needs no action for the cluster to be healthy, so it does not affect the exit status. */
@@ -296,7 +299,7 @@ function describe(summary: Summary, width: number): string {
   paragraphs.push(notices.map((notice) => `Notice: ${notice}`));
   if (ok) paragraphs.push([verdict]);
 
-  const wrap = (lines: readonly string[]) => lines.flatMap((line) => wrapped(line, width));
+  const wrap = (lines: readonly string[]) => lines.flatMap((line) => wrapped(printable(line), width));
   const blocks = [tableOf(members), ...paragraphs.map(wrap)].map((lines) => lines.join("\n"));
   return `${blocks.filter((block) => block !== "").join("\n\n")}\n`;
 }
@@ -312,7 +315,7 @@ function tableOf(members: Summary["members"]): string[] {
     dbSize === undefined ? "-" : humanBytes(dbSize),
     clientURLs[0] ?? "-",
   ]);
-  const rows = [header, ...body];
+  const rows = [header, ...body].map((row) => row.map(printable));
 
   const widths = header.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
   const pad = (cell: string, column: number) => cell.padEnd(widths[column]!);

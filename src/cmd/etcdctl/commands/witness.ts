@@ -1,6 +1,7 @@
 /** `witness status` and `witness remove`. */
 import { removeWitness, witnessStatus } from "../../../client/methods/admin.ts";
 import type { WitnessView } from "../../../codec/gen/plain.ts";
+import { printableJson, printableLines } from "../../../lib/printable.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 
@@ -21,7 +22,8 @@ export async function status(call: CtlCall): Promise<undefined> {
   if (!hasWitness)
     throw new Exit(ExitCode.error, "the cluster has no witness: set --witness on both members");
 
-  call.io.out(call.format === "json" ? `${JSON.stringify({ members })}\n` : describe(members));
+  const isJson = call.format === "json";
+  call.io.out(isJson ? `${printableJson(JSON.stringify({ members }))}\n` : describe(members));
 
   const allCanTakeOver = members.every(({ can_take_over }) => can_take_over);
   if (!allCanTakeOver) {
@@ -36,7 +38,7 @@ function describe(members: readonly WitnessView[]): string {
     `Record: ${record || "none read"}`,
     ...members.map(describeMember).sort(),
   ];
-  return `${lines.join("\n")}\n`;
+  return printableLines(lines);
 }
 
 function describeMember(view: WitnessView): string {

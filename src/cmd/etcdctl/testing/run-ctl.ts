@@ -9,6 +9,8 @@ export interface CtlRunOptions extends Pick<CtlOptions, "connectStore"> {
   readonly isNamed?: boolean;
   /** Keep the lines that `withoutWaitHints` removes. */
   readonly keepsWaitHints?: boolean;
+  /** Behave as if stdout were a terminal. */
+  readonly hasScreen?: boolean;
 }
 
 export interface CtlResult {
@@ -25,7 +27,14 @@ export const withoutWaitHints = (stderr: string): string => stderr.replaceAll(/^
 
 export async function ctl(
   words: readonly string[],
-  { input = "", env = {}, isNamed = false, keepsWaitHints = false, connectStore }: CtlRunOptions = {},
+  {
+    input = "",
+    env = {},
+    isNamed = false,
+    keepsWaitHints = false,
+    hasScreen = false,
+    connectStore,
+  }: CtlRunOptions = {},
 ): Promise<CtlResult> {
   const out: Buffer[] = [];
   let err = "";
@@ -41,6 +50,7 @@ export async function ctl(
     promptSecret: async () => "secret",
     env,
     isTerminal: false,
+    screen: hasScreen ? { columns: 200, onKey: () => () => {} } : undefined,
   };
   const status = await runCtl(words, io, { showsExtensions: !isNamed, connectStore });
   return { status, out: Buffer.concat(out).toString(), err: keepsWaitHints ? err : withoutWaitHints(err) };

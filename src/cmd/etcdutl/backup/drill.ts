@@ -25,6 +25,7 @@ import type { Config, FieldName } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { printable, printableLines } from "../../../lib/printable.ts";
 import { diskSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import { isWithin, resolveLinks } from "../../../lib/runtime/files/mounts.ts";
@@ -106,7 +107,7 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
         `restore: ${seconds} s, ${humanBytes(metered.bytes)} read`,
         `automatic restore: ${automatic.text}`,
       ];
-      output.out(`${lines.join("\n")}\n`);
+      output.out(printableLines(lines));
       return [
         ...problems,
         ...backupProblemsOf(restored),
@@ -114,7 +115,7 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
       ];
     });
 
-    for (const problem of problems) output.out(`problem: ${problem}\n`);
+    for (const problem of problems) output.out(`problem: ${printable(problem)}\n`);
     output.out(problems.length === 0 ? "the drill has passed\n" : "the drill has failed\n");
     return problems.length === 0 ? ExitCode.success : ExitCode.error;
   } catch (error) {

@@ -13,6 +13,7 @@ import type { BackupTarget } from "../../../backup/target.ts";
 import { backupRecords } from "../../../backup/trust-records.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
+import { printableLines } from "../../../lib/printable.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { readSecretFile } from "../../../transport/tls/cluster-secret.ts";
 import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
@@ -114,5 +115,5 @@ function textOf(restored: Restored, name: string, { atMs }: Goal): string {
   if (revision > point.revision) {
     lines.push(`The revision was bumped to ${revision}, so that watch clients resynchronize.`);
   }
-  return `${lines.join("\n")}\n`;
+  return printableLines(lines);
 }
