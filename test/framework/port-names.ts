@@ -1,6 +1,6 @@
 /**
  * Substitutes free ports for those in the documentation: 2379 and 2380, prefixed with 1, 2 and so on for
- * multiple members.
+ * multiple members, and 8379 and 8380 for a single example server.
  */
 import { createConnection } from "node:net";
 
@@ -15,7 +15,13 @@ export interface PortNames {
  * connection could take it before the member starts.
  */
 const fourthMemberOffset = 11_000;
-const offsets = [0, 10_000, 20_000, 30_000, fourthMemberOffset];
+const exampleServerOffset = 12_000;
+const offsets = [0, 10_000, 20_000, 30_000, fourthMemberOffset, exampleServerOffset];
+const offsetsByPrefix: Readonly<Record<string, number>> = {
+  2: 0,
+  42: fourthMemberOffset,
+  8: exampleServerOffset,
+};
 
 let next = 2400 + 2 * (process.pid % 150);
 
@@ -32,20 +38,11 @@ export async function freePortNames(): Promise<PortNames> {
   throw new Error("no free ports");
 }
 
-/**
- * Rewrites a documentation script to use these ports, adding address flags to servers started without them.
- */
+/** Rewrites a documentation script to use these ports. */
 export function withPorts(script: string, { client, peer }: PortNames): string {
-  const [clientUrl, peerUrl] = [`http://127.0.0.1:${client}`, `http://127.0.0.1:${peer}`];
-  const flags =
-    `--listen-client-urls ${clientUrl} --advertise-client-urls ${clientUrl} --listen-peer-urls ${peerUrl} ` +
-    `--initial-advertise-peer-urls ${peerUrl} --initial-cluster default=${peerUrl}`;
-  return script
-    .replaceAll("42379", String(fourthMemberOffset + Number(client)))
-    .replaceAll("42380", String(fourthMemberOffset + Number(peer)))
-    .replaceAll("2379", client)
-    .replaceAll("2380", peer)
-    .replaceAll(/^etclite (?=2> |--quota|--backup|--data-dir)/gm, `etclite ${flags} `);
+  return script.replaceAll(/(42|8|2)3(79|80)/g, (_, prefix: string, suffix: string) =>
+    String(offsetsByPrefix[prefix]! + Number(suffix === "79" ? client : peer)),
+  );
 }
 
 function isTaken(port: number): Promise<boolean> {

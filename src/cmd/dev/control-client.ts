@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ConfigError } from "../../config/config.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { unsetCommands } from "./client-variables.ts";
 import { describeError } from "./settings.ts";
 
 interface Advertised {
@@ -73,7 +74,10 @@ export async function sendControl(name: string, { flags, args, output }: Command
     });
     const { message } = JSON.parse(body) as { message: string };
     if (status !== 200) throw new ConfigError(message);
-    output.out(`${message}\n`);
+
+    // Only this process has the variables of the shell that evaluates the output.
+    const lines = name === "env" ? [...unsetCommands(process.env), message] : [message];
+    output.out(`${lines.join("\n")}\n`);
     return 0;
   } catch (error) {
     output.err(`etclite dev ${name}: ${describeError(error)}\n`);

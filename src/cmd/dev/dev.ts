@@ -7,6 +7,7 @@ import { contextPath } from "../etcdctl/context-file.ts";
 import { processIo } from "../etcdctl/io.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { untilStopped } from "../until-stopped.ts";
+import { unsetCommands } from "./client-variables.ts";
 import { advertise } from "./control-client.ts";
 import { openControlServer } from "./control-server.ts";
 import { exportCommands, unknownControl } from "./controls.ts";
@@ -87,7 +88,7 @@ function banner(
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 ${portWarning}Console:  ${endpoints[0]}/console
-Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}${warning}
+Clients:  ${[...unsetCommands(process.env), ...exportCommands(Object.fromEntries(shown))].join("\n          ")}${warning}
 Faults:   ${controlUrl}/console
           Type "kill m1", "restore" or "help" here, or run "etclite dev kill m1" in another terminal.
 Stop:     Ctrl+C

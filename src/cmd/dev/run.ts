@@ -2,6 +2,7 @@
 
 import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { isClientVariable } from "./client-variables.ts";
 import { clusterOptions, describeError } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
@@ -10,12 +11,6 @@ import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn
  * value.
  */
 const internalFailureStatus = 125;
-
-/**
- * Inherited values of these variables describe another cluster, and would keep the command from connecting.
- */
-const clientVariable =
-  /^ETCD(CTL)?_(CACERT|CERT|KEY|USER|USERNAME|PASSWORD|ROOT_PASSWORD)$|^ETCDCTL_DISCOVERY_SRV$/;
 
 export async function runWithServer({ flags, args, output }: CommandCall): Promise<number> {
   const fail = (message: string, status: number): number => {
@@ -41,7 +36,7 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);
-    const inherited = Object.entries(process.env).filter(([name]) => !clientVariable.test(name));
+    const inherited = Object.entries(process.env).filter(([name]) => !isClientVariable(name));
     const env = { ...Object.fromEntries(inherited), ...cluster.env };
     const status = await spawnCommand(args, env, signals);
     return isBroken && status === 0 ? internalFailureStatus : status;

@@ -149,6 +149,8 @@ describe("etcdctl", () => {
         assert.match(readFileSync(path, "utf8"), /^# mine\ncurrent-context: b\n/);
         const missing = await ctl(["get", "k"], { env: { ETCDCTL_CONFIG: join(dir, "nosuch") } });
         assert.match(missing.err, /^Error: ETCDCTL_CONFIG: file not found: /);
+        writeFileSync(path, "");
+        assert.equal((await ctl(["get", "k", "--endpoints", endpoint], { env })).status, 0, "an empty file");
         const both = { env: { ETCDCTL_ENDPOINTS: endpoint } };
         const shadowed = await ctl(["get", "k", "--endpoints", endpoint], both);
         assert.equal(shadowed.status, 1);

@@ -67,6 +67,13 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   await assert.rejects(post(`${endpoints[0]}/version`, {}), { code: "ECONNREFUSED" });
   const status = await exec(binary, [...leadingArgs, "dev", "status", "--port", new URL(endpoints[0]!).port]);
   assert.match(status.stdout, /^m1 .* killed\nm2 .* running.*, delayed by 5ms\nm3 .* running/);
+
+  const script = 'eval "$("$@")"; echo "$ETCDCTL_ENDPOINTS $ETCDCTL_DISCOVERY_SRV$ETCDCTL_USER."';
+  const envCommand = [binary, ...leadingArgs, "dev", "env", "--port", new URL(endpoints[0]!).port];
+  const env = { ...process.env, ETCDCTL_DISCOVERY_SRV: "example.com", ETCDCTL_USER: "root" };
+  const evaluated = await exec("sh", ["-c", script, "sh", ...envCommand], { env });
+  assert.equal(evaluated.stdout, `${endpoints.join()} .\n`, "env removes the variables of another cluster");
+
   process.kill(child.pid!, "SIGINT");
   assert.equal(await ended, 0);
 });

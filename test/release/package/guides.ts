@@ -88,7 +88,10 @@ async function runBlock(text: string, file: string, cwd: string, nodeBinary: str
   await using cluster = await EtcdCluster.start({ members: 1, ...security });
 
   const local = text
-    .replace(/"(?:https:\/\/\w\.example|http:\/\/127\.0\.0\.1|localhost):2379"/g, `"${cluster.endpoints[0]}"`)
+    .replace(
+      /"(?:https:\/\/\w\.example|http:\/\/127\.0\.0\.1|localhost):[28]379"/g,
+      `"${cluster.endpoints[0]}"`,
+    )
     .replace("ca.crt", cluster.certificates?.caFile ?? "");
   const isComplete = text.includes("import { connect }");
   const code = `${isComplete ? "export {};" : 'import "./context.ts";'}\n${local}console.log("finished");\n`;

@@ -47,3 +47,17 @@ it("runs every shell block of a guide, or gives the reason for omitting it", () 
     assert.deepEqual(page.unusedCommands, [], path);
   }
 });
+
+it("pins the commands of every page that starts a server in the background", () => {
+  const backgroundServer = /^ *etclite (?:--|2>)(?:.*\\\n)*.* &$/m;
+  const pin = /^unset .*\$\(env .*\nexport ETCDCTL_CONFIG=\/dev\/null ETCDCTL_ENDPOINTS=http:\/\//m;
+
+  for (const { path, hasOwnServer } of documents) {
+    const commands = new CodeBlocks(path).unusedCommands.join("");
+    const start = backgroundServer.exec(commands);
+    if (start === null) continue;
+
+    assert.ok(hasOwnServer, path);
+    assert.match(commands.slice(0, start.index), pin, path);
+  }
+});

@@ -13,6 +13,11 @@ export interface Document {
   /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
   /**
+   * The document starts a server to try its commands on. It must work beside a real cluster on port 2379, in a
+   * shell with that cluster's variables.
+   */
+  readonly hasOwnServer?: true;
+  /**
    * The document assumes a PostgreSQL server with TLS. `PGPORT` has its port, and `DATABASE_CA` its CA file.
    */
   readonly hasPostgres?: true;
@@ -55,6 +60,7 @@ export const documents: readonly Document[] = [
   {
     path: "docs/getting-started.md",
     workDir: "clone",
+    hasOwnServer: true,
     expected: {
       "the binary prints its version": /^etclite Version: /m,
       "a key is written and read": /^OK\ngreeting\nhello$/m,
@@ -86,6 +92,7 @@ export const documents: readonly Document[] = [
   {
     path: "docs/operations/clustering.md",
     workDir: "empty",
+    hasOwnServer: true,
     expected: {
       "a learner is added": /^Member +\w+ added as learner to cluster/m,
       "the learner is promoted": /^Member +\w+ promoted in cluster/m,
@@ -95,6 +102,7 @@ export const documents: readonly Document[] = [
   {
     path: "docs/operations/backup.md",
     workDir: "clone",
+    hasOwnServer: true,
     expected: {
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
       "the drill passes":
@@ -114,6 +122,7 @@ export const documents: readonly Document[] = [
   {
     path: "docs/operations/maintenance.md",
     workDir: "empty",
+    hasOwnServer: true,
     script: (page) => `${page.take("put color red", "--rev=2", "-w fields")}
 ${fillQuota}
 ${page.take("alarm list", "alarm disarm", "endpoint hashkv", "utl hashkv", "utl check")}`,

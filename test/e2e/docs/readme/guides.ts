@@ -11,7 +11,9 @@ const serverFunctions = `ready() {
   until curl -sf 127.0.0.1:2379/health > /dev/null; do kill -0 $server; sleep 0.2; done
 }
 start() {
-etclite --data-dir data "$@" 2>> server.log &
+  etclite --data-dir data --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 \\
+    --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \\
+    --initial-cluster default=http://127.0.0.1:2380 "$@" 2>> server.log &
   ready
 }
 stop() { kill $server; wait $server || true; }
@@ -137,12 +139,11 @@ ${page.take("alarm disarm")}`;
 
 /** The real etcd serves what `age` and `etcdutl` have recovered. */
 function encryption(page: CodeBlocks): string {
-  const urls = "--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379";
-  const get = (server: string) => `${server} ${urls} --listen-peer-urls http://127.0.0.1:2380 2>> server.log &
+  const get = (server: string) => `${server} 2>> server.log &
 ready
 etcdctl get greeting --print-value-only | sed 's/^/${server.split(" ")[0]}: /'
 stop`;
-  return `${serverFunctions}${page.take("keygen > backup.key", "utl restore", "mv backup.key", "cat new.key old.key")}
+  return `${serverFunctions.replaceAll("2379", "8379")}${page.take("mktemp", "keygen > backup.key", "utl restore", "mv backup.key", "cat new.key old.key")}
 grep -r -l -e greeting -e hello backups || echo no plaintext
 etclite utl backups --from backups -w table
 ${page.take("age --decrypt")}
@@ -261,6 +262,7 @@ export const guides: readonly Document[] = [
     path: "docs/operations/shared-log.md",
     workDir: "empty",
     hasPostgres: true,
+    hasOwnServer: true,
     script: sharedLog,
     notRun: { "--replicas=0": "the chart suite runs it", "--replicas=2": "the chart suite runs it" },
     expected: {
@@ -296,6 +298,7 @@ export const guides: readonly Document[] = [
     path: "docs/operations/encryption.md",
     workDir: "empty",
     tools: ["age", "etcd", "etcdctl", "etcdutl"],
+    hasOwnServer: true,
     script: encryption,
     notRun: { luksFormat: "needs a spare partition, device-mapper and a TPM" },
     expected: {
@@ -400,6 +403,7 @@ export const guides: readonly Document[] = [
     path: "docs/clients/testing.md",
     workDir: "clone",
     needsNewNode: true,
+    hasOwnServer: true,
     script: testing,
     notRun: { "cargo init": "needs protoc and a long Rust build" },
     expected: {
