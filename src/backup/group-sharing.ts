@@ -19,9 +19,9 @@ const isPublic = ({ mode }: Stats): boolean => (mode & 0o007) !== 0;
 const isPublicTemporary = ({ mode }: Stats): boolean => (mode & 0o1002) === 0o1002;
 
 /**
- * Resolves with the ID of the group that gets the new entries of `dir`, or with undefined if they are private.
- * The group of a public directory, such as a share with the mode 0777, often has every user of the host. It
- * gets them only if it already has a timeline there, which other members may depend on.
+ * Resolves with the ID of the group that gets the new entries of `dir`, or with undefined if they are
+ * private. The group of a public directory, such as a share with the mode 0777, often has every user of the
+ * host. It gets them only if it already has a timeline there, which other members may depend on.
  */
 export async function sharingGroupOf(dir: string): Promise<number | undefined> {
   const found = await stat(dir);
@@ -59,7 +59,7 @@ export async function shareWithGroup(file: Owned, groupId: number | undefined, m
   }
 }
 
-/** Explains a denied access in `dir`, if the cause may be that its backup is private because `dir` is public. */
+/** Explains a denied access in `dir`, if its backup is private only because `dir` is public. */
 export async function sharingAdviceFor(dir: string): Promise<string | undefined> {
   const found = await stat(dir);
   const isWithheld = isGroupWritable(found) && (await sharingGroupOf(dir)) === undefined;

@@ -13,8 +13,8 @@ export interface Document {
   /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
   /**
-   * The document starts a server to try its commands on. It must work beside a real cluster on port 2379, in a
-   * shell with that cluster's variables.
+   * The document starts a server to try its commands on. It must work beside a real cluster on port 2379, in
+   * a shell with that cluster's variables.
    */
   readonly hasOwnServer?: true;
   /**

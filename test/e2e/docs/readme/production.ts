@@ -1,4 +1,4 @@
-/** The reader's real cluster, which no example may reach. It has no password, so that an accident succeeds. */
+/** The reader's real cluster, which no example may reach. It is open, so that an accident succeeds. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
