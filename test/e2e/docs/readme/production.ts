@@ -8,7 +8,7 @@ import { mustExec } from "../../../framework/exec.ts";
 import { type ServerOptions, ServerProcess } from "../../../framework/server-process.ts";
 
 /** Together, these show any write, compaction, or change of the members or of authentication. */
-const stateCommands = ["endpoint hashkv", "member list", "auth status", "lease list", "alarm list"];
+const stateCommands = ["endpoint hashkv -w json", "member list", "auth status", "lease list", "alarm list"];
 
 export class Production {
   readonly #server: ServerProcess;

@@ -125,7 +125,7 @@ function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   // The pages remove all variables of etcd's programs. Their temporary directories go with the suite's.
   const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports)
     .replace(/^export ETCDCTL_CONFIG=.*/m, `$& ETCDCTL_COMMAND_TIMEOUT=${commandTimeout}`)
-    .replace("mktemp -d", () => `mktemp -d '${scratch}/example.XXXXXX'`);
+    .replace("$(mktemp -d)", () => `$(mktemp -d '${scratch}/example.XXXXXX')`);
   if (path !== "README.md") return script;
 
   const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
