@@ -48,7 +48,7 @@ export const oneOf = (values: readonly string[]): Rule => [
 ];
 
 /** Describes a wrong value. Strings are not quoted unless they are short, because they may be secrets. */
-function describe(value: unknown): string {
+export function describe(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (typeof value === "string") return value.length <= 16 ? JSON.stringify(value) : "a string";
   if (typeof value === "function") return "a function";
@@ -91,18 +91,4 @@ export function numberOf(revision: bigint): number {
   const rounded = Number(revision);
   if (rounded <= Number.MAX_SAFE_INTEGER) return rounded;
   throw new RangeError(`revision ${revision} exceeds 2^53; use client.raw, which returns bigints`);
-}
-
-/** @throws TypeError if JSON cannot represent `value`. */
-export function jsonOf(value: unknown): string {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (cause) {
-    if (!(cause instanceof TypeError)) throw cause;
-    const expected = "serializable as JSON, without cycles or bigints (convert a bigint with String())";
-    throw new TypeError(`value must be ${expected}: ${cause.message}`, { cause });
-  }
-  if (text === undefined) throw new TypeError(`value must be serializable as JSON, got ${describe(value)}`);
-  return text;
 }

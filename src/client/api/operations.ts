@@ -5,16 +5,8 @@
 import type * as wire from "../../codec/gen/plain.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import type { Bytes } from "../text.ts";
-import {
-  bytesOf,
-  checkOptions,
-  jsonOf,
-  type LeaseId,
-  leaseIdOf,
-  oneOf,
-  type Rules,
-  rule,
-} from "./arguments.ts";
+import { bytesOf, checkOptions, type LeaseId, leaseIdOf, oneOf, type Rules, rule } from "./arguments.ts";
+import { jsonOf } from "./json.ts";
 import type { KeyValue } from "./key-value.ts";
 import { asPrefix, type CallOptions, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 
