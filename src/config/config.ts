@@ -72,15 +72,12 @@ interface Derived {
    */
   readonly bitnamiVariables: readonly string[];
   /** Set if an application has started the server with `Etcd.start` or `EtcdCluster.start`. */
-  readonly library?: LibraryUse;
-}
-
-export interface LibraryUse {
+  readonly library?: true;
   /**
-   * Whether the library has chosen the client port. It then serves loopback origins and host names, and
-   * others only if `cors` and `hostWhitelist` list them.
+   * Set if the client ports serve only loopback origins and host names, and those that `cors` and
+   * `hostWhitelist` list. See `localConfig`.
    */
-  readonly isLoopbackOnly: boolean;
+  readonly isLoopbackOnly?: true;
 }
 
 export interface UnusedSetting {

@@ -1,16 +1,10 @@
 /** Configuration for an embedded server: the argument of `new Etcd({ ... })`. */
+import type { EtcdUrl } from "../lib/etcd-url.ts";
+import { isLoopback } from "../lib/loopback.ts";
 import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
-import {
-  type Config,
-  ConfigError,
-  entries,
-  type FieldName,
-  type LibraryUse,
-  type Notice,
-  options,
-} from "./config.ts";
+import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
 import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
@@ -62,10 +56,28 @@ export function configFromObject(input: SettingsInput, notices: Notice[] = []): 
   return assembleConfig({ values, explicit, notices });
 }
 
-/** Like `configFromObject`, for a server that an application starts. */
-export function libraryConfig(input: SettingsInput, library: LibraryUse): Config {
+/**
+ * Like `configFromObject`, for a server that replaces no etcd: that of an application, `dev` or `run`. If
+ * only this host can reach its client ports, the pages of other sites cannot use them through a browser.
+ */
+export function localConfig(input: SettingsInput): Config {
+  const config = configFromObject(input);
+  if (![...config.listenClientUrls, ...config.listenClientHttpUrls].every(isLocal)) return config;
+
+  // The peer and metrics ports check the host only if there is a whitelist.
+  const peerUrls = input.listenPeerUrls?.length ? config.listenPeerUrls : [];
+  const otherUrls = [...peerUrls, ...config.listenMetricsUrls];
+  const checksOtherPorts = otherUrls.length > 0 && otherUrls.every(isLocal);
+
   // etcd's default for both is "*".
-  const { cors = [], hostWhitelist = [] } = input;
-  const settings = library.isLoopbackOnly ? { ...input, cors, hostWhitelist } : input;
-  return Object.freeze({ ...configFromObject(settings), library });
+  const cors = input.cors ?? [];
+  const hostWhitelist = input.hostWhitelist ?? (checksOtherPorts ? ["localhost"] : []);
+  return Object.freeze({ ...configFromObject({ ...input, cors, hostWhitelist }), isLoopbackOnly: true });
+}
+
+const isLocal = ({ scheme, hostname }: EtcdUrl): boolean => scheme.startsWith("unix") || isLoopback(hostname);
+
+/** Like `localConfig`, for a server that an application starts. */
+export function libraryConfig(input: SettingsInput): Config {
+  return Object.freeze({ ...localConfig(input), library: true });
 }

@@ -5,6 +5,7 @@ import { describe, it } from "node:test";
 import { Hono } from "hono";
 import { compress } from "hono/compress";
 import { mount } from "hono/mount";
+import { requestAsPage, upgradeHeaders } from "../../test/framework/page-request.ts";
 import { freePort } from "../../test/framework/ports.ts";
 import { scratchDir } from "../../test/framework/scratch.ts";
 import { auth, cluster } from "../client/entry/methods.ts";
@@ -87,11 +88,14 @@ describe("the client port of the library", () => {
     }
   });
 
-  it("serves only loopback origins and host names if the library chose it", slow, async () => {
+  it("serves only loopback origins and host names if it is on loopback", slow, async () => {
     await using etcd = await Etcd.start({ memory: true });
     await using local = await EtcdCluster.start({ members: 1 });
     await using fromJson = await Etcd.start(JSON.parse('{ "memory": true, "listenClientUrls": null }'));
-    for (const endpoint of [etcd.endpoint, fromJson.endpoint, local.endpoints[0]!]) {
+    await using explicit = await Etcd.start({ memory: true, listenClientUrls: "http://127.0.0.1:0" });
+    await using named = await Etcd.start({ memory: true, listenClientUrls: "http://localhost:0" });
+    const endpoints = [etcd, fromJson, explicit, named].map(({ endpoint }) => endpoint);
+    for (const endpoint of [...endpoints, local.endpoints[0]!]) {
       for (const host of ["localhost:5173", "127.0.0.1", "[::1]:5173", "app.localhost"]) {
         assert.equal(await putOverPort(endpoint, { origin: `http://${host}` }), "200 *");
         assert.equal(await putOverPort(endpoint, { host }), "200 -");
@@ -104,15 +108,37 @@ describe("the client port of the library", () => {
     }
   });
 
-  it("serves more with `cors` and `hostWhitelist`, and all on an explicit listener", slow, async () => {
+  it("serves more with `cors` and `hostWhitelist`, and all on a public listener", slow, async () => {
     const other = { origin: "https://page.example", host: "store.example" };
     await using listed = await Etcd.start({ memory: true, cors: other.origin, hostWhitelist: other.host });
     assert.equal(await putOverPort(listed.endpoint, other), `200 ${other.origin}`);
     assert.equal(await putOverPort(listed.endpoint, { origin: "http://localhost:5173" }), "200 *");
 
-    for (const options of [{ cors: "*", hostWhitelist: "*" }, { listenClientUrls: "http://127.0.0.1:0" }]) {
+    for (const options of [{ cors: "*", hostWhitelist: "*" }, { listenClientUrls: "http://0.0.0.0:0" }]) {
       await using etcd = await Etcd.start({ memory: true, ...options });
-      assert.equal(await putOverPort(etcd.endpoint, other), "200 *");
+      assert.equal(await putOverPort(`http://127.0.0.1:${new URL(etcd.endpoint).port}`, other), "200 *");
+    }
+  });
+
+  it("names the option that would admit a request, also to its other ports", slow, async () => {
+    const [peer, metrics] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+    await using etcd = await Etcd.start({
+      memory: true,
+      listenClientUrls: "http://127.0.0.1:0",
+      listenMetricsUrls: metrics,
+      listenPeerUrls: peer,
+      initialAdvertisePeerUrls: peer,
+      initialCluster: `default=${peer}`,
+    });
+    const [origin, host] = ["https://page.example", "page.example"];
+    const watchUrl = `${etcd.endpoint}/v3/watch`;
+    assert.match(await requestAsPage(watchUrl, { origin }, watch), /^403 .*option `cors`/);
+    assert.match(await requestAsPage(watchUrl, { origin, ...upgradeHeaders }), /^403 /);
+    assert.match(await requestAsPage(watchUrl, { origin: "http://localhost", ...upgradeHeaders }), /^101/);
+    assert.match(await requestAsPage(watchUrl, { host }, watch), /^421 .*option `hostWhitelist`/s);
+    for (const url of [`${metrics}/metrics`, `${peer}/members`]) {
+      assert.match(await requestAsPage(url, { host }), /^4\d\d /);
+      assert.match(await requestAsPage(url, {}), /^200 /);
     }
   });
 });

@@ -90,7 +90,6 @@ function configOf(memory: boolean | undefined, settings: SettingsInput): Config 
 
   const needsPort = memory === true || hasUrl(settings.listenPeerUrls);
   const urls = settings.listenClientUrls ?? (needsPort ? anyPort : []);
-  const isLoopbackOnly = !hasUrl(settings.listenClientUrls) && !hasUrl(settings.listenClientHttpUrls);
   // Bootstrap and recovery take a member without a client URL for one that has never served.
   const advertised = urls.length > 0 ? urls : anyPort;
 
@@ -104,7 +103,7 @@ function configOf(memory: boolean | undefined, settings: SettingsInput): Config 
     listenClientUrls: urls,
     advertiseClientUrls: settings.advertiseClientUrls ?? advertised,
   };
-  return libraryConfig(withDefaults, { isLoopbackOnly });
+  return libraryConfig(withDefaults);
 }
 
 function checkStorage(memory: boolean | undefined, dataDir: string | undefined): void {

@@ -79,7 +79,7 @@ describe("repairCommand", () => {
   });
 
   it("runs the package's command for an embedded member", () => {
-    const config = libraryConfig({ dataDir: "app.etcd" }, { isLoopbackOnly: true });
+    const config = libraryConfig({ dataDir: "app.etcd" });
     const expected = `npx etclite utl repair --name 'default' --data-dir '${resolve("app.etcd")}'`;
     assert.equal(repairCommand(config), expected);
   });

@@ -11,7 +11,7 @@ const automatic = { recovery: "automatic" };
 
 describe("policyOf", () => {
   it("leaves the process of an embedded server to its application", () => {
-    assert.equal(policyFor({ library: { isLoopbackOnly: true } }).ownsProcess, false);
+    assert.equal(policyFor({ library: true }).ownsProcess, false);
   });
 
   it("keeps stale data only with recovery off", () => {

@@ -48,6 +48,8 @@ export interface HttpOptions {
   readonly hostWhitelist: readonly string[];
   /** Allows loopback origins and host names, and an empty `hostWhitelist` allows no other. */
   readonly isLoopbackOnly?: boolean | undefined;
+  /** Whether errors name the options of `Etcd.start`, because the server has no flags. */
+  readonly isLibrary?: boolean | undefined;
   /** The variables served at /debug/vars. */
   readonly variables?: Variables;
   /** `--enable-pprof`: loads the profiler. */
@@ -120,9 +122,10 @@ class AccessControl {
   constructor(options: HttpOptions, cors: Cors) {
     this.#options = options;
     this.#cors = cors;
+    const { hostWhitelist, logger, isLibrary } = options;
     this.#checkHost = options.isLoopbackOnly
-      ? createHostCheck(["localhost", ...options.hostWhitelist], options.logger, isLoopbackInBrowser)
-      : createHostCheck(options.hostWhitelist, options.logger);
+      ? createHostCheck(["localhost", ...hostWhitelist], logger, { isExempt: isLoopbackInBrowser, isLibrary })
+      : createHostCheck(hostWhitelist, logger, { isLibrary });
 
     const disabledMethods = options.gateway ? [] : options.services.flatMap(methodsOf);
     this.#disabledPaths = new Set(disabledMethods.map(({ path }) => path));
@@ -179,7 +182,10 @@ class AccessControl {
     // CORS only hides a response from the page: it stops neither a form's POST nor a WebSocket.
     const canWrite = isUpgrade || request.method === "POST";
     const isAllowed = this.#cors.allows(request.headers.get("origin"));
-    if (canWrite && !isAllowed) return httpError("403 origin not allowed by --cors\n", 403);
+    if (canWrite && !isAllowed) {
+      const setting = this.#options.isLibrary ? "the option `cors`" : "--cors";
+      return httpError(`403 origin not allowed by ${setting}\n`, 403);
+    }
     if (!hasCertificate(peer, this.#options)) return peer;
 
     // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only
@@ -231,12 +237,15 @@ function createWebSocketGuard(accessControl: AccessControl, cors: Cors): WebSock
  * credentials.
  */
 export function createMetricsHandler(
-  options: Pick<HttpOptions, "metrics" | "health" | "logger" | "hostWhitelist">,
+  options: Pick<HttpOptions, "metrics" | "health" | "logger" | "hostWhitelist" | "isLibrary">,
 ): FetchHandler {
   const app = createLoggingApp(options.logger);
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
-  const checkHost = createHostCheck(options.hostWhitelist, options.logger, isAddress);
+  const checkHost = createHostCheck(options.hostWhitelist, options.logger, {
+    isExempt: isAddress,
+    isLibrary: options.isLibrary,
+  });
   const route = handlerOf(app);
   return (request, peer) => checkHost(request.headers, peer) ?? route(request, peer);
 }

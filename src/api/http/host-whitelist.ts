@@ -10,6 +10,12 @@ import { allowsAllHosts, hostName } from "../../transport/host-header.ts";
 import type { HttpHeaders } from "../../transport/http.ts";
 import { httpError } from "./text-response.ts";
 
+interface HostCheckOptions {
+  readonly isExempt?: (name: string) => boolean;
+  /** Whether the error names the library's option too. */
+  readonly isLibrary?: boolean | undefined;
+}
+
 /**
  * Returns a check that rejects non-TLS requests whose host is neither in `allowed` nor exempt, by returning
  * the response.
@@ -17,16 +23,19 @@ import { httpError } from "./text-response.ts";
 export function createHostCheck(
   allowed: readonly string[],
   logger: Logger,
-  isExempt: (name: string) => boolean = () => false,
+  { isExempt, isLibrary }: HostCheckOptions = {},
 ): (headers: HttpHeaders, peer: Peer) => Response | undefined {
   if (allowsAllHosts(allowed)) return () => undefined;
   const names = new Set(allowed);
   return (headers, peer) => {
     if (peer.secure) return undefined;
     const host = hostName(headers.get("host") ?? "");
-    if (names.has(host) || isExempt(host)) return undefined;
+    if (names.has(host) || isExempt?.(host)) return undefined;
     logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
-    return httpError(`${unrecognizedHostText(host)}\n`, 421);
+    const advice = isLibrary
+      ? "This server is embedded: add the hostname to the option `hostWhitelist`.\n"
+      : "";
+    return httpError(`${unrecognizedHostText(host)}${advice}\n`, 421);
   };
 }
 

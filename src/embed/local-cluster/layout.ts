@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
-import { configFromObject, libraryConfig, type SettingsInput } from "../../config/from-object.ts";
+import { libraryConfig, localConfig, type SettingsInput } from "../../config/from-object.ts";
 import { existsBlocking } from "../../lib/runtime/files/exists.ts";
 import type { FreePorts } from "../../lib/runtime/net/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
@@ -46,7 +46,7 @@ export async function layOut(
   const names = Array.from({ length: members }, (_, at) => `m${at + 1}`);
   const scheme = settings.certFile || settings.autoTls ? "https" : "http";
   const peerUrls = peerPorts.map((peerPort) => `http://127.0.0.1:${peerPort}`);
-  const configOf = options.command === undefined ? loopbackConfig : configFromObject;
+  const configOf = options.command === undefined ? libraryConfig : localConfig;
   const configs = names.map((name, at) =>
     configOf({
       ...settings,
@@ -62,11 +62,6 @@ export async function layOut(
     }),
   );
   return { configs, linkPorts };
-}
-
-/** The library has chosen the peer ports too, and those check the host only if there is a whitelist. */
-function loopbackConfig({ hostWhitelist = "localhost", ...settings }: SettingsInput): Config {
-  return libraryConfig({ ...settings, hostWhitelist }, { isLoopbackOnly: true });
 }
 
 /** @throws ConfigError if a requested port is in use. */

@@ -103,6 +103,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
     versions: () => server.status.versions,
     cors: config.cors,
+    isLibrary: config.library,
     requiresClientCertificate: requiresClientCertificates(config),
     hasClusterSecret: config.clusterSecretFile !== "",
     maxReceiveBytes: maxReceiveBytes(config),
@@ -117,7 +118,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   const served: ClientHandlers = {
     routes,
     checkOrigin: createGrpcOriginCheck(http),
-    fetch: createHttpHandler({ ...http, isLoopbackOnly: config.library?.isLoopbackOnly }),
+    fetch: createHttpHandler({ ...http, isLoopbackOnly: config.isLoopbackOnly }),
     fetchMounted: mountedHandlerOf(config, http),
     fetchMetrics: createMetricsHandler(http),
     authenticator: withRedirects(server, createAuthenticator(server)),

@@ -47,7 +47,7 @@ function validConfigs(): Config[] {
 /** Returns each distinct policy of a server process, and of an application that may or may not wait. */
 export function validPolicies(): Policy[] {
   const policies = validConfigs().flatMap((config) => {
-    const embedded = policyOf({ ...config, library: { isLoopbackOnly: true } });
+    const embedded = policyOf({ ...config, library: true });
     return [policyOf(config), embedded, { ...embedded, mayWait: false }];
   });
   return [...new Map(policies.map((policy) => [JSON.stringify(policy), policy])).values()];

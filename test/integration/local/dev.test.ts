@@ -6,6 +6,7 @@ import { request } from "node:http";
 import { createServer } from "node:net";
 import { it } from "node:test";
 import { exec, killOnExit } from "../../framework/exec.ts";
+import { requestAsPage, upgradeHeaders } from "../../framework/page-request.ts";
 import { sourceCommand, sourceMain } from "../../framework/source-server.ts";
 
 const post = (url: string, headers: Record<string, string>): Promise<number | undefined> =>
@@ -22,7 +23,9 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
 }, async () => {
   // Also verifies that every runtime can run the sources.
   const { binary, leadingArgs = [] } = sourceCommand(sourceMain);
-  const child = spawn(binary, [...leadingArgs, "dev", "--members=3", "--port=0", "--max-txn-ops", "1"], {
+  const admitted = ["--cors=https://app.example", "--host-whitelist=tunnel.example"];
+  const args = ["dev", "--members=3", "--port=0", "--max-txn-ops", "1", ...admitted];
+  const child = spawn(binary, [...leadingArgs, ...args], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   killOnExit(child);
@@ -54,6 +57,12 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   });
   assert.match(await txn.text(), /too many operations/);
 
+  const range = (headers: Record<string, string>) =>
+    requestAsPage(`${endpoints[0]}/v3/kv/range`, headers, '{"key":"YQ=="}');
+  assert.match(await range({ origin: "https://app.example", host: "tunnel.example" }), /^200 /);
+  assert.match(await range({ origin: "http://localhost:5173" }), /^200 /);
+  assert.match(await range({ origin: "https://other.example" }), /^403 .*--cors/);
+
   const control = /^Faults: +(\S+)\/console$/m.exec(output)![1]!;
   assert.equal(await post(`${control}/kill/m2`, { Origin: "https://example.com" }), 403);
   assert.equal(await post(`${control}/kill/m2`, { Host: "rebound.example.com" }), 403);
@@ -76,6 +85,23 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
 
   process.kill(child.pid!, "SIGINT");
   assert.equal(await ended, 0);
+});
+
+it("etclite run serves no page of another site, and names the flags", { timeout: 120_000 }, async () => {
+  const { binary, leadingArgs = [] } = sourceCommand(sourceMain);
+  const args = [...leadingArgs, "run", "--", "sh", "-c", "echo $ETCDCTL_ENDPOINTS; read -r _"];
+  const child = spawn(binary, args, { stdio: ["pipe", "pipe", "inherit"] });
+  killOnExit(child);
+  const url = `${String((await once(child.stdout, "data"))[0]).trim()}/v3/watch`;
+
+  const origin = "https://other.example";
+  assert.match(await requestAsPage(url, { origin }, "{}"), /^403 .*--cors/);
+  assert.match(await requestAsPage(url, { origin, ...upgradeHeaders }), /^403 /);
+  assert.match(await requestAsPage(url, { host: "other.example" }, "{}"), /^421 .*--host-whitelist/s);
+  assert.match(await requestAsPage(url, { origin: "http://localhost:5173", ...upgradeHeaders }), /^101 /);
+
+  child.stdin.end("\n");
+  await once(child, "exit");
 });
 
 it("etclite dev warns that default clients reach another server on 2379", { timeout: 120_000 }, async () => {
