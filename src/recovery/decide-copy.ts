@@ -5,6 +5,7 @@
 
 import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { HistoryState } from "../server/datadir/history-state.ts";
+import { retiredBucket } from "../state/mvcc/write/retired-lists.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";
 import type { Failed, Loss, RebaseFailure, RepairFailure, TailFacts } from "./facts.ts";
@@ -156,7 +157,7 @@ const isWithin = (loss: Loss, lossMax: Loss): boolean => losses.indexOf(loss) <=
  */
 export function lossOf(report: RepairReport): Loss {
   const { keys, unidentifiedRows, writes, incompleteBuckets, doubts } = report;
-  const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket);
+  const lostBuckets = incompleteBuckets.filter((name) => name !== timesBucket && name !== retiredBucket);
   const findings = [keys, unidentifiedRows, writes, lostBuckets, doubts];
   const keepsEveryKey = findings.every(({ length }) => length === 0);
   if (!keepsEveryKey) return "keys";

@@ -70,7 +70,7 @@ export function createStore(backend: Backend, lessor: Lessor, settings: StoreSet
  * @throws BootstrapError if the cluster version is newer than this server.
  */
 export function* loadState(
-  store: Pick<MvccStore, "readMeta">,
+  store: Pick<MvccStore, "readMeta" | "loadRetiredLeases">,
   into: InMemoryState,
   logger: Logger,
 ): Steps<ConfState | undefined> {
@@ -95,6 +95,7 @@ export function* loadState(
     yield* store.readMeta(authBuckets.roles),
   );
   yield* into.lessor.load(yield* store.readMeta(leaseBucket));
+  yield* store.loadRetiredLeases();
   return confState;
 }
 

@@ -18,6 +18,7 @@ import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
 import { tombstone } from "../../state/mvcc/overlay/memtable.ts";
 import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";
 import { MvccStore } from "../../state/mvcc/store.ts";
+import { retiredBucket } from "../../state/mvcc/write/retired-lists.ts";
 import { timesBucket } from "../../state/persistence/revision-times.ts";
 import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
@@ -74,7 +75,7 @@ const nothingLost: Salvaged = {
 };
 
 /** The buckets that a start does not need. */
-const derivedBuckets = [timesBucket, keyCountBucket, sealBucket];
+const derivedBuckets = [timesBucket, retiredBucket, keyCountBucket, sealBucket];
 
 /** Reads what `old` shows without a repair. */
 export async function stateOf(old: OldDatabase): Promise<OldState> {
@@ -102,7 +103,7 @@ export async function rebuildStore(
   const { salvage, entries } = source;
   const salvaged =
     (await salvage?.copyTo(target, {
-      buckets: [...plainBuckets, timesBucket],
+      buckets: [...plainBuckets, timesBucket, retiredBucket],
       expendableBuckets: [leaseBucket, alarmBucket, ...derivedBuckets],
       findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
       identifyValues: (search) => identifyPuts(source, salvage.position, search),

@@ -12,6 +12,7 @@ import { toBinary } from "../../codec/messages.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import { retiredBucket } from "../../state/mvcc/write/retired-lists.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -162,18 +163,35 @@ describe("the lease of a deleted key in an embedded store", () => {
     await Promise.all(writes);
   });
 
-  it("stays beyond the first 5,000 of one write, which would hold a row for each", async () => {
+  it("is revoked also if one write deletes more keys than it rewrites rows", async () => {
     const test = await setUp();
-    const keys = numberedKeys(5010).sort();
-    await test.putOwn("later", ...keys);
+    await test.putOwn("kept", ...numberedKeys(5010));
     await test.deletePrefix();
-    await test.delete("later");
 
     await test.pass(3000);
-    assert.deepEqual(
-      test.leases(),
-      keys.slice(5000).map((key) => idOf(key)),
-    );
+    assert.deepEqual(test.leases(), [idOf("kept")]);
+  });
+
+  it("is revoked after a crash that follows such a write, unless it has a key again", async () => {
+    const options = { openWal: recordingWal().openWal, backend: new MemoryBackend({}) };
+    const crashed = await setUp(options);
+    const keys = numberedKeys(5600).sort();
+    const reused = idOf(keys.at(-1)!);
+    await crashed.putOwn("kept", ...keys);
+    crashed.server.lessor.takeRetired = () => [];
+    await crashed.deletePrefix();
+    await crashed.put("other", "v", reused);
+    crashed.stallWal();
+    await crashed.flush();
+    assert.equal(options.backend.meta(retiredBucket, undefined, 10).length, 3);
+
+    const test = await setUp({ ...options, hasWal: true });
+    await test.pass(3000);
+    assert.deepEqual(new Set(test.leases()), new Set([idOf("kept"), reused]));
+    assert.equal(test.get("other"), "v");
+
+    await test.flush();
+    assert.deepEqual(options.backend.meta(retiredBucket, undefined, 10), []);
   });
 
   it("is revoked by a leader that has peers", async () => {

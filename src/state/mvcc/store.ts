@@ -502,6 +502,11 @@ export class MvccStore {
     return found[0] === undefined ? undefined : fromBinaryKey(found[0]);
   }
 
+  /** @see VacatedLeases.load */
+  *loadRetiredLeases(): Steps<void> {
+    if (this.#vacated) yield* this.#vacated.load(this.#layers);
+  }
+
   readMeta(bucket: string): Steps<Map<string, Uint8Array>> {
     return readMeta(this.#layers, bucket);
   }

@@ -11,7 +11,7 @@ export interface LeaseLookup {
 }
 
 /** The part of the lessor that an embedded store needs to retire the lease of a deleted key. */
-export interface OwnLeases {
+export interface OwnLeases extends LeaseLookup {
   testOwnKey(lease: LeaseId, key: BinaryKey): boolean;
   hasUntestedKeys(lease: LeaseId): boolean;
   isRetired(lease: LeaseId): boolean;

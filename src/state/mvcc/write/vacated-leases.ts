@@ -8,15 +8,17 @@ import type { Layers, LeaseObserver } from "../overlay/layers.ts";
 import { leaseKeys } from "../read/lease-keys.ts";
 import { ReadView } from "../read/read-view.ts";
 import type { OwnLeases } from "../types.ts";
+import { RetiredLists } from "./retired-lists.ts";
 
 /**
- * A transaction retires at most this many leases, and leaves the others as ordinary ones. Each holds a row in
- * memory until the commit, while other writes wait.
+ * A transaction rewrites the rows of at most this many leases, because each stays in memory while other writes
+ * wait. It lists the others in `RetiredLists`.
  */
-const vacatedMax = 5000;
+const rowsMax = 5000;
 
 export class VacatedLeases implements LeaseObserver {
   readonly #leases: OwnLeases;
+  readonly #lists = new RetiredLists();
   /** The leases that their own key has left in the transaction in progress. */
   #vacated: LeaseId[] = [];
   /** The retired leases to which that transaction has attached a key. */
@@ -28,7 +30,17 @@ export class VacatedLeases implements LeaseObserver {
 
   /** Whether `update` has any work. */
   get hasChanges(): boolean {
-    return this.#vacated.length > 0 || this.#reused.length > 0;
+    return this.#vacated.length > 0 || this.#reused.length > 0 || !this.#lists.isEmpty;
+  }
+
+  /** Retires the listed leases again. Call it after the lessor has loaded, and before the first transaction. */
+  *load(layers: Layers): Steps<void> {
+    const view = new ReadView(layers, layers.revision);
+    for (const id of yield* this.#lists.load(layers)) {
+      const isVacant = this.#leases.has(id) && !(yield* mayHaveKeys(view, id));
+      if (isVacant) this.#leases.retire(id);
+      yield;
+    }
   }
 
   begin(): void {
@@ -47,8 +59,7 @@ export class VacatedLeases implements LeaseObserver {
     const isReplaced = to !== noLease && leases.testOwnKey(to, key);
     if (isReplaced || from === noLease) return;
 
-    const hasCapacity = this.#vacated.length < vacatedMax;
-    if (hasCapacity && leases.testOwnKey(from, key)) this.#vacated.push(from);
+    if (leases.testOwnKey(from, key)) this.#vacated.push(from);
   }
 
   /**
@@ -58,7 +69,10 @@ export class VacatedLeases implements LeaseObserver {
   *update(layers: Layers): Steps<void> {
     for (const id of this.#reused.splice(0)) layers.active.setMeta(this.#leases.reinstate(id));
 
+    this.#lists.prune(layers, (id) => this.#leases.isRetired(id));
+
     const view = new ReadView(layers, layers.writeRevision);
+    const listed: LeaseId[] = [];
     for (const [at, id] of this.#vacated.splice(0).entries()) {
       if (at > 0) yield;
 
@@ -66,8 +80,13 @@ export class VacatedLeases implements LeaseObserver {
       // a key after the lease's own key had left.
       const needsRead = this.#leases.hasUntestedKeys(id) || layers.active.leaseKeys.has(id);
       const isInUse = needsRead && (yield* mayHaveKeys(view, id));
-      if (!isInUse) layers.active.setMeta(this.#leases.retire(id));
+      if (isInUse) continue;
+
+      const row = this.#leases.retire(id);
+      if (at < rowsMax) layers.active.setMeta(row);
+      else listed.push(id);
     }
+    yield* this.#lists.add(layers, listed);
   }
 }
 
