@@ -7,7 +7,7 @@ import { readCatalog } from "../backup/catalog.ts";
 import { revisionOf } from "../backup/compare.ts";
 import { DirectoryTarget } from "../backup/directory-target.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
-import { connect } from "../client/entry/client.ts";
+import { compare, connect } from "../client/entry/client.ts";
 import { systemClock } from "../lib/runtime/system-clock.ts";
 import { eventually } from "../lib/testing/eventually.ts";
 import { Etcd, type EtcdOptions } from "./index.ts";
@@ -74,7 +74,70 @@ describe("overdue work", () => {
     ]);
     assert.deepEqual(listed, []);
     assert.equal(count, 1);
-    assert.deepEqual(revisions, [1202, 1203]);
+    assert.ok(revisions[0] < revisions[1]);
+  });
+
+  it("serves no expired key through any call while a backlog remains", slow, async () => {
+    const dataDir = newDataDir();
+    const backlog = Array.from({ length: 6000 }, (_, at) => `backlog/${at}`);
+    const post = (etcd: Etcd, path: string, key: string) =>
+      etcd.fetch(
+        new Request(`http://localhost/v3/kv/${path}?keys=utf8`, {
+          method: "POST",
+          body: JSON.stringify({ key }),
+        }),
+      );
+    const finders: ((etcd: Etcd, key: string) => Promise<unknown>)[] = [
+      ({ client }, key) => client.kv.get(key),
+      async ({ client }, key) => (await client.kv.getMany([key]))[0],
+      ({ client }, key) => client.kv.update(key, () => undefined),
+      async ({ client }, key) => (await client.kv.list(key)).length,
+      async ({ client }, key) => (await Array.fromAsync(client.kv.scan(key))).length,
+      async ({ client }, key) => JSON.stringify(await client.kv.page(key)).includes("token"),
+      async ({ client }, key) => (await client.view(key)).list().length,
+      ({ client }, key) => client.kv.count(key),
+      ({ client }, key) => client.kv.ttl(key),
+      ({ client }, key) => client.kv.delete(key),
+      async ({ client }, key) => !(await client.kv.txn().if(compare.missing(key)).commit()).succeeded,
+      async (etcd, key) => (await (await post(etcd, "range", key)).text()).includes("token"),
+    ];
+    const keyOf = (at: number) => `t/${at}.`;
+    const fill = async ({ client: { kv } }: Etcd) => {
+      // The background revocations follow this order.
+      for (const keys of [backlog, finders.map((_, at) => keyOf(at))]) {
+        for (let at = 0; at < keys.length; at += 500)
+          await Promise.all(keys.slice(at, at + 500).map((key) => kv.put(key, "token", { ttlSeconds: 600 })));
+      }
+    };
+    const assertGone = async (etcd: Etcd) => {
+      const found = await Promise.all(finders.map((find, at) => find(etcd, keyOf(at))));
+      assert.deepEqual(
+        found.map(Boolean),
+        finders.map(() => false),
+      );
+
+      const revoked = Number(/^etcd_debugging_lease_revoked_total (\d+)/m.exec(etcd.metrics())![1]);
+      assert.equal(await etcd.client.kv.count(""), 0);
+      return revoked;
+    };
+
+    {
+      await using etcd = await Etcd.start({ dataDir });
+      await fill(etcd);
+      const view = await etcd.client.namespace("t/").view("");
+      assert.equal(view.list().length, finders.length);
+
+      advanceClock(hourMs);
+      assert.deepEqual([view.get("0."), view.list()], [undefined, []]);
+      assert.ok((await assertGone(etcd)) < backlog.length, "the calls have waited for other keys");
+      await fill(etcd);
+    }
+
+    // The start's wait for the revocations ends at once.
+    systemClock.after = (delayMs, callback) => after(delayMs === 2000 ? 0 : delayMs, callback);
+    advanceClock(hourMs);
+    await using etcd = await Etcd.start({ dataDir });
+    await assertGone(etcd);
   });
 
   it("does so for `fetch` and for a port", slow, async () => {

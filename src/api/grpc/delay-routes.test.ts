@@ -4,6 +4,8 @@ import { settle } from "../../lib/testing/fake-clock.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler } from "../../transport/grpc.ts";
 import { delayRoutes } from "./delay-routes.ts";
 
+const read = "/etcdserverpb.KV/Range";
+
 function setUp() {
   const events: string[] = [];
   const plain: GrpcHandler = { kind: "single", onRequest: ({ path }) => void events.push(path) };
@@ -11,12 +13,13 @@ function setUp() {
     ["first", plain],
     ["second", plain],
     ["third", plain],
+    [read, plain],
     ["urgent", { ...plain, isUrgent: true }],
     ["login", { ...plain, isLogin: true }],
     ["throwing", { kind: "single", onRequest: () => assert.fail() }],
   ]);
 
-  const { promise, resolve } = Promise.withResolvers<void>();
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
   let work: Promise<void> | undefined = promise;
   const routes = delayRoutes(handlers, () => work);
 
@@ -27,6 +30,7 @@ function setUp() {
       (routes.get(path) as SingleRequestHandler).onRequest(call as unknown as GrpcCall, new Uint8Array());
       return call;
     },
+    reject,
     finishWork() {
       work = undefined;
       resolve();
@@ -56,6 +60,15 @@ describe("delayed calls", () => {
 
     await finished;
     assert.deepEqual(events, ["first", "second", "third"]);
+  });
+
+  it("fail if their work does", async () => {
+    const { events, send, reject } = setUp();
+    send("first");
+    send(read);
+    reject(new Error("the disk has failed"));
+    await settle();
+    assert.deepEqual(events.sort(), [`${read} failed`, "first failed"]);
   });
 
   it("continue after one that was cancelled or throws", async () => {

@@ -1,17 +1,19 @@
-/** Delays calls until work that they must not overtake is done, and then starts them in their order. */
+/** Delays calls until work that they must not overtake is done, and then starts the writes in their order. */
 
 import { errors } from "../../codec/errors/table.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, SingleRequestHandler } from "../../transport/grpc.ts";
+import { isRead } from "./call-targets.ts";
 import { statusOf } from "./status-of.ts";
 
-/** Returns the work that a new call must wait for, if any. It must resolve within a bounded time. */
-export type BeforeCall = () => Promise<void> | undefined;
+/** Returns the work that a new call must wait for, if any. If it rejects, the call fails with its error. */
+export type BeforeCall = (path: string, message: Uint8Array) => Promise<void> | undefined;
 
 interface DelayedCall {
   readonly handler: SingleRequestHandler;
   readonly call: GrpcCall;
   readonly message: Uint8Array;
-  readonly work: Promise<void> | undefined;
+  /** Resolves with the error if the work fails. */
+  readonly work: Promise<unknown> | undefined;
 }
 
 /**
@@ -21,17 +23,20 @@ interface DelayedCall {
 export function delayRoutes(routes: GrpcRoutes, beforeCall: BeforeCall): GrpcRoutes {
   const queue = new DelayedCalls();
 
-  const delayed = (handler: GrpcHandler): GrpcHandler => {
+  const delayed = (path: string, handler: GrpcHandler): GrpcHandler => {
     if (handler.kind === "stream" || handler.isUrgent || handler.isLogin) return handler;
 
+    // A read of many keys can wait long, and must not delay the calls after it.
+    const keepsOrder = !isRead(path);
     const onRequest = (call: GrpcCall, message: Uint8Array) => {
-      const work = beforeCall();
-      if (work === undefined && queue.isIdle) handler.onRequest(call, message);
-      else queue.add({ handler, call, message, work });
+      const work = beforeCall(path, message)?.catch((error: unknown) => error);
+      if (work === undefined && (queue.isIdle || !keepsOrder)) handler.onRequest(call, message);
+      else if (keepsOrder) queue.add({ handler, call, message, work });
+      else void work!.then((failure) => start({ handler, call, message, work }, failure));
     };
     return { ...handler, onRequest };
   };
-  return new Map([...routes].map(([path, handler]) => [path, delayed(handler)]));
+  return new Map([...routes].map(([path, handler]) => [path, delayed(path, handler)]));
 }
 
 /** Admission limits this queue: a request stays charged to its connection until it has a response. */
@@ -52,19 +57,17 @@ class DelayedCalls {
     this.isIdle = false;
 
     while (this.#calls.length > 0) {
-      for (const delayed of this.#calls.splice(0)) {
-        await delayed.work;
-        start(delayed);
-      }
+      for (const delayed of this.#calls.splice(0)) start(delayed, await delayed.work);
     }
     this.isIdle = true;
   }
 }
 
-function start({ handler, call, message }: DelayedCall): void {
+function start({ handler, call, message }: DelayedCall, failure: unknown): void {
   try {
     // Only a response releases the request of a cancelled call.
     if (call.cancelled) call.fail(errors.contextCanceled());
+    else if (failure !== undefined) call.fail(statusOf(failure));
     else handler.onRequest(call, message);
   } catch (error) {
     call.fail(statusOf(error));

@@ -136,10 +136,15 @@ export function timedLeaseId({ key, ttlSeconds }: Expiry, attempt: number): bigi
   return leaseIdOf(LeaseKind.timedKey, key, timedPayloadOf(expiryMs));
 }
 
-/** @see Embedding.isOverdue */
-export function isOverdue(key: Uint8Array, lease: bigint): boolean {
-  const nowMs = Date.now();
-  return isLeaseOf(LeaseKind.timedKey, key, lease) && isInPayloadRange(nowMs) && expiryMsOf(lease) <= nowMs;
+/** @see Embedding.overdueTest */
+export function overdueTest(key: Uint8Array, lease: bigint): (() => boolean) | undefined {
+  if (!isLeaseOf(LeaseKind.timedKey, key, lease)) return undefined;
+
+  const expiryMs = expiryMsOf(lease);
+  return () => {
+    const nowMs = Date.now();
+    return expiryMs <= nowMs && isInPayloadRange(nowMs);
+  };
 }
 
 /** Returns undefined, and writes nothing, if the lease exists and this put cannot share it. */

@@ -7,7 +7,7 @@ import type { RequestOptions } from "../rpc-client.ts";
 import { type Bytes, toByteString } from "../text.ts";
 import { childController, repeat } from "../waiting.ts";
 import type { Watch } from "../watch-multiplexer.ts";
-import { bytesOf, checkOptions, numberOf } from "./arguments.ts";
+import { bytesOf, checkOptions, leaseIdOf, numberOf } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import {
   asPrefix,
@@ -26,6 +26,15 @@ import { deleted, untilCreated } from "./watcher.ts";
  */
 export interface ViewOptions extends KeyRange, CallOptions {}
 
+interface Entry {
+  readonly kv: KeyValue;
+  /** Set for a key with a TTL in an embedded store, whose deletion can arrive after its time of expiry. */
+  readonly isOverdue: (() => boolean) | undefined;
+}
+
+const unlessOverdue = (entry: Entry | undefined): KeyValue | undefined =>
+  entry?.isOverdue?.() ? undefined : entry?.kv;
+
 /**
  * The current keys of a range, in memory. It always shows the range as it was at one revision, never a part
  * of a transaction. During an outage it keeps its keys, and it catches up afterwards, also after a compaction
@@ -37,7 +46,7 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
   readonly #range: KeyRange;
   readonly #signal: AbortSignal | undefined;
   readonly #closed: AbortController;
-  #entries = new Map<string, KeyValue>();
+  #entries = new Map<string, Entry>();
   #revision = 0;
   #watch: Watch | undefined;
   /** Resolved and replaced whenever the entries change. */
@@ -83,12 +92,15 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
 
   /** Returns a key as `kv.get` would, without a request. */
   get(key: Bytes): KeyValue | undefined {
-    return this.#entries.get(toByteString(bytesOf("key", key)));
+    return unlessOverdue(this.#entries.get(toByteString(bytesOf("key", key))));
   }
 
   /** Returns all keys, in key order. */
   list(): KeyValue[] {
-    return [...this.#entries.keys()].sort().map((id) => this.#entries.get(id)!);
+    return [...this.#entries.keys()]
+      .sort()
+      .map((id) => unlessOverdue(this.#entries.get(id)))
+      .filter((kv) => kv !== undefined);
   }
 
   /**
@@ -119,11 +131,11 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
     const start = (): RequestOptions => space.start({ timeoutMs, signal });
     const { key, range_end: rangeEnd } = space.range(this.#key, this.#range);
     const revision = await space.currentRevision(key, start());
-    const entries = new Map<string, KeyValue>();
+    const entries = new Map<string, Entry>();
     try {
       const options = { ...this.#range, revision: numberOf(revision), timeoutMs, signal };
       for await (const kv of new KeyValues(space).scan(this.#key, options))
-        entries.set(toByteString(kv.keyBytes), kv);
+        entries.set(toByteString(kv.keyBytes), this.#entryOf(kv));
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
       space.rpc.reportRetry(error);
@@ -153,13 +165,20 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
         for (const { type, kv } of events) {
           const id = toByteString(kv!.key.subarray(space.prefix.length));
           if (type === deleted) this.#entries.delete(id);
-          else this.#entries.set(id, space.keyValue(kv!));
+          else this.#entries.set(id, this.#entryOf(space.keyValue(kv!)));
         }
         if (events.length > 0) this.#publish(events.at(-1)!.kv!.mod_revision);
       }
     } finally {
       this.#watch = undefined;
     }
+  }
+
+  #entryOf(kv: KeyValue): Entry {
+    const space = this.#space;
+    const { embedding } = space.connection;
+    if (kv.lease === undefined || embedding === undefined) return { kv, isOverdue: undefined };
+    return { kv, isOverdue: embedding.overdueTest(space.key(kv.keyBytes), leaseIdOf(kv.lease)) };
   }
 
   #publish(revision: bigint): void {

@@ -1,5 +1,6 @@
 /** Constructs the client-facing handlers: gRPC routes, HTTP endpoints and metrics. */
 
+import { targetsOf } from "../../api/grpc/call-targets.ts";
 import { callTimes } from "../../api/grpc/call-times.ts";
 import { createAuthenticator } from "../../api/grpc/caller.ts";
 import { delayRoutes } from "../../api/grpc/delay-routes.ts";
@@ -80,8 +81,11 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   const health = healthStatusOf(server);
   const keyDenial = keyDenialOf(config, server.auth.state);
   const plainRoutes = createRoutes(server, health, metrics, { backups, renewConnections, keyDenial });
-  const untraced = server.settings.hasExpiryTimes
-    ? delayRoutes(plainRoutes, () => server.leases.beforeCall())
+  const { overdueKeys } = server.leases;
+  const untraced = overdueKeys
+    ? delayRoutes(plainRoutes, (path, message) =>
+        overdueKeys.check() ? overdueKeys.remove(targetsOf(path, message, config.maxTxnOps)) : undefined,
+      )
     : plainRoutes;
   const routes = tracer ? traceRoutes(untraced, tracer) : untraced;
   const times = callTimes({

@@ -7,9 +7,10 @@ import {
   testSettings,
 } from "../../../test/framework/test-server.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { LeaseKind, leaseIdOf, payloadMax, timedPayloadOf } from "../../codec/lease-id.ts";
+import { expiryMsOf, LeaseKind, leaseIdOf, payloadMax, timedPayloadOf } from "../../codec/lease-id.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import type { Target } from "./overdue-keys.ts";
 
 const hourMs = 3_600_000;
 
@@ -110,7 +111,7 @@ describe("a lease with a time of expiry", () => {
       await test.putTimed("short", 60);
       await test.putTimed("long", 7200);
       test.setClock(Date.UTC(year, 0) - test.clock.wallMs());
-      void test.server.leases.beforeCall();
+      test.server.leases.overdueKeys!.check();
       await test.run();
       test.server.leases.promote(undefined);
       await test.pass(1200);
@@ -129,6 +130,7 @@ describe("a lease with a time of expiry", () => {
     void test.server.leases.revokeOverdue().then(() => {
       hasStarted = true;
     });
+    await test.run();
     await test.pass(1900);
     assert.equal(hasStarted, false);
     await test.pass(100);
@@ -186,8 +188,16 @@ describe("a mass expiry", () => {
   });
 });
 
-describe("a call after a pause", () => {
+describe("a call", () => {
   type Test = Awaited<ReturnType<typeof setUp>>;
+  const single = (key: string) => ({ key: encodeUtf8(key), rangeEnd: new Uint8Array() });
+  const everything = { key: new Uint8Array(), rangeEnd: Uint8Array.of(0) };
+
+  function beforeCall({ server }: Test, target: Target = everything): Promise<void> | undefined {
+    const overdueKeys = server.leases.overdueKeys!;
+    return overdueKeys.check() ? overdueKeys.remove([target]) : undefined;
+  }
+
   const pauses: Record<string, (test: Test) => void> = {
     "of the process": (test) => test.clock.pause(hourMs),
     "in which the monotonic clock stops": (test) => test.setClock(hourMs),
@@ -198,89 +208,75 @@ describe("a call after a pause", () => {
   };
 
   for (const [name, pause] of Object.entries(pauses)) {
-    it(`${name} finds only the keys that have not expired`, async () => {
+    it(`after a pause ${name} finds only the keys that have not expired`, async () => {
       const test = await setUp();
       await test.putTimed("short", 60);
       await test.putTimed("long", 7200);
       await test.putTimed("ordinary", 60, LeaseKind.key);
       pause(test);
 
-      const found = test.server.leases.beforeCall()?.then(() => test.existing("short", "long", "ordinary"));
+      const found = beforeCall(test)?.then(() => test.existing("short", "long", "ordinary"));
       await test.run();
       assert.deepEqual(await found, ["long", "ordinary"]);
-      assert.equal(test.server.leases.beforeCall(), undefined);
+      assert.equal(beforeCall(test), undefined);
     });
   }
 
-  it("does not wait without leases, after an idle time, or after a step back", async () => {
+  it("finds a key until its time of expiry and never afterwards, whenever the poll runs", async () => {
     const test = await setUp();
-    const { leases } = test.server;
+    const expiries = new Map<string, number>();
+    for (let step = 0; step < 80; step++) {
+      const key = `k${step}`;
+      expiries.set(key, expiryMsOf(await test.putTimed(key, 1 + (step % 3))));
+      await test.pass(130);
+
+      const nowMs = test.clock.wallMs();
+      const found = Promise.resolve(beforeCall(test)).then(() => test.existing(...expiries.keys()));
+      await test.run();
+      const keys = await found;
+      for (const [key, expiryMs] of expiries) {
+        if (expiryMs <= nowMs) assert.ok(!keys.includes(key), `${key} has expired`);
+        if (expiryMs - 1000 > nowMs) assert.ok(keys.includes(key), `${key} is live`);
+      }
+    }
+  });
+
+  it("does not wait without leases, or while none is due", async () => {
+    const test = await setUp();
     test.clock.pause(hourMs);
-    assert.equal(leases.beforeCall(), undefined);
+    assert.equal(beforeCall(test), undefined);
 
     await test.putTimed("k", 60);
     await test.pass(3000);
-    assert.equal(leases.beforeCall(), undefined);
-
-    test.setClock(-hourMs);
-    assert.equal(leases.beforeCall(), undefined);
-  });
-
-  it("does not wait while every iteration is a pause, until a tick is on time", async () => {
-    const { clock, server, pass } = await setUpStalled();
-    for (let count = 0; count < 6; count++) {
-      clock.pause(1200);
-      await clock.advance(0);
-    }
-    assert.equal(server.leases.beforeCall(), undefined);
-
-    await pass(300);
-    clock.pause(hourMs);
-    assert.notEqual(server.leases.beforeCall(), undefined);
-  });
-
-  it("stops waiting at the next pause, without a timer", async () => {
-    const test = await setUpStalled();
-    const { leases } = test.server;
-
-    for (const hours of [2, 3]) {
-      let isWaiting = true;
-      void leases.beforeCall()!.then(() => {
-        isWaiting = false;
-      });
-
-      test.setClock(hours * hourMs);
-      leases.tick();
-      await test.run();
-      assert.equal(isWaiting, false);
-    }
-    assert.equal(leases.beforeCall(), undefined);
+    assert.equal(beforeCall(test), undefined);
   });
 
   it("revokes nothing in a cluster, which may have another leader by now", async () => {
     const test = await setUp();
     await test.putTimed("k", 60);
-    const { cluster, leases } = test.server;
+    const { cluster } = test.server;
     const voters = cluster.voters();
     cluster.voters = () => [...voters, ...voters];
     test.setClock(hourMs);
 
-    void leases.beforeCall();
+    assert.equal(beforeCall(test), undefined);
     await test.run();
     assert.deepEqual(test.existing("k"), ["k"]);
   });
 
-  it("waits until 2 s after the latest pause if the revocation stalls", async () => {
+  it("fails if the revocation of its key stalls, while one for other keys proceeds", async () => {
     const test = await setUpStalled();
-    const { leases } = test.server;
-    assert.ok(leases.beforeCall());
-    await test.pass(1000);
+    const outcomes: string[] = [];
+    for (const key of ["k", "other"]) {
+      beforeCall(test, single(key))!.then(
+        () => outcomes.push(`${key} proceeds`),
+        () => outcomes.push(`${key} fails`),
+      );
+    }
+    await test.run();
+    assert.deepEqual(outcomes, ["other proceeds"]);
 
-    test.setClock(2 * hourMs);
-    assert.ok(leases.beforeCall());
-    await test.pass(1900);
-    assert.ok(leases.beforeCall());
-    await test.pass(100);
-    assert.equal(leases.beforeCall(), undefined);
+    await test.pass(30_000);
+    assert.deepEqual(outcomes, ["other proceeds", "k fails"]);
   });
 });

@@ -19,22 +19,23 @@ export interface ExpiryTimesOptions {
   /** Returns the current store. */
   readonly store: () => Pick<MvccStore, "soleKeyOfLease">;
   readonly clock: Pick<Clock, "wallMs">;
-  /** The interval between ticks while a lease can expire. */
-  readonly tickMs: number;
+  /** By how much the minimum TTL can put a deadline after its time of expiry. */
+  readonly slackMs: number;
   /** @see LeaseClock.nowMs */
   readonly leaseClockMs: () => number;
   readonly scheduler: Pick<CooperativeScheduler, "run">;
   readonly logger: Logger;
 }
 
+type VisitExpired = (id: LeaseId, key: Uint8Array) => void;
+
 export class ExpiryTimes {
   readonly #options: ExpiryTimesOptions;
   /** The wall clock less the lease clock when the last scan started. Undefined if a scan is due. */
   #scannedOffsetMs: number | undefined;
-  /** The wall clock when the process was last known to run. */
-  #awakeMs = 0;
   #isScanning = false;
   #isStopped = false;
+  #endSearch: (() => void) | undefined;
 
   constructor(options: ExpiryTimesOptions) {
     this.#options = options;
@@ -43,20 +44,7 @@ export class ExpiryTimes {
   /** Call after a promotion, which gives every lease more time. */
   promoted(): void {
     this.#scannedOffsetMs = undefined;
-    this.#awakeMs = this.#options.clock.wallMs();
     this.poll();
-  }
-
-  /**
-   * Returns true once after each pause. Call it at every tick on the leader, and whenever the result matters.
-   * It reads only the wall clock, because the monotonic one stops while the host is suspended. A step forward
-   * therefore counts as a pause.
-   */
-  detectPause(): boolean {
-    const { clock, tickMs } = this.#options;
-    const previousMs = this.#awakeMs;
-    this.#awakeMs = clock.wallMs();
-    return this.#awakeMs - previousMs >= tickMs + resolutionMs;
   }
 
   /** Call after a renewal, which gives the lease its full TTL. */
@@ -69,27 +57,56 @@ export class ExpiryTimes {
    * was suspended, or the clock was set. Call it regularly on the leader.
    */
   poll(): void {
-    const { clock, leaseClockMs } = this.#options;
-    const offsetMs = clock.wallMs() - leaseClockMs();
-    const isCurrent =
-      this.#scannedOffsetMs !== undefined && Math.abs(offsetMs - this.#scannedOffsetMs) < resolutionMs;
-    if (isCurrent || this.#isScanning) return;
+    if (!this.#hasDrifted || this.#isScanning) return;
 
-    this.#scannedOffsetMs = offsetMs;
+    this.#scannedOffsetMs = this.#offsetMs;
     this.#isScanning = true;
     void this.#run(this.#shortenAll()).then(() => {
       this.#isScanning = false;
     });
   }
 
+  get #offsetMs(): number {
+    const { clock, leaseClockMs } = this.#options;
+    return clock.wallMs() - leaseClockMs();
+  }
+
+  get #hasDrifted(): boolean {
+    const scannedMs = this.#scannedOffsetMs;
+    return scannedMs === undefined || Math.abs(this.#offsetMs - scannedMs) >= resolutionMs;
+  }
+
+  /** False if `findExpired` would certainly find nothing. It reads no key. */
+  mayHaveExpired(): boolean {
+    const wallMs = this.#options.clock.wallMs();
+    return isInPayloadRange(wallMs) && this.#peekExpired(wallMs)?.length !== 0;
+  }
+
   /**
-   * Resolves with the leases that are past their time of expiry, which the lessor then reports as expired.
-   * Unlike a scan, it does not read the keys of live leases. Never rejects.
+   * Visits the leases that are past their time of expiry, which the lessor then reports as expired. Unlike a
+   * scan, it does not read the keys of live leases. Never rejects. Calls must not overlap.
    */
-  async findExpired(): Promise<LeaseId[]> {
-    const expired: LeaseId[] = [];
-    await this.#run(this.#collectExpired(expired));
-    return expired;
+  findExpired(isKnown: (id: LeaseId) => boolean, visit: VisitExpired): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#endSearch = resolve;
+    void this.#run(this.#visitExpired(isKnown, visit)).then(resolve);
+    return promise;
+  }
+
+  /**
+   * Returns the leases that may be past their time of expiry, from the lessor's earliest deadlines. Undefined
+   * if those are too many, or are not up to date.
+   */
+  #peekExpired(wallMs: number): LeaseId[] | undefined {
+    const { lessor, leaseClockMs, slackMs } = this.#options;
+    if (this.#isScanning || this.#hasDrifted) return undefined;
+
+    return lessor
+      .peekDue(leaseClockMs() + resolutionMs + slackMs)
+      ?.filter(({ id, isOrdinary }) => !isOrdinary && expiryMsOf(id) <= wallMs)
+      .map(({ id }) => id);
   }
 
   /**
@@ -102,22 +119,24 @@ export class ExpiryTimes {
     return selected;
   }
 
-  /** Abandons the work in progress, whose promises then never settle. */
+  /** Abandons the work in progress. Only the promise of `findExpired` still settles. */
   stop(): void {
     this.#isStopped = true;
+    this.#endSearch?.();
   }
 
-  *#collectExpired(expired: LeaseId[]): Steps<void> {
+  *#visitExpired(isKnown: (id: LeaseId) => boolean, visit: VisitExpired): Steps<void> {
     const { lessor, clock, leaseClockMs } = this.#options;
     const wallMs = clock.wallMs();
     if (!isInPayloadRange(wallMs)) return;
 
-    const candidates = yield* lessor.find(({ id }) => expiryMsOf(id) <= wallMs);
+    const candidates =
+      this.#peekExpired(wallMs) ?? (yield* lessor.find(({ id }) => expiryMsOf(id) <= wallMs && !isKnown(id)));
     for (const id of candidates) {
-      const isTimed = yield* this.#isTimed(id);
-      if (isTimed) {
+      const key = isKnown(id) ? undefined : yield* this.#timedKeyOf(id);
+      if (key !== undefined) {
         lessor.shorten(id, leaseClockMs());
-        expired.push(id);
+        visit(id, key);
       }
       yield;
     }
@@ -142,16 +161,17 @@ export class ExpiryTimes {
   *#shorten(id: LeaseId): Steps<void> {
     if (!this.#mayShorten(id)) return;
 
-    const isTimed = yield* this.#isTimed(id);
-    if (isTimed) this.#options.lessor.shorten(id, this.#deadlineMs(id));
+    const key = yield* this.#timedKeyOf(id);
+    if (key !== undefined) this.#options.lessor.shorten(id, this.#deadlineMs(id));
   }
 
-  *#isTimed(id: LeaseId): Steps<boolean> {
+  /** Returns the key of a lease that has a time of expiry. */
+  *#timedKeyOf(id: LeaseId): Steps<Uint8Array | undefined> {
     // Each further key would be another chance to mistake an ordinary lease.
     const key = yield* this.#options.store().soleKeyOfLease(id);
     const isTimed = key !== undefined && isLeaseOf(LeaseKind.timedKey, key, id);
     if (isTimed) this.#options.lessor.confirmOwnKey(id);
-    return isTimed;
+    return isTimed ? key : undefined;
   }
 
   /** False for most ordinary leases, whose IDs read as times in the far future. That saves reading keys. */

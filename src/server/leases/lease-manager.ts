@@ -26,6 +26,7 @@ import type { EtcdServerSettings } from "../server-options.ts";
 import type { CommittedRevocations } from "./committed-revocations.ts";
 import { ExpiryTimes, type ExpiryTimesOptions } from "./expiry-times.ts";
 import { LeaseClock } from "./lease-clock.ts";
+import { OverdueKeys } from "./overdue-keys.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
 const pollIntervalMs = 500;
@@ -40,7 +41,7 @@ const exemptRevocationsMax = revocationsMax / 2;
 const checkpointsPerEntry = 1000;
 /** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
-/** How long `revokeOverdue` may delay a start, or the calls after a pause. */
+/** How long `revokeOverdue` lets a start wait for the revocations. */
 const overdueWaitMsMax = 2000;
 
 export interface LeaseManagerOptions {
@@ -75,16 +76,11 @@ interface CheckpointReset {
 }
 
 export class LeaseManager {
+  /** Set in an embedded server. */
+  readonly overdueKeys: OverdueKeys | undefined;
   readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
   readonly #expiryTimes: ExpiryTimes | undefined;
-  /** The revocations after the latest pause, while calls must wait for them. */
-  #overdue: PromiseWithResolvers<void> | undefined;
-  /** The runs of `revokeOverdue` whose revocations continue, even if no call waits for them any more. */
-  #overdueRuns = 0;
-  /** How many pauses have interrupted those since a tick was last on time. */
-  #interruptions = 0;
-  #hasPausedSinceTick = false;
   #nextPollMs = 0;
   #isRevokingDelayed = false;
   #isStopped = false;
@@ -104,8 +100,12 @@ export class LeaseManager {
     const isLogStalled = () => log.stallsBlockReads === true && log.stalledMs > electionTimeoutMs(settings);
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });
     if (settings.hasExpiryTimes) {
-      const { tickMs } = settings;
-      this.#expiryTimes = new ExpiryTimes({ ...options, tickMs, leaseClockMs: () => this.nowMs() });
+      const leaseClockMs = () => this.nowMs();
+      const slackMs = 2 * electionTimeoutMs(settings);
+      const expiryTimes = new ExpiryTimes({ ...options, slackMs, leaseClockMs });
+      const revoke = (id: LeaseId) => new Promise<EtcdError | undefined>((done) => this.#revoke(id, done));
+      this.#expiryTimes = expiryTimes;
+      this.overdueKeys = new OverdueKeys({ ...options, expiryTimes, revoke, batchSize: revocationsMax });
     }
   }
 
@@ -139,51 +139,12 @@ export class LeaseManager {
   }
 
   /**
-   * Revokes the leases whose time of expiry has passed, without the rate limit. Resolves when that is done,
-   * when a revocation has failed, or after `overdueWaitMsMax`. Does nothing unless this member is the sole
-   * voter, because it does not confirm its leadership.
+   * Finds the keys whose time of expiry has passed, and resolves when they are deleted, when a revocation has
+   * failed, or after `overdueWaitMsMax`.
    */
   async revokeOverdue(): Promise<void> {
-    if (this.#expiryTimes === undefined || !this.#options.isSoleVoter()) return;
-
-    this.#overdueRuns++;
-    const revoked = this.#expiryTimes
-      .findExpired()
-      .then((ids) => this.#revokeAll(ids))
-      .finally(() => this.#overdueRuns--);
-    await waitAtMost(this.#options.clock, overdueWaitMsMax, revoked);
-  }
-
-  /**
-   * Returns what a call must wait for, so that it sees no key that has expired during a pause: see
-   * `revokeOverdue`. Undefined if it may proceed. Reads the clock once.
-   */
-  beforeCall(): Promise<void> | undefined {
-    this.#revokeIfPaused();
-    return this.#overdue?.promise;
-  }
-
-  /** Either a tick or a call can be the first to run after a pause. */
-  #revokeIfPaused(): void {
-    const hasGap = this.#expiryTimes?.detectPause() === true;
-    // A member without leases skips ticks.
-    if (!hasGap || !this.needsEveryTick) return;
-
-    // The timer that limits a wait needs several iterations, each of which may be another pause.
-    this.#overdue?.resolve();
-    this.#overdue = undefined;
-
-    // An application that keeps blocking its event loop would make every call wait. Its keys expire as usual.
-    this.#hasPausedSinceTick = true;
-    if (this.#overdueRuns > 0) this.#interruptions++;
-    if (this.#interruptions > 1) return;
-
-    const overdue = Promise.withResolvers<void>();
-    this.#overdue = overdue;
-    void this.revokeOverdue().then(() => {
-      if (this.#overdue === overdue) this.#overdue = undefined;
-      overdue.resolve();
-    });
+    const revoked = (await this.overdueKeys?.search())?.revoked;
+    if (revoked) await waitAtMost(this.#options.clock, overdueWaitMsMax, revoked);
   }
 
   /** Resolves with the leases whose IDs pass `test`. Never settles if the server stops first. */
@@ -213,9 +174,9 @@ export class LeaseManager {
     for (let at = 0; at < ids.length; at += revocationsMax) {
       const batch = ids.slice(at, at + revocationsMax);
       const results = await Promise.all(
-        batch.map((id) => new Promise<boolean>((resolve) => this.#revoke(id, resolve))),
+        batch.map((id) => new Promise((resolve) => this.#revoke(id, resolve))),
       );
-      if (results.includes(false)) return false;
+      if (results.some(Boolean)) return false;
     }
     return true;
   }
@@ -244,9 +205,6 @@ export class LeaseManager {
     if (!lessor.isPrimary) return;
 
     revocations.scan();
-    this.#revokeIfPaused();
-    if (!this.#hasPausedSinceTick) this.#interruptions = 0;
-    this.#hasPausedSinceTick = false;
 
     if (nowMs < this.#nextPollMs) return;
     this.#nextPollMs = nowMs + pollIntervalMs;
@@ -468,13 +426,13 @@ export class LeaseManager {
     );
   }
 
-  /** `done` receives false if the revocation has failed. */
-  #revoke(id: LeaseId, done?: (isOk: boolean) => void): void {
+  /** `done` receives the error if the revocation has failed. */
+  #revoke(id: LeaseId, done?: (error: EtcdError | undefined) => void): void {
     const { lessor, logger, metrics } = this.#options;
     // Leadership may have been lost and regained, and another leader may have renewed the lease in between.
     if (!lessor.isExpired(id, this.nowMs())) {
       this.#revoking.delete(id);
-      done?.(true);
+      done?.(undefined);
       return;
     }
 
@@ -487,7 +445,7 @@ export class LeaseManager {
       if (hasFailed) {
         logger.warn("failed to revoke lease", { "lease-id": id.toString(16), error: error.message });
       }
-      done?.(!hasFailed);
+      done?.(hasFailed ? error : undefined);
     });
   }
 

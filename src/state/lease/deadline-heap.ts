@@ -21,6 +21,20 @@ export class DeadlineHeap<T> {
     return this.#entries[0];
   }
 
+  /** Returns up to `limit` items whose keys are at most `keyMsMax`, in no particular order. */
+  peek(keyMsMax: number, limit: number): T[] {
+    const items: T[] = [];
+    const indexes = [0];
+    while (indexes.length > 0 && items.length < limit) {
+      const entry = this.#entries[indexes.pop()!];
+      if (entry === undefined || entry.keyMs > keyMsMax) continue;
+
+      items.push(entry.item);
+      indexes.push(2 * entry.index + 1, 2 * entry.index + 2);
+    }
+    return items;
+  }
+
   add(keyMs: number, item: T): HeapEntry<T> {
     const entry = { item, keyMs, index: this.#entries.length };
     this.#entries.push(entry);

@@ -363,6 +363,11 @@ export class Lessor {
     return this.#primary?.findDelayed(nowMs, limit) ?? { leases: [], more: false };
   }
 
+  /** @see Primary.peekDue */
+  peekDue(timeMs: number): Readonly<Lease>[] | undefined {
+    return this.#primary?.peekDue(timeMs);
+  }
+
   /** Whether the lease's deadline has passed. Always false unless this member is the leader. */
   isExpired(id: LeaseId, nowMs: number): boolean {
     const lease = this.#leases.get(id);

@@ -31,6 +31,8 @@ export interface DueCheckpoints {
 
 /** Maximum number of heap entries that one call examines: 1 to 2 ms of work. */
 const workLimit = 2000;
+/** Maximum number of heap entries that `peekDue` reads, which costs far less than moving them. */
+const peekLimit = 20_000;
 /** Window length of the revocation rate limit. */
 const rateWindowMs = 500;
 
@@ -152,6 +154,17 @@ export class Primary {
         leases.push(lease.id);
       }
     }
+  }
+
+  /**
+   * Returns the leases whose deadlines are not later than `timeMs`, and some others. Changes nothing. Undefined
+   * if they are too many for one call.
+   */
+  peekDue(timeMs: number): Lease[] | undefined {
+    // `expired` postpones the heap keys of the leases that it returns.
+    const keyMsMax = timeMs + this.#options.revokeRetryMs;
+    const leases = [this.#expiry, this.#delayed].flatMap((heap) => heap.peek(keyMsMax, peekLimit));
+    return leases.length < peekLimit ? leases : undefined;
   }
 
   #heapOf(entry: HeapEntry<Lease>): DeadlineHeap<Lease> {

@@ -1,0 +1,66 @@
+/** Finds the keys that a call would see, so that those which have expired can be deleted first. */
+import { decodeDeleteRangeRequest } from "../../codec/delete-range.ts";
+import type { TxnRequest } from "../../codec/kv.ts";
+import { decodeLeaseId } from "../../codec/lease.ts";
+import { decodePutRequest } from "../../codec/put.ts";
+import { decodeRangeRequest } from "../../codec/range.ts";
+import { decodeTxnRequest } from "../../codec/txn-request.ts";
+import type { Target } from "../../server/leases/overdue-keys.ts";
+
+interface MethodTargets {
+  /** Whether it need not keep its order among other calls. */
+  readonly isRead: boolean;
+  readonly decode: (message: Uint8Array, opsMax: number) => Target[];
+}
+
+const keyOf = ({ key }: { readonly key: Uint8Array }): Target => ({ key, rangeEnd: new Uint8Array() });
+const allKeys: MethodTargets = {
+  isRead: true,
+  decode: () => [{ key: new Uint8Array(), rangeEnd: Uint8Array.of(0) }],
+};
+
+const range: MethodTargets = {
+  isRead: true,
+  decode(message) {
+    const request = decodeRangeRequest(message);
+    // No deletion changes the past.
+    return request.revision > 0 ? [] : [request];
+  },
+};
+
+function* targetsOfTxn({ compare, success, failure }: TxnRequest): Generator<Target> {
+  yield* compare;
+  for (const op of [...success, ...failure]) {
+    if (op.kind === "range") yield op.range;
+    else if (op.kind === "put") yield keyOf(op.put);
+    else if (op.kind === "deleteRange") yield op.deleteRange;
+    else if (op.kind === "txn") yield* targetsOfTxn(op.txn);
+  }
+}
+
+const methods: Readonly<Record<string, MethodTargets>> = {
+  "/etcdserverpb.KV/Range": range,
+  "/etcdserverpb.KV/RangeStream": range,
+  "/etcdserverpb.KV/Put": { isRead: false, decode: (message) => [keyOf(decodePutRequest(message))] },
+  "/etcdserverpb.KV/DeleteRange": { isRead: false, decode: (message) => [decodeDeleteRangeRequest(message)] },
+  "/etcdserverpb.KV/Txn": {
+    isRead: false,
+    decode: (message, opsMax) => [...targetsOfTxn(decodeTxnRequest(message, opsMax))],
+  },
+  "/etcdserverpb.Lease/LeaseTimeToLive": { isRead: true, decode: (message) => [decodeLeaseId(message)] },
+  "/etcdserverpb.Lease/LeaseLeases": allKeys,
+  "/etclitepb.Explore/ListLevel": allKeys,
+  "/etclitepb.Explore/ListSizes": allKeys,
+  "/etclitepb.Explore/FindKeys": allKeys,
+};
+
+export const isRead = (path: string): boolean => methods[path]?.isRead === true;
+
+/** Returns none for a malformed request, which its handler rejects. */
+export function targetsOf(path: string, message: Uint8Array, opsMax: number): Target[] {
+  try {
+    return methods[path]?.decode(message, opsMax) ?? [];
+  } catch {
+    return [];
+  }
+}
