@@ -15,6 +15,7 @@ import { bun, deno, fetchBinary, node, oldestVersion } from "../../framework/run
 import { scratchDir } from "../../framework/scratch.ts";
 import { checkCpus } from "./cpus.ts";
 import { checkExamples } from "./examples.ts";
+import { checkFakeTimers } from "./fake-timers.ts";
 import { checkFrameworks } from "./frameworks.ts";
 import { checkFromRedis } from "./from-redis.ts";
 import { checkFullDisk } from "./full-disk.ts";
@@ -225,6 +226,7 @@ await checkExamples(dir, report);
 await checkFullDisk(dir, report);
 await checkGuides(dir, report);
 await checkLoaders(dir, report);
+await checkFakeTimers(report);
 await checkReadme(report);
 await checkService(report);
 await checkFromRedis(report);

@@ -5,7 +5,8 @@
 import { timerMsMax } from "../../sleep.ts";
 
 /** The application's tests may replace the globals later, with timers that hold nothing. */
-const { setInterval, clearInterval } = globalThis;
+const startInterval = setInterval;
+const stopInterval = clearInterval;
 
 const endListeners = new Set<() => void>();
 /** Exists only to be referenced. */
@@ -30,12 +31,12 @@ function releaseHold(): void {
 /** While a server is open, its calls reuse the timer. A new one for each would cost 7 us on Deno. */
 function updateTimer(): void {
   if (holdCount > 0) {
-    timer ??= setInterval(() => {}, timerMsMax);
+    timer ??= startInterval(() => {}, timerMsMax);
     timer.ref();
   } else if (endListeners.size > 0) {
     timer?.unref();
   } else {
-    clearInterval(timer);
+    stopInterval(timer);
     timer = undefined;
   }
 }
