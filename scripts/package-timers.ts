@@ -2,6 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, relative } from "node:path";
 
+declare const Bun: { Transpiler: new () => { scan(code: string): unknown } };
+
 export const realTimersSource = "src/lib/runtime/timers/real-timers.ts";
 
 const globals = /\b(?:(?:set|clear)(?:Timeout|Interval|Immediate)|queueMicrotask|performance)\b/g;

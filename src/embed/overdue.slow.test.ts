@@ -92,7 +92,7 @@ describe("overdue work", () => {
       async ({ client }, key) => (await client.kv.getMany([key]))[0],
       ({ client }, key) => client.kv.update(key, () => undefined),
       async ({ client }, key) => (await client.kv.list(key)).length,
-      async ({ client }, key) => (await Array.fromAsync(client.kv.scan(key))).length,
+      async ({ client }, key) => (await client.kv.scan(key).next()).value,
       async ({ client }, key) => JSON.stringify(await client.kv.page(key)).includes("token"),
       async ({ client }, key) => (await client.view(key)).list().length,
       ({ client }, key) => client.kv.count(key),
