@@ -1,4 +1,4 @@
-/** Makes the bundles of the npm package use lib/runtime/timers/real-timers.ts instead of the global timers. */
+/** Makes the npm package's bundles use lib/runtime/timers/real-timers.ts instead of the global timers. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, relative } from "node:path";
 

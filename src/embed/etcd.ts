@@ -23,8 +23,9 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   readonly memory?: boolean;
   /**
    * URLs to listen on for clients; `[]` opens no port. By default, only a server with `memory` or
-   * `listenPeerUrls` opens one: a free port on the loopback interface. If all are on loopback, they serve only
-   * loopback origins and host names, and those in `cors` and `hostWhitelist`. Otherwise, etcd's defaults apply.
+   * `listenPeerUrls` opens one: a free port on the loopback interface. If all are on loopback, they serve
+   * only loopback origins and host names, and those in `cors` and `hostWhitelist`. Otherwise, etcd's
+   * defaults apply.
    */
   readonly listenClientUrls?: string | readonly string[];
   /**

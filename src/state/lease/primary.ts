@@ -157,8 +157,8 @@ export class Primary {
   }
 
   /**
-   * Returns the leases whose deadlines are not later than `timeMs`, and some others. Changes nothing. Undefined
-   * if they are too many for one call.
+   * Returns the leases whose deadlines are not later than `timeMs`, and some others. Changes nothing.
+   * Undefined if they are too many for one call.
    */
   peekDue(timeMs: number): Lease[] | undefined {
     // `expired` postpones the heap keys of the leases that it returns.

@@ -19,7 +19,7 @@ function unfaked<Name extends keyof Globals>(name: Name): Globals[Name] {
 /** node:test binds private methods, and keeps the originals to itself. It replaces node:timers too. */
 const isNodeMock = ({ name }: { name: string }): boolean => name.startsWith("bound #");
 
-/** The test runner of Bun 1.4 stops the real functions too. `Reflect` keeps the bundler from inlining this. */
+/** Bun 1.4's test runner stops the real functions too. `Reflect` keeps bundlers from inlining this. */
 const mayBeStopped =
   process.versions["bun"]?.startsWith("1.4.") && Reflect.get(process.env, "NODE_ENV") === "test";
 

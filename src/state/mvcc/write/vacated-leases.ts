@@ -11,8 +11,8 @@ import type { OwnLeases } from "../types.ts";
 import { RetiredLists } from "./retired-lists.ts";
 
 /**
- * A transaction rewrites the rows of at most this many leases, because each stays in memory while other writes
- * wait. It lists the others in `RetiredLists`.
+ * A transaction rewrites the rows of at most this many leases, because each stays in memory while other
+ * writes wait. It lists the others in `RetiredLists`.
  */
 const rowsMax = 5000;
 
@@ -33,7 +33,7 @@ export class VacatedLeases implements LeaseObserver {
     return this.#vacated.length > 0 || this.#reused.length > 0 || !this.#lists.isEmpty;
   }
 
-  /** Retires the listed leases again. Call it after the lessor has loaded, and before the first transaction. */
+  /** Retires the listed leases again. Call it between loading the lessor and the first transaction. */
   *load(layers: Layers): Steps<void> {
     const view = new ReadView(layers, layers.revision);
     for (const id of yield* this.#lists.load(layers)) {
