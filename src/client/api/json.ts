@@ -13,10 +13,28 @@ export function jsonOf(value: unknown): string {
     throw new TypeError(`value must be ${expected}: ${cause.message}`, { cause });
   }
 
+  if (text !== undefined && isPlain(value)) return text;
+
   const loss = text === undefined ? { value, path: "" } : findLoss(value, "");
   if (loss === undefined) return text!;
   const place = loss.path && ` at value${loss.path}`;
   throw new TypeError(`value must be serializable as JSON, got ${describe(loss.value)}${place}`);
+}
+
+/** A quick test that most values pass: they consist only of JSON's own types. */
+function isPlain(value: unknown): boolean {
+  if (typeof value === "string" || typeof value === "boolean" || value === null) return true;
+  if (typeof value !== "object") return Number.isFinite(value);
+
+  if (Array.isArray(value)) {
+    if ("toJSON" in value) return false;
+    for (let at = 0; at < value.length; at++) if (!isPlain(value[at])) return false;
+    return true;
+  }
+
+  if (Object.getPrototypeOf(value) !== Object.prototype || "toJSON" in value) return false;
+  for (const name in value) if (!isPlain((value as Record<string, unknown>)[name])) return false;
+  return true;
 }
 
 interface Loss {
