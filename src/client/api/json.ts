@@ -26,16 +26,16 @@ function isPlain(value: unknown): boolean {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return true;
   if (typeof value !== "object") return Number.isFinite(value);
 
-  if (Array.isArray(value)) {
-    if ("toJSON" in value) return false;
-    for (let at = 0; at < value.length; at++) if (!isPlain(value[at])) return false;
-    return true;
-  }
+  if ("toJSON" in value) return false;
+  // Unlike `every`, this visits the holes of an array.
+  if (Array.isArray(value)) return value.findIndex(isNotPlain) < 0;
 
-  if (Object.getPrototypeOf(value) !== Object.prototype || "toJSON" in value) return false;
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
   for (const name in value) if (!isPlain((value as Record<string, unknown>)[name])) return false;
   return true;
 }
+
+const isNotPlain = (value: unknown): boolean => !isPlain(value);
 
 interface Loss {
   readonly value: unknown;
