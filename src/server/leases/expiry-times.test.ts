@@ -10,6 +10,7 @@ import { errors } from "../../codec/errors/table.ts";
 import { expiryMsOf, LeaseKind, leaseIdOf, payloadMax, timedPayloadOf } from "../../codec/lease-id.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import { ExpiryTimes } from "./expiry-times.ts";
 import type { Target } from "./overdue-keys.ts";
 
 const hourMs = 3_600_000;
@@ -239,6 +240,18 @@ describe("a call", () => {
         if (expiryMs - 1000 > nowMs) assert.ok(keys.includes(key), `${key} is live`);
       }
     }
+  });
+
+  it("for a single key does not wait for the search of all leases", async (context) => {
+    const test = await setUp();
+    await test.putTimed("k", 60);
+    await test.putTimed("other", 60);
+    context.mock.method(ExpiryTimes.prototype, "findExpired", () => new Promise(() => {}));
+    test.setClock(hourMs);
+
+    const found = beforeCall(test, single("k"))!.then(() => test.existing("k", "other"));
+    await test.run();
+    assert.deepEqual(await found, ["other"]);
   });
 
   it("does not wait without leases, or while none is due", async () => {

@@ -17,7 +17,7 @@ const resolutionMs = 1000;
 export interface ExpiryTimesOptions {
   readonly lessor: Lessor;
   /** Returns the current store. */
-  readonly store: () => Pick<MvccStore, "soleKeyOfLease">;
+  readonly store: () => Pick<MvccStore, "get" | "soleKeyOfLease">;
   readonly clock: Pick<Clock, "wallMs">;
   /** By how much the minimum TTL can put a deadline after its time of expiry. */
   readonly slackMs: number;
@@ -126,13 +126,35 @@ export class ExpiryTimes {
   }
 
   *#visitExpired(isKnown: (id: LeaseId) => boolean, visit: VisitExpired): Steps<void> {
-    const { lessor, clock, leaseClockMs } = this.#options;
+    const { lessor, clock } = this.#options;
     const wallMs = clock.wallMs();
     if (!isInPayloadRange(wallMs)) return;
 
     const candidates =
       this.#peekExpired(wallMs) ?? (yield* lessor.find(({ id }) => expiryMsOf(id) <= wallMs && !isKnown(id)));
-    for (const id of candidates) {
+    yield* this.#visitTimed(candidates, isKnown, visit);
+  }
+
+  /** Like `findExpired`, for only the given leases and those of the given keys. */
+  *visitExpiredAmong(
+    subjects: readonly (LeaseId | Uint8Array)[],
+    isKnown: (id: LeaseId) => boolean,
+    visit: VisitExpired,
+  ): Steps<void> {
+    const { store, clock } = this.#options;
+    const wallMs = clock.wallMs();
+    if (!isInPayloadRange(wallMs)) return;
+
+    for (const subject of subjects) {
+      const id = typeof subject === "bigint" ? subject : store().get(subject)?.lease;
+      if (id && expiryMsOf(id) <= wallMs) yield* this.#visitTimed([id], isKnown, visit);
+      else yield;
+    }
+  }
+
+  *#visitTimed(ids: readonly LeaseId[], isKnown: (id: LeaseId) => boolean, visit: VisitExpired): Steps<void> {
+    const { lessor, leaseClockMs } = this.#options;
+    for (const id of ids) {
       const key = isKnown(id) ? undefined : yield* this.#timedKeyOf(id);
       if (key !== undefined) {
         lessor.shorten(id, leaseClockMs());

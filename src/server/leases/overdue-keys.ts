@@ -18,7 +18,7 @@ export type Target = Pick<RangeRequest, "key" | "rangeEnd"> | LeaseId;
 
 export interface OverdueKeysOptions {
   readonly lessor: Pick<Lessor, "isPrimary" | "size">;
-  readonly expiryTimes: Pick<ExpiryTimes, "mayHaveExpired" | "findExpired">;
+  readonly expiryTimes: Pick<ExpiryTimes, "mayHaveExpired" | "findExpired" | "visitExpiredAmong">;
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Pick<CooperativeScheduler, "toPromise">;
   /** Another member may be the leader by now, or have another time. */
@@ -36,6 +36,8 @@ interface Overdue {
 }
 
 const keysPerStep = 1000;
+
+const isRange = (target: Target): boolean => typeof target !== "bigint" && target.rangeEnd.length > 0;
 
 export class OverdueKeys {
   readonly #options: OverdueKeysOptions;
@@ -72,8 +74,15 @@ export class OverdueKeys {
    * @throws EtcdError if a revocation fails.
    */
   async remove(targets: readonly Target[]): Promise<void> {
-    await this.#search;
-    const error = await this.#revokeAll(await this.#options.scheduler.toPromise(this.#select(targets)));
+    const { scheduler, expiryTimes } = this.#options;
+    if (targets.some(isRange)) await this.#search;
+    else if (this.#search !== undefined) {
+      // A search of many leases takes seconds, and single keys can be looked up.
+      const subjects = targets.map((target) => (typeof target === "bigint" ? target : target.key));
+      await scheduler.toPromise(expiryTimes.visitExpiredAmong(subjects, this.#isKnown, this.#add));
+    }
+
+    const error = await this.#revokeAll(await scheduler.toPromise(this.#select(targets)));
     if (error) throw error;
   }
 
@@ -97,13 +106,10 @@ export class OverdueKeys {
 
     const search = Promise.resolve(this.#search).then(async () => {
       this.#isSearchQueued = false;
-      await this.#options.expiryTimes.findExpired(
-        (id) => this.#byLease.has(id),
-        (id, key) => this.#add({ id, key: toBinaryKey(key), revoked: undefined }),
-      );
+      await this.#options.expiryTimes.findExpired(this.#isKnown, this.#add);
       if (this.#search === search) this.#search = undefined;
 
-      // The iterator includes later additions. After a failure, the next search starts it again.
+      // After a failure, the next search starts them again.
       this.#revocations ??= this.#revokeAll(this.#byLease.values()).then(() => {
         this.#revocations = undefined;
       });
@@ -111,10 +117,15 @@ export class OverdueKeys {
     this.#search = search;
   }
 
-  #add(overdue: Overdue): void {
-    this.#byLease.set(overdue.id, overdue);
+  readonly #isKnown = (id: LeaseId): boolean => this.#byLease.has(id);
+
+  readonly #add = (id: LeaseId, key: Uint8Array): void => {
+    if (this.#isKnown(id)) return;
+
+    const overdue = { id, key: toBinaryKey(key), revoked: undefined };
+    this.#byLease.set(id, overdue);
     this.#byKey.set(overdue.key, overdue);
-  }
+  };
 
   *#select(targets: readonly Target[]): Steps<Set<Overdue>> {
     const selected = new Set<Overdue>();
