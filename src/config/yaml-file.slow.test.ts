@@ -346,6 +346,7 @@ describe("malformed YAML", () => {
   it("cannot exhaust memory", async () => {
     const levels = Array.from({ length: 12 }, (_, i) => `z${i + 1}: &a${i + 1} [${`*a${i},`.repeat(9)}]`);
     assert.match(await error(`z0: &a0 [x]\n${levels.join("\n")}`), /more than 10000 values/);
+    assert.match(await error(`a: [${"x,".repeat(100_000)}]`), /^c\.yml:1:1: more than 10000 values/);
     assert.match(await error("a: &a [*a]"), /values are nested more than 50 levels deep$/);
   });
 

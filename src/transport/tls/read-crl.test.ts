@@ -72,7 +72,8 @@ describe("a revocation list", () => {
 
   it("is not confused with a certificate", async () => {
     const { cert } = await TestCa.create("ca");
-    for (const file of ["", cert, new X509Certificate(cert).raw]) {
+    const ofVersion1 = sequence(sequence(integer("11"), sequence(), issuer, sequence(time, time)));
+    for (const file of ["", ofVersion1, cert, new X509Certificate(cert).raw]) {
       await assert.rejects(read(file), /expected a certificate revocation list/);
     }
   });

@@ -50,9 +50,8 @@ function* pemLists(file: Buffer): Generator<Element> {
     if (!label!.endsWith("CRL")) continue;
 
     const start = at + header.length;
-    const end = file.indexOf("-", start);
-    if (end < 0) throw incomplete();
-
+    // A block without an end is read as an empty one.
+    const end = Math.max(start, file.indexOf("-", start));
     const der = Buffer.from(file.toString("latin1", start, end), "base64");
     const [list] = walkElements(der, incomplete);
     if (list === undefined) throw incomplete();
