@@ -63,6 +63,8 @@ export interface Logger {
    * Logs the last line before the process exits, and flushes it before returning. Does not exit the process.
    */
   fatal(message: string, fields?: LogFields): void;
+  /** Resolves when the lines so far have been written or dropped. Undefined if no line is buffered. */
+  written?(): Promise<void> | undefined;
   /** Returns a logger that sets the `caller` field. */
   at(caller: Component): Logger;
   /** Returns a logger that sets the `logger` field, for the lines on which etcd sets it. */
@@ -75,6 +77,8 @@ export interface LogSink {
    * Writes a line that includes its newline. An `urgent` line is kept when others are dropped. Never throws.
    */
   write(line: string, urgent: boolean): void;
+  /** Set if the sink buffers lines. Resolves when they have been written or dropped, and never rejects. */
+  flush?(): Promise<void>;
 }
 
 export interface LoggerOptions {
@@ -122,6 +126,7 @@ export function createLogger(options: LoggerOptions): RootLogger {
   let second = 0;
   const core: LoggerCore = {
     threshold,
+    written: () => options.sink.flush?.(),
     emit(record) {
       const { level, message } = record;
       if (level === "warn" && warnings?.admit(record) === false) return;
@@ -149,6 +154,7 @@ function withoutUrlPasswords(line: string): string {
 interface LoggerCore {
   readonly threshold: number;
   emit(record: LogRecord): void;
+  written(): Promise<void> | undefined;
 }
 
 const rank = Object.fromEntries(logLevels.map((level, at) => [level, at])) as Record<LogLevel, number>;
@@ -181,6 +187,9 @@ class LeveledLogger implements Logger {
   }
   fatal(message: string, fields?: LogFields): void {
     this.#log("fatal", message, fields);
+  }
+  written(): Promise<void> | undefined {
+    return this.#core.written();
   }
   at(caller: Component): Logger {
     return new LeveledLogger(this.#core, caller, this.#name);
@@ -224,6 +233,7 @@ const carrying = (logger: Logger, carried: Pick<Logger, "problems" | "status">):
   warn: logger.warn.bind(logger),
   error: logger.error.bind(logger),
   fatal: logger.fatal.bind(logger),
+  written: () => logger.written?.(),
   at: (caller) => carrying(logger.at(caller), carried),
   named: (name) => carrying(logger.named(name), carried),
 });

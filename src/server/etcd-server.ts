@@ -53,16 +53,13 @@ import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
 import { GuestWrites } from "./propose/guest-writes.ts";
 import { mayDeleteTooMuch, proposeDeletion } from "./propose/large-deletes.ts";
-import {
-  type LargeWrite,
-  LargeWrites,
-  smallWriteBytesMax,
-  type WriteSender,
-} from "./propose/large-writes.ts";
+import { largeWriteTurns, smallWriteBytesMax } from "./propose/large-writes.ts";
 import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
 import { TickTimers } from "./tick-timers.ts";
+import type { Sender, TurnRequest, Turns } from "./turns.ts";
+import { TxnAdmission } from "./txn-admission.ts";
 
 /** How long a shutdown waits for each step that needs a peer. */
 const stepDownMsMax = 1_000;
@@ -87,6 +84,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   /** `--audit-log`. */
   readonly audit: AuditLog | undefined;
   readonly quota: SpaceQuota;
+  readonly txnAdmission: TxnAdmission;
   /** Set with `mayHaveGuests`. */
   readonly guestWrites: GuestWrites | undefined;
   /** Lease timing on the leader, used for keep-alives. */
@@ -114,7 +112,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #options: EtcdServerOptions;
   readonly #headerPrefix: Uint8Array;
   readonly #proposer: Proposer;
-  readonly #largeWrites: LargeWrites;
+  readonly #largeWrites: Turns;
   readonly #leaderCalls: LeaderCalls;
   readonly #clusterVersions: ClusterVersions;
   readonly #caughtUp = Promise.withResolvers<void>();
@@ -173,7 +171,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const leaderCalls = new LeaderCalls({ cluster, clock, log, timeoutMs: requestTimeoutMs(settings) });
     const shared = { ...options, cluster, lessor, machine, log, iterationClock, leaderCalls, server: this };
     this.#leaderCalls = leaderCalls;
-    this.#largeWrites = new LargeWrites(clock, settings);
+    this.#largeWrites = largeWriteTurns(clock, settings);
+    this.txnAdmission = new TxnAdmission(settings, clock, logger);
     this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
     this.quota = new SpaceQuota({
       quotaBytes: quotaBytes(settings),
@@ -364,21 +363,21 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
 
   /**
    * Proposes a request and calls `done` once it is applied or has failed. A large request with a `sender`
-   * first waits for admission: see `LargeWrites`.
+   * first waits for admission: see large-writes.ts.
    */
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result> = () => {},
-    sender?: WriteSender,
+    sender?: Sender,
   ): void {
     const bytes = request.bytes.length;
     if (sender !== undefined && bytes > smallWriteBytesMax) {
-      const propose: LargeWrite["propose"] = (completed) =>
+      const start: TurnRequest["start"] = (end) =>
         this.propose(request, (error, result) => {
-          completed(error);
+          end(error === undefined);
           done(error, result);
         });
-      this.#largeWrites.add({ bytes, sender, propose, fail: done });
+      this.#largeWrites.add({ bytes, sender, start, fail: done });
       return;
     }
 
@@ -554,6 +553,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const { settings, metrics } = this.#options;
     metrics.loopDelaySeconds.observe(lateMs / 1000);
     this.#largeWrites.tick(requestTimeoutMs(settings));
+    this.txnAdmission.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
     this.availability.tick(nowMs);
     this.leases.tick();

@@ -18,6 +18,7 @@ import { Applier, isPermitted } from "./apply/applier.ts";
 import type { ApplyContext, EntryRejections } from "./apply/apply-context.ts";
 import { ApplyLoop } from "./apply/apply-loop.ts";
 import { ApplyTimer } from "./apply/apply-timer.ts";
+import { reportLargeEntry } from "./apply/large-entry.ts";
 import { type Proposal, Proposals } from "./apply/proposal.ts";
 import type { AuthState } from "./auth/auth-state.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
@@ -196,7 +197,7 @@ export class StateMachine {
   }
 
   #createContext(timer: ApplyTimer): ApplyContext {
-    const { state, logger, metrics, settings } = this.#options;
+    const { state, logger, metrics, settings, clock } = this.#options;
     const observer = this.#observer;
     return {
       store: state.store,
@@ -208,6 +209,7 @@ export class StateMachine {
       rejections: observer.rejections,
       onReplay: observer.onReplay,
       onGuestWrite: observer.onGuestWrite,
+      reportLargeEntry: (index, ops) => reportLargeEntry(logger, clock, index, ops),
       logger,
       leaseClockMs: () => observer.leaseClockMs?.() ?? 0,
       hasSpaceFor: (bytes) => observer.hasSpaceFor?.(bytes) ?? true,

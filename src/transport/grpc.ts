@@ -181,6 +181,11 @@ export interface AdmissionTraits {
  */
 export interface SingleRequestHandler extends AdmissionTraits {
   readonly kind: "single";
+  /**
+   * Throws the handler's error for a request whose lists have `count` messages, at all depths together. It
+   * spares a protocol the conversion of a request that the handler would reject.
+   */
+  readonly checkElements?: ((count: number) => void) | undefined;
   onRequest(call: GrpcCall, message: Uint8Array): void;
 }
 

@@ -7,6 +7,7 @@ import { deleteRange } from "../../state/requests/kv/delete-range.ts";
 import { put } from "../../state/requests/kv/put.ts";
 import { range } from "../../state/requests/kv/range.ts";
 import { txn } from "../../state/requests/kv/txn.ts";
+import { hasManyOps } from "../../state/requests/request-kind.ts";
 import type { CallTimes, EndedCall } from "../../transport/grpc.ts";
 import { methodLabels } from "./transport-metrics.ts";
 
@@ -95,6 +96,7 @@ function sizesOf({ path, request, response }: EndedCall): Sizes {
       case "DeleteRange":
         return sizes(0, readUintField(response[0], 2), deleteRange.describe(deleteRange.decode(request)));
       case "Txn": {
+        if (hasManyOps(txn, request)) return sizes(-1, 0, "");
         const decoded = txn.decode(request);
         const { length } = readUintField(response[0], 2) === 1 ? decoded.success : decoded.failure;
         return sizes(length, 0, txn.describe(decoded));

@@ -44,6 +44,8 @@ export interface RpcMethod<Server = ServerView> extends AdmissionTraits {
    * `guardTrust`.
    */
   readonly needsLatestTrust?: boolean | ((message: Uint8Array) => boolean);
+  /** @see SingleRequestHandler.checkElements */
+  readonly checkElements?: (server: Server, count: number) => void;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }
 

@@ -19,8 +19,9 @@ import type { MemberStates } from "../../server/members/member-states.ts";
 import type { MemberStatus } from "../../server/members/member-status.ts";
 import type { ReadTimes } from "../../server/metrics/read-times.ts";
 import type { SlowTraces } from "../../server/metrics/slow-traces.ts";
-import type { WriteSender } from "../../server/propose/large-writes.ts";
 import type { EtcdServerSettings } from "../../server/server-options.ts";
+import type { Sender } from "../../server/turns.ts";
+import type { TxnAdmission } from "../../server/txn-admission.ts";
 import type { Gate } from "../../state/cooperative-scheduler.ts";
 import type { Lessor } from "../../state/lease/lessor.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -46,6 +47,7 @@ export interface ServerView extends ClusterSource {
   readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
   readonly slowTraces: Pick<SlowTraces, "compaction">;
   readonly auth: Authentication;
+  readonly txnAdmission: Pick<TxnAdmission, "checkOps" | "add">;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
   /** Only an embedded server has them. */
@@ -58,7 +60,7 @@ export interface ServerView extends ClusterSource {
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
-    sender?: WriteSender,
+    sender?: Sender,
   ): void;
   /**
    * Calls `ready`, often synchronously, once this member has applied every entry that was committed at the

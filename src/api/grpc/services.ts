@@ -154,10 +154,9 @@ export function createRoutes(
         : handler;
     const guarded = keyDenial ? guardKeys(server, keyDenial, path, authorized) : authorized;
     const kind = unaryPaths.has(path) ? "unary" : "stream";
-    routes.set(
-      path,
-      Object.assign(guard.guard(guarded, { learnerServes }, kind), { isUrgent, keptBytes, isLogin }),
-    );
+    const checkElements = "checkElements" in method ? method.checkElements?.bind(method, server) : undefined;
+    const traits = { isUrgent, keptBytes, isLogin, checkElements };
+    routes.set(path, Object.assign(guard.guard(guarded, { learnerServes }, kind), traits));
   }
   return routes;
 }

@@ -9,7 +9,7 @@ import { schemaOf } from "../../codec/messages.ts";
 import { methodsOf } from "../../codec/services.ts";
 import { decodeWatchRequest, type WatchCreateRequest } from "../../codec/watch.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
-import type { RequestKind } from "../../state/requests/request-kind.ts";
+import { hasManyOps, type RequestKind } from "../../state/requests/request-kind.ts";
 import type {
   GrpcCall,
   GrpcHandler,
@@ -162,7 +162,9 @@ function operationOf(
   path: string,
   message: Uint8Array,
 ): Operation | undefined {
-  const span = kind?.span(kind.decode(message));
+  if (kind === undefined || hasManyOps(kind, message)) return undefined;
+
+  const span = kind.span(kind.decode(message));
   if (!span) return undefined;
   const { name, attributes, isRead } = span;
   const entries = Object.entries(attributes).map(

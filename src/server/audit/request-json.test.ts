@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { it } from "node:test";
-import { create, schemaOf, toBinary } from "../../codec/messages.ts";
+import { describe, it } from "node:test";
+import { create, encode, schemaOf, toBinary } from "../../codec/messages.ts";
+import { nestedTxn } from "../../codec/testing/nested-txn.ts";
 import { requestJson } from "./request-json.ts";
 
 it("names the certificates and secrets that a change of the trust state revokes", () => {
@@ -15,5 +16,21 @@ it("names the certificates and secrets that a change of the trust state revokes"
     retired: [{ id: "old" }],
     certificates: [{ serial: "1f", user: "app", status: "revoked" }],
     secret_id: "new",
+  });
+});
+
+describe("the audit record of a denied transaction", () => {
+  const jsonOf = (count: number) =>
+    requestJson(
+      schemaOf("TxnRequest"),
+      encode(
+        "TxnRequest",
+        nestedTxn(count, () => ({ request_txn: {} })),
+      ),
+    );
+
+  it("has its first operations, unless it has too many to decode", () => {
+    assert.match(jsonOf(15_000)!, /^\{"success":/);
+    assert.equal(jsonOf(20_000), undefined);
   });
 });

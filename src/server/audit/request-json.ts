@@ -1,7 +1,8 @@
 /** Formats requests for the audit log: denied ones, and those other than puts and deletes. */
 import type { DescMessage } from "@bufbuild/protobuf";
-import { decode } from "../../codec/messages.ts";
+import { decode, fromBinary, type MessageName } from "../../codec/messages.ts";
 import type { PlainName } from "../../codec/services.ts";
+import { txnOpsDefault } from "../../codec/txn-ops.ts";
 import { keyJson, textJson } from "./json-text.ts";
 
 /**
@@ -53,6 +54,8 @@ const hexNames: ReadonlySet<string> = new Set(["ID", "lease", "targetID", "membe
 
 /** Maximum number of list items per request, across all lists. */
 const itemsMax = 100;
+/** A request in which a field occurs more often is recorded without its fields. */
+const elementsMax = txnOpsDefault;
 
 /**
  * Formats a request, for example `{"user":"alice","role":"editor"}`. Returns undefined if it has no loggable
@@ -60,10 +63,13 @@ const itemsMax = 100;
  */
 export function requestJson(schema: DescMessage, bytes: Uint8Array): string | undefined {
   try {
+    // A denied request has passed no limit on its lists, and `decode` has none.
+    if (bytes.length > elementsMax) fromBinary(schema.name as MessageName, bytes, elementsMax);
+
     const text = messageJson(schema, decode(schema.name as PlainName, bytes) as Fields, { left: itemsMax });
     return text === "{}" ? undefined : text;
   } catch {
-    // The request is malformed and was rejected.
+    // The request is malformed and was rejected, or has too many elements.
     return undefined;
   }
 }

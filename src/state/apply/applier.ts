@@ -15,7 +15,12 @@ import type { Caller } from "../auth/caller.ts";
 import type { Alarms } from "../requests/alarm/alarms.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import { fromV2 } from "../requests/from-v2.ts";
-import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
+import {
+  type EntryPosition,
+  hasManyOps,
+  type Outcome,
+  type ProposedRequest,
+} from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { type Done, Proposal } from "./proposal.ts";
@@ -67,6 +72,22 @@ export class Applier {
     if (body.kind === "v2") return this.#applyV2(entry, body.v2);
     const { field, bytes } = body.kind === "request" ? body : noRequest;
     const kind = kindOf(field);
+    if (hasManyOps(kind, bytes)) return this.#applyLarge(entry, header, kind, bytes);
+    return this.#applyEncoded(entry, header, kind, bytes);
+  }
+
+  /** The entry was admitted by other limits than this member's, and the kernel may kill the member for it. */
+  *#applyLarge(entry: Entry, header: RequestHeader, kind: AnyKind, bytes: Uint8Array): DiskSteps<void> {
+    yield this.#context.reportLargeEntry(entry.index, kind.countOps!(bytes));
+    yield* this.#applyEncoded(entry, header, kind, bytes) ?? [];
+  }
+
+  #applyEncoded(
+    entry: Entry,
+    header: RequestHeader,
+    kind: AnyKind,
+    bytes: Uint8Array,
+  ): DiskSteps<void> | undefined {
     const proposed = { kind, request: kind.decode(bytes), bytes, caller: callerOf(header) };
     // The pending proposal is used only to deliver the result. The request always comes from the entry, so
     // all members apply the same thing even if an ID is reused.
@@ -241,6 +262,8 @@ export function isPermitted(context: ApplyContext, { kind, request, caller }: Pr
     throw error;
   }
 }
+
+type AnyKind = ProposedRequest["kind"];
 
 /** A request that is being applied. */
 interface Applying {

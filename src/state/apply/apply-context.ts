@@ -55,6 +55,8 @@ export interface ApplyContext extends ApplyState, MembershipContext {
   readonly onReplay?: ((requestId: bigint, proposed: ProposedRequest) => Done | undefined) | undefined;
   /** Called before the entry of a proposal with a `guestWriteId` is applied. */
   readonly onGuestWrite?: ((id: number) => void) | undefined;
+  /** Logs an entry with very many operations. Resolves when it may be decoded, and never rejects. */
+  readonly reportLargeEntry: (index: RaftIndex, ops: number) => Promise<void>;
   /** Reports each applied request and its outcome, for metrics. */
   readonly onApplied: (applied: ProposedRequest, error: EtcdError | undefined, result: unknown) => void;
 }

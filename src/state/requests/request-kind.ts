@@ -9,6 +9,7 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
+import { txnOpsDefault } from "../../codec/txn-ops.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { Caller } from "../auth/caller.ts";
 import type { RevokedKeys } from "../mvcc/types.ts";
@@ -35,6 +36,12 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    * @throws DecodeError if the message is malformed.
    */
   decode(bytes: Uint8Array): Request;
+  /**
+   * Counts the operations of an encoded request, for a kind whose size does not bound the memory that it
+   * takes once it is decoded.
+   * @throws DecodeError if the message is malformed.
+   */
+  countOps?(bytes: Uint8Array): number;
   /** Re-encodes the request without its credentials, for backups. Undefined for kinds that carry none. */
   readonly redact?: (bytes: Uint8Array) => Uint8Array;
   /** Whether the request accesses data. Such requests are rejected while the CORRUPT alarm is active. */
@@ -166,6 +173,16 @@ export const untraced = { count() {}, trace: () => undefined, span: () => undefi
 
 /** For kinds whose audit record consists of the request's fields. */
 export const auditsRequest = { includesRequest: () => true } as const;
+
+/**
+ * Whether decoding a request may take more memory than the smallest member has. Code that only reports a
+ * request must then leave it encoded, because it may have been rejected for that reason.
+ * @throws DecodeError if the message is malformed.
+ */
+export const hasManyOps = (
+  kind: Pick<RequestKind<unknown, unknown>, "countOps">,
+  bytes: Uint8Array,
+): boolean => bytes.length > txnOpsDefault && (kind.countOps?.(bytes) ?? 0) > txnOpsDefault;
 
 /** For kinds that add no data to the store. */
 export const addsNothing = (): number => 0;

@@ -1,7 +1,10 @@
 /** KV.Txn. A read-only transaction is served like a Range; all others are proposed to Raft. */
 
+import type { ResponseChunk } from "../../../codec/delete-range.ts";
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import type { HeaderFields } from "../../../codec/header.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
+import { countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
   encodeTxnResponse,
@@ -11,6 +14,7 @@ import {
 } from "../../../codec/txn-response.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import { heldResponseBytesMax } from "../../../server/server-options.ts";
+import { smallTxnOpsMax } from "../../../server/txn-admission.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
@@ -21,36 +25,63 @@ import { runRead, runUnaryRead } from "../../../transport/admission/backpressure
 import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
-import { respondInSteps, unary } from "../handler.ts";
+import { respondInSteps, statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { ServerView } from "../server-view.ts";
 import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
+import { TxnTurn } from "./txn-turn.ts";
 
 export const txnMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Txn",
   // Transactions that write are authorized at apply time.
   access: "in the handler",
   learnerServes: "none",
+  checkElements: (server, count) => server.txnAdmission.checkOps(count),
   handler: txnHandler,
 };
 
 function txnHandler(server: ServerView): SingleRequestHandler {
+  const { txnAdmission } = server;
   return unary((call, message) => {
-    const request = decodeTxnRequest(message, server.settings.maxTxnOps);
-    const check = checkTxnInSteps(request, server.settings.maxTxnOps);
-    const execute = () => executeTxn(server, call, request, message);
-    if (check.next().done) execute();
-    else
-      server.runSteps(
-        check,
-        execute,
-        (error) => call.fail(error),
-        () => call.cancelled,
-      );
+    const ops = countTxnOps(message);
+    if (ops <= smallTxnOpsMax) return startTxn(server, call, message, undefined);
+
+    txnAdmission.checkOps(ops);
+    txnAdmission.add(ops, {
+      sender: call,
+      start(end) {
+        try {
+          startTxn(server, call, message, new TxnTurn(server.clock, call, end));
+        } catch (error) {
+          call.fail(statusOf(error));
+        }
+      },
+      fail: (error) => call.fail(error),
+    });
   });
 }
 
-function executeTxn(server: ServerView, call: GrpcCall, request: TxnRequest, message: Uint8Array): void {
+function startTxn(server: ServerView, call: GrpcCall, message: Uint8Array, turn: TxnTurn | undefined): void {
+  const request = decodeTxnRequest(message, server.settings.maxTxnOps);
+  const check = checkTxnInSteps(request, server.settings.maxTxnOps);
+  const execute = () => executeTxn(server, call, request, message, turn);
+  if (check.next().done) execute();
+  else
+    server.runSteps(
+      check,
+      execute,
+      (error) => call.fail(error),
+      () => call.cancelled,
+    );
+}
+
+function executeTxn(
+  server: ServerView,
+  call: GrpcCall,
+  request: TxnRequest,
+  message: Uint8Array,
+  turn: TxnTurn | undefined,
+): void {
   if (everyOp(request, isRead)) {
     const startMs = server.readTimes.now();
     const failed = (error: EtcdError) => {
@@ -64,37 +95,70 @@ function executeTxn(server: ServerView, call: GrpcCall, request: TxnRequest, mes
         caller,
         startMs,
         failed: onDenied,
+        turn,
       });
     const read = () => withCaller(server, call, readFor, failed);
     if (isSerializable(request)) server.catchUpTo(highestRevision(request), read);
-    else server.linearizable(read, failed);
+    else linearize(server, turn, read, failed);
     return;
   }
   const propose = (reservation?: ReadReservation) =>
-    proposeTxn(server, call, { request, bytes: message, reservation });
+    proposeTxn(server, call, { request, bytes: message, reservation, turn });
   const { maxRequestBytes } = server.settings;
   if (mayExceedResponseLimit(request, maxRequestBytes, heldResponseBytesMax(server.settings))) {
-    checkResponseSize(server, call, { request, bytes: message }, propose);
+    checkResponseSize(server, call, { request, bytes: message, turn }, propose);
   } else propose();
 }
 
+function linearize(
+  server: ServerView,
+  turn: TxnTurn | undefined,
+  ready: () => void,
+  failed: (error: EtcdError) => void,
+): void {
+  if (turn === undefined) {
+    server.linearizable(ready, failed);
+    return;
+  }
+
+  turn.startWait();
+  server.linearizable(
+    () => {
+      turn.endWait();
+      ready();
+    },
+    (error) => {
+      turn.endWait(error);
+      failed(error);
+    },
+  );
+}
+
 interface TxnWrite {
+  readonly turn: TxnTurn | undefined;
   readonly request: TxnRequest;
   readonly bytes: Uint8Array;
   /** Holds the send budget that the size check reserved, until the response is queued. */
   readonly reservation?: ReadReservation | undefined;
 }
 
-function proposeTxn(server: ServerView, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
+function proposeTxn(
+  server: ServerView,
+  call: GrpcCall,
+  { request, bytes, reservation, turn }: TxnWrite,
+): void {
+  turn?.startWait();
   proposeFor(server, call, { kind: txn, request, bytes, origin: call }, (error, response) => {
+    turn?.endWait(error);
     if (error || isSmallTxnResponse(response!)) {
+      turn?.end();
       reservation?.end();
       if (error) call.fail(error);
       else call.respond(encodeTxnResponse(server.header(), response!));
       return;
     }
 
-    const chunks = encodeTxnResponseChunks(server.header(), response!);
+    const chunks = encodeInTurn(server.header(), response!, turn);
     if (hasOmittedRows(response!)) {
       reservation?.end();
       respondWithOmittedRows(server, call, chunks);
@@ -116,7 +180,7 @@ function proposeTxn(server: ServerView, call: GrpcCall, { request, bytes, reserv
 function checkResponseSize(
   server: ServerView,
   call: GrpcCall,
-  { request, bytes }: TxnWrite,
+  { request, bytes, turn }: TxnWrite,
   propose: (reservation?: ReadReservation) => void,
 ): void {
   const check = (caller: Caller | undefined) => {
@@ -137,7 +201,9 @@ function checkResponseSize(
       failed: (error) => (error instanceof ResponseTooLargeError ? call.fail(error) : propose()),
     });
   };
-  server.linearizable(
+  linearize(
+    server,
+    turn,
     () => withCaller(server, call, check),
     (error) => call.fail(error),
   );
@@ -147,13 +213,14 @@ function checkResponseSize(
 interface TxnRead {
   readonly request: TxnRequest;
   readonly requestBytes: number;
+  readonly turn: TxnTurn | undefined;
   readonly caller: Caller | undefined;
   readonly startMs: number;
   readonly failed: (error: EtcdError) => void;
 }
 
 function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
-  const { request, caller, startMs, failed } = read;
+  const { request, caller, startMs, failed, turn } = read;
   checkTxnPermission(server.auth.state, caller, request);
   runUnaryRead(server, {
     call,
@@ -162,14 +229,27 @@ function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
     done: (response, reservation) => {
       server.readTimes.txn(request, startMs, response);
       const header = server.headerAt(response.revision);
-      if (isSmallTxnResponse(response)) return call.respond(encodeTxnResponse(header, response));
-      const steps = withoutOmittedRows(encodeTxnResponseChunks(header, response));
+      if (isSmallTxnResponse(response)) {
+        turn?.end();
+        return call.respond(encodeTxnResponse(header, response));
+      }
+
+      const steps = withoutOmittedRows(encodeInTurn(header, response, turn));
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;
     },
     failed,
   });
+}
+
+function encodeInTurn(
+  header: HeaderFields,
+  response: TxnResponse,
+  turn: TxnTurn | undefined,
+): Steps<ResponseChunk[]> {
+  const encoding = encodeTxnResponseChunks(header, response);
+  return turn === undefined ? encoding : turn.endAfter(encoding);
 }
 
 function* readAllowed(

@@ -2,7 +2,9 @@
 
 import { fromBinary } from "../../../codec/messages.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
+import { countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
+import { type TxnLimitSettings, txnOpsMax } from "../../../server/txn-admission.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { isSerializable } from "../kv/txn.ts";
 
@@ -25,17 +27,18 @@ export function isClusterMethod(path: string): boolean {
 }
 
 /**
- * Whether a request to such a method needs only local data. So does a malformed one, which its handler
- * rejects.
+ * Whether a request to such a method needs only local data. So does a malformed or oversized one, which
+ * its handler rejects.
  */
-export function isLocalRequest(path: string, message: Uint8Array, maxTxnOps: number): boolean {
+export function isLocalRequest(path: string, message: Uint8Array, limits: TxnLimitSettings): boolean {
   try {
     switch (path) {
       case "/etcdserverpb.KV/Range":
       case "/etcdserverpb.KV/RangeStream":
         return decodeRangeRequest(message).serializable;
       case "/etcdserverpb.KV/Txn":
-        return isSerializable(decodeTxnRequest(message, maxTxnOps));
+        if (countTxnOps(message) > txnOpsMax(limits)) return true;
+        return isSerializable(decodeTxnRequest(message, limits.maxTxnOps));
       case "/etcdserverpb.Cluster/MemberList":
         return !fromBinary("MemberListRequest", message).linearizable;
       default:

@@ -12,6 +12,7 @@ import {
 } from "../../../replication/log.ts";
 import type { TokenProvider } from "../../../server/auth/token-provider.ts";
 import { type Availability, redirectError } from "../../../server/availability.ts";
+import type { TxnLimitSettings } from "../../../server/txn-admission.ts";
 import type { Authenticator } from "../../../transport/admission/account.ts";
 import { type Credentials, followsRedirects } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
@@ -23,7 +24,7 @@ export interface RedirectingServer {
   readonly auth: { readonly tokens: Pick<TokenProvider, "isAhead"> };
   readonly hasLeader: boolean;
   readonly log: Pick<ReplicatedLog, "outage" | "leaderAgeMs" | "isStuck">;
-  readonly settings: Timing & { readonly maxTxnOps: number };
+  readonly settings: Timing & TxnLimitSettings;
   readonly clock: Clock;
 }
 
@@ -144,7 +145,7 @@ export class RedirectPolicy {
   /** Whether etcd responds to this request without a quorum. */
   #hasLocalResponse({ path }: GrpcCall, message: Uint8Array): boolean {
     if (path === leaseListPath) return !this.#isStarting;
-    return isLocalRequest(path, message, this.#server.settings.maxTxnOps);
+    return isLocalRequest(path, message, this.#server.settings);
   }
 
   /** For how long a request is held before it is redirected. */

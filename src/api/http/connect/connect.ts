@@ -24,6 +24,7 @@ import { RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { isSingleStep, messageJson, writeMessage } from "../json/responses.ts";
 import { streamJson, unsharedBytesMax } from "../json/stream-json.ts";
+import { elementCheckOf } from "../json/value-splitter.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
@@ -202,8 +203,9 @@ function createDecoder(
   if (!protocol.isJson) return (message) => message;
 
   const converter = new RequestConverter(request, call);
+  const checkElements = elementCheckOf(options.routes, method.path);
   return async (json) => {
-    const steps = parseDocument(schemaOf(method.input), json, requestBytesMax(exchange));
+    const steps = parseDocument(schemaOf(method.input), json, requestBytesMax(exchange), { checkElements });
     const message = await converter.convert(json, steps);
     if (message.length > options.maxReceiveBytes) {
       throw messageTooLarge(message.length, options.maxReceiveBytes);

@@ -16,7 +16,7 @@ import { FieldWriter } from "../../../codec/field-writer.ts";
 import { messageDepthLimit } from "../../../codec/protowire-read.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import { parseInSteps } from "./parse-in-steps.ts";
-import { invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
+import { type ElementCheck, invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
 
 /** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
 export type BytesOf = (text: string) => Uint8Array | undefined;
@@ -56,7 +56,7 @@ export function isSmall(json: Uint8Array): boolean {
 export function parseIfSmall(desc: DescMessage, json: Uint8Array, bytesOf?: BytesOf): Uint8Array | undefined {
   if (!isSmall(json)) return undefined;
   try {
-    return finish(parseDocument(desc, json, jsonBytesMax(0), bytesOf));
+    return finish(parseDocument(desc, json, jsonBytesMax(0), { bytesOf }));
   } catch {
     return undefined;
   }
@@ -71,9 +71,9 @@ export function* parseDocument(
   desc: DescMessage,
   json: Uint8Array,
   bytesMax: number,
-  bytesOf?: BytesOf,
+  { bytesOf, checkElements }: { bytesOf?: BytesOf | undefined; checkElements?: ElementCheck } = {},
 ): Steps<Uint8Array> {
-  const splitter = new ValueSplitter(bytesMax);
+  const splitter = new ValueSplitter(bytesMax, checkElements);
   let document: JsonText | undefined;
   for (const text of splitter.push(json)) {
     if (text === undefined) yield;

@@ -4,6 +4,7 @@
  */
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { goQuote } from "../../../lib/go-quote.ts";
+import type { GrpcRoutes, SingleRequestHandler } from "../../../transport/grpc.ts";
 
 /** Maximum nesting depth, the same as Go's. */
 const depthMax = 10_000;
@@ -33,19 +34,33 @@ export interface JsonText {
   readonly valueCount: number;
 }
 
+/** @see SingleRequestHandler.checkElements */
+export type ElementCheck = SingleRequestHandler["checkElements"];
+
+export function elementCheckOf(routes: GrpcRoutes, path: string): ElementCheck {
+  const handler = routes.get(path);
+  return handler?.kind === "single" ? handler.checkElements : undefined;
+}
+
 export class ValueSplitter {
   readonly #bytesMax: number;
+  readonly #checkElements: ElementCheck;
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
   #memberCount = 0;
   #valueCount = 0;
+  /** The number of objects that are items of arrays. */
+  #elementCount = 0;
+  /** Whether the last bracket, comma or colon was a colon, so that an object which starts is no item. */
+  #isAfterColon = false;
   /** The bytes of the current object that arrived in earlier chunks. */
   #buffered: Uint8Array[] = [];
   #bufferedBytes = 0;
 
   /** An object longer than `bytesMax` is rejected with ResourceExhausted. */
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, checkElements?: ElementCheck) {
+    this.#checkElements = checkElements;
     this.#bytesMax = bytesMax;
   }
 
@@ -108,15 +123,15 @@ export class ValueSplitter {
           break;
         case colon:
           this.#memberCount++;
+          this.#isAfterColon = true;
           break;
         case comma:
           this.#valueCount++;
+          this.#isAfterColon = false;
           break;
         case openObject:
         case openArray:
-          this.#valueCount++;
-          this.#depth++;
-          if (this.#depth > depthMax) throw invalidJson("exceeded max depth");
+          this.#open(chunk[at] === openObject);
           break;
         case closeObject:
         case closeArray:
@@ -125,6 +140,16 @@ export class ValueSplitter {
       }
     }
     return end;
+  }
+
+  #open(isObject: boolean): void {
+    const isElement = isObject && this.#depth > 0 && !this.#isAfterColon;
+    if (isElement) this.#elementCount++;
+    this.#isAfterColon = false;
+
+    this.#valueCount++;
+    this.#depth++;
+    if (this.#depth > depthMax) throw invalidJson("exceeded max depth");
   }
 
   /** Reads through the next quote or backslash, or up to `end`. Returns the offset of the last byte read. */
@@ -142,7 +167,10 @@ export class ValueSplitter {
     this.#bufferedBytes += bytes.length;
     if (this.#bufferedBytes > this.#bytesMax) throw tooLarge(`${this.#bytesMax} bytes`);
     const valuesMax = Math.ceil(this.#bytesMax / bytesPerValue);
-    if (this.#valueCount > valuesMax) throw tooLarge(`${valuesMax} values`);
+    const hasTooManyValues = this.#valueCount > valuesMax;
+    // The error of the method tells more, and is the same on every protocol.
+    if (hasTooManyValues || this.#depth === 0) this.#checkElements?.(this.#elementCount);
+    if (hasTooManyValues) throw tooLarge(`${valuesMax} values`);
   }
 
   #take(): JsonText {
@@ -152,6 +180,7 @@ export class ValueSplitter {
     this.#bufferedBytes = 0;
     this.#memberCount = 0;
     this.#valueCount = 0;
+    this.#elementCount = 0;
     return text;
   }
 }

@@ -3,6 +3,7 @@
 import { runSteps } from "../../../api/http/text-stream.ts";
 import type { OpenCall, StreamListener } from "../../../client/call-channel.ts";
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { errors } from "../../../codec/errors/table.ts";
 import { DecodeError } from "../../../codec/protowire-read.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
@@ -13,7 +14,7 @@ import { deadlineOf, metadataOf, type Upstream } from "./upstream.ts";
 /** Transformations applied to forwarded messages. */
 export interface Edits {
   /** Throws an EtcdError to reject the request. */
-  readonly request?: (message: Uint8Array) => Uint8Array;
+  readonly request?: (message: Uint8Array) => Steps<readonly Uint8Array[]>;
   readonly response?: (message: Uint8Array) => Steps<readonly Uint8Array[]>;
 }
 
@@ -21,6 +22,8 @@ const forwardedFor = "x-forwarded-for";
 
 /** Responses of at least this size are edited in steps that yield to the event loop. */
 const syncEditBytesMax = 128 * 1024;
+/** The same for requests, in which a field can be as short as 2 bytes. */
+const syncRequestBytesMax = 4 * 1024;
 
 /** `isStream` is true for a server-streaming method, and false for a unary one. */
 export function forward(
@@ -61,15 +64,31 @@ class ForwardedCall {
   }
 
   run(message: Uint8Array, isStream: boolean): void {
-    const call = this.#call;
-    let request: Uint8Array;
+    const edit = this.#edits.request?.(message);
     try {
-      request = this.#edits.request?.(message) ?? message;
-      this.#release = this.#upstream.admit(request.length);
+      const isLong = edit !== undefined && message.length >= syncRequestBytesMax;
+      if (isLong) void this.#editAndForward(edit, message.length, isStream);
+      else this.#forward(edit === undefined ? message : joinParts(finish(edit)), isStream);
     } catch (error) {
-      call.fail(toRequestError(error));
-      return;
+      this.#fail(toRequestError(error));
     }
+  }
+
+  async #editAndForward(edit: Steps<readonly Uint8Array[]>, bytes: number, isStream: boolean): Promise<void> {
+    try {
+      const release = this.#upstream.admit(bytes);
+      const parts = await runSteps(edit).finally(release);
+      if (this.#call.cancelled) throw errors.contextCanceled();
+      this.#forward(joinParts(parts), isStream);
+    } catch (error) {
+      this.#fail(toRequestError(error));
+    }
+  }
+
+  /** @throws EtcdError if the proxy has too many calls. */
+  #forward(request: Uint8Array, isStream: boolean): void {
+    const call = this.#call;
+    this.#release = this.#upstream.admit(request.length);
     call.onCancel(() => {
       this.#end();
       this.#connectAbort?.abort();

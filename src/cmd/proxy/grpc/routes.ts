@@ -51,7 +51,7 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
 /** As in etcd, the Lock and Election services are not namespaced. */
 function editsOf(namespace: ProxyNamespace): Map<string, Edits> {
   const edit = (request: shapes.Shape | undefined, response: shapes.Shape): Edits => ({
-    ...(request === undefined ? {} : { request: (message) => namespace.edit(message, request) }),
+    ...(request === undefined ? {} : { request: (message) => namespace.editLarge(message, request) }),
     response: (message) => namespace.editLarge(message, response),
   });
   return new Map([

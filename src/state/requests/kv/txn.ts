@@ -1,5 +1,6 @@
 import { errors } from "../../../codec/errors/table.ts";
 import type { Compare, DeleteRangeRequest, RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
+import { countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import { checkTxn, leasesOfPuts } from "../../auth/permission.ts";
 import { authorizeLeaseKeys } from "../authorize.ts";
@@ -14,6 +15,7 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   field: 6,
   name: "txn",
   decode: decodeTxnRequest,
+  countOps: countTxnOps,
   touchesData: true,
   audit: { listChanges: (changes, request, response) => changes.txn(request, response) },
   addedBytes: txnBytes,

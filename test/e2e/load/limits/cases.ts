@@ -34,7 +34,7 @@ const range = (request: object) => ({ request_range: request });
 const put = { request_put: { key: bytes("txn") } };
 const nested = (count: number, ops: (index: number) => object[]) =>
   times(count, (index) => ({ request_txn: { success: ops(index) } }));
-/** Three levels of 42 operations are the most that the default `--max-txn-ops` allows in one branch. */
+/** Three levels of 42 operations, which need a raised `--max-txn-ops`. */
 const cube = (op: (index: number) => object) =>
   nested(42, (i) => nested(42, (j) => times(42, (k) => op((i * 42 + j) * 42 + k))));
 const tooLarge = /transaction response would exceed/;

@@ -46,7 +46,12 @@ await report.check(
   1_800_000,
 );
 
-const flags = [...fixtureFlags, `--audit-log=${join(dir, "audit.log")}`, `--memory-limit=${rssMiBMax}MiB`];
+const flags = [
+  ...fixtureFlags,
+  "--max-txn-ops=1024",
+  `--audit-log=${join(dir, "audit.log")}`,
+  `--memory-limit=${rssMiBMax}MiB`,
+];
 const server = await ServerProcess.ready({ binary, dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();

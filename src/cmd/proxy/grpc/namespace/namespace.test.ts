@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode, encode } from "../../../../codec/messages.ts";
+import { nestedTxn } from "../../../../codec/testing/nested-txn.ts";
 import { ProxyNamespace } from "./namespace.ts";
-import { rangeRequest } from "./shapes.ts";
+import { rangeRequest, txnRequest } from "./shapes.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString("latin1");
@@ -24,6 +25,15 @@ describe("ProxyNamespace", () => {
         [expectedKey, expectedEnd, 7n],
       );
     }
+  });
+
+  it("pauses in a nested transaction whose lists are all short", () => {
+    const message = encode(
+      "TxnRequest",
+      nestedTxn(10_000, () => ({ request_txn: {} })),
+    );
+    const pauses = [...new ProxyNamespace("p").editLarge(message, txnRequest)];
+    assert.ok(pauses.length >= 40, `${pauses.length} pauses`);
   });
 
   it("preserves unknown fields", () => {

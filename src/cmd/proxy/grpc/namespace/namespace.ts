@@ -37,13 +37,13 @@ export class ProxyNamespace {
   /** Like `edit`, but in steps. The result is the concatenation of the returned parts. */
   *editLarge(message: Uint8Array, shape: Shape): Steps<readonly Uint8Array[]> {
     const builder = new MessageBuilder();
-    yield* this.#edit(new Reader(message), shape, builder);
+    yield* this.#edit(new Reader(message), shape, builder, { edits: 0 });
     return builder.joined();
   }
 
-  *#edit(reader: Reader, shape: Shape, builder: MessageBuilder): Steps<void> {
+  /** `total` counts the edits at all depths, because no single level of a nested transaction has many. */
+  *#edit(reader: Reader, shape: Shape, builder: MessageBuilder, total: { edits: number }): Steps<void> {
     let from = reader.at;
-    let edits = 0;
     let hasKey = false;
     while (reader.more()) {
       const start = reader.at;
@@ -62,12 +62,13 @@ export class ProxyNamespace {
       } else {
         const outer = reader.enter();
         const inner = new MessageBuilder();
-        yield* this.#edit(reader, field, inner);
+        yield* this.#edit(reader, field, inner, total);
         reader.leave(outer);
         builder.pushField(tag, inner.joined(), inner.length);
       }
       from = reader.at;
-      if (++edits % fieldsPerStep === 0) yield;
+      total.edits++;
+      if (total.edits % fieldsPerStep === 0) yield;
     }
     builder.push(reader.bytes.subarray(from, reader.end));
     if (shape.needsKey && !hasKey) throw errors.emptyKey();
