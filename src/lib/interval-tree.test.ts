@@ -37,6 +37,13 @@ function compareWithList(seed: number): void {
     assert.deepEqual(found(tree, point).sort(), expected.sort(), `seed ${seed}, point ${point}`);
     assert.equal(tree.contains(point), expected.length > 0, `seed ${seed}, point ${point}`);
     assert.equal(tree.size, list.size);
+
+    const overlapping = [...list]
+      .filter(
+        ([, other]) => (to === undefined || other.from < to) && (other.to === undefined || from < other.to),
+      )
+      .map(([key]) => key);
+    assert.deepEqual([...tree.overlapping(from, to)].sort(), overlapping.sort(), `seed ${seed}, ${name}`);
   }
 }
 

@@ -138,6 +138,23 @@ export class IntervalTree<V> {
     return node !== undefined;
   }
 
+  /**
+   * Iterates over the values of the intervals that start before `to` and end after `from`, ordered by
+   * interval start. The tree must not be modified during iteration.
+   */
+  *overlapping(from: string, to: string | undefined): Generator<V, void, undefined> {
+    const stack: IntervalNode<V>[] = [];
+    let node = this.#root;
+    for (;;) {
+      for (; node !== undefined && isBefore(from, node.maxEnd); node = node.left) stack.push(node);
+      const next = stack.pop();
+      if (next === undefined || !isBefore(next.from, to)) return;
+
+      if (isBefore(from, next.to)) yield next.value;
+      node = next.right;
+    }
+  }
+
   /** Iterates over the values, ordered by interval start. The tree must not be modified during iteration. */
   *values(): Generator<V, void, undefined> {
     const stack: IntervalNode<V>[] = [];

@@ -6,10 +6,9 @@
 
 import type { EncodedRange, RangeRequest, RequestOp, TxnRequest } from "../../../codec/kv.ts";
 import { emptyRangeRequest } from "../../../codec/range.ts";
-import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { KeySpan } from "../../../storage/backend/backend.ts";
+import { EarlierWrites } from "./earlier-writes.ts";
 import { rowOverheadBytes } from "./merged-scan.ts";
 import {
   type BatchOptions,
@@ -20,7 +19,7 @@ import {
   readRevision,
   spanOfRequest,
 } from "./range.ts";
-import { type ReadView, spanOf } from "./read-view.ts";
+import type { ReadView } from "./read-view.ts";
 
 /** The limit on the encoded key-value pairs of one response. */
 const txnResponseBytesMax = 128 * 1024 * 1024;
@@ -32,11 +31,6 @@ const limitWithin = (heldBytesMax = txnResponseBytesMax): number =>
   Math.min(heldBytesMax, txnResponseBytesMax);
 
 const putsPerStep = 4096;
-
-interface EarlierPut {
-  readonly key: string;
-  readonly value: Uint8Array;
-}
 
 export class TxnReads {
   readonly #compacted: Revision;
@@ -85,21 +79,17 @@ export class TxnReads {
    * (`PrevKvLimit`).
    */
   *estimate(view: ReadView, ops: Iterable<RequestOp>): Steps<void> {
-    const puts: EarlierPut[] = [];
-    const written: KeySpan[] = [];
+    const writes = new EarlierWrites();
     for (const op of ops) {
       const read = readOf(op);
-      const span = writtenSpan(op);
       const isSpanDeletion = op.kind === "deleteRange" && op.deleteRange.rangeEnd.length > 0;
-      const canReadAgain =
-        read !== undefined && isSpanDeletion && !written.some((other) => overlaps(other, span!));
+      const canReadAgain = read !== undefined && isSpanDeletion && !writes.overlaps(spanOfRequest(read));
       if (read !== undefined && !canReadAgain) {
         yield* this.#countRows(view, read);
-        yield* this.#countPutsSeenBy(read, puts);
+        yield* this.#countPutsSeenBy(read, writes);
       }
 
-      if (span !== undefined) written.push(span);
-      if (op.kind === "put") puts.push({ key: toBinaryKey(op.put.key), value: op.put.value });
+      writes.add(op);
       yield;
     }
   }
@@ -117,18 +107,18 @@ export class TxnReads {
     }
   }
 
-  *#countPutsSeenBy(read: RangeRequest, puts: readonly EarlierPut[]): Steps<void> {
-    const { from, to } = spanOfRequest(read);
+  *#countPutsSeenBy(read: RangeRequest, writes: EarlierWrites): Steps<void> {
     const readsLatest = read.revision <= 0;
-    for (const [index, { key, value }] of puts.entries()) {
-      const isInSpan = key >= from && (to === undefined || key < to);
-      if (readsLatest && isInSpan) {
-        const valueBytes = read.keysOnly ? 0 : value.length;
-        this.#remainingBytes -= key.length + valueBytes + rowOverheadBytes;
-        if (this.#remainingBytes < 0) throw txnTooLarge(this.#bytesMax);
-      }
+    if (!readsLatest) return;
 
-      if ((index + 1) % putsPerStep === 0) yield;
+    let count = 0;
+    for (const { key, value } of writes.putsIn(spanOfRequest(read))) {
+      const valueBytes = read.keysOnly ? 0 : value.length;
+      this.#remainingBytes -= key.length + valueBytes + rowOverheadBytes;
+      if (this.#remainingBytes < 0) throw txnTooLarge(this.#bytesMax);
+
+      count++;
+      if (count % putsPerStep === 0) yield;
     }
   }
 }
@@ -190,17 +180,4 @@ function readOf(op: RequestOp): RangeRequest | undefined {
   if (op.kind === "put" && op.put.prevKv) return { ...emptyRangeRequest(), key: op.put.key };
   if (op.kind !== "deleteRange" || !op.deleteRange.prevKv) return undefined;
   return { ...emptyRangeRequest(), key: op.deleteRange.key, rangeEnd: op.deleteRange.rangeEnd };
-}
-
-/** Returns the keys that an operation may change. */
-export function writtenSpan(op: RequestOp): KeySpan | undefined {
-  if (op.kind === "put") return spanOf(toBinaryKey(op.put.key), "");
-  if (op.kind !== "deleteRange") return undefined;
-  return spanOf(toBinaryKey(op.deleteRange.key), toBinaryKey(op.deleteRange.rangeEnd));
-}
-
-export function overlaps(a: KeySpan, b: KeySpan): boolean {
-  const startsBeforeEndOfB = b.to === undefined || a.from < b.to;
-  const endsAfterStartOfB = a.to === undefined || a.to > b.from;
-  return startsBeforeEndOfB && endsAfterStartOfB;
 }

@@ -25,8 +25,8 @@ import { TxnReads } from "../read/txn-reads.ts";
 import type { LeaseLookup } from "../types.ts";
 import { writeDeleteRange } from "./apply-delete-range.ts";
 import { checkPut, withoutPrevKv, writePut } from "./apply-put.ts";
-import { comparesHold } from "./compare.ts";
 import { PrevKvLimit } from "./prev-kv-limit.ts";
+import { TxnCompares } from "./txn-compares.ts";
 
 /** A transaction with its branches chosen. */
 export interface TxnPlan {
@@ -37,12 +37,16 @@ export interface TxnPlan {
 }
 
 /** Evaluates the comparisons and selects the branches. */
-export function* planTxn(view: ReadView, request: TxnRequest): Steps<TxnPlan> {
-  const succeeded = yield* comparesHold(view, request.compare);
+export function* planTxn(
+  view: ReadView,
+  request: TxnRequest,
+  compares = new TxnCompares(view, request),
+): Steps<TxnPlan> {
+  const succeeded = yield* compares.hold(request.compare);
   const ops = succeeded ? request.success : request.failure;
   const nested: TxnPlan[] = [];
   for (const op of ops) {
-    if (op.kind === "txn") nested.push(yield* planTxn(view, op.txn));
+    if (op.kind === "txn") nested.push(yield* planTxn(view, op.txn, compares));
   }
   return { succeeded, ops, nested };
 }

@@ -1,13 +1,17 @@
-/** Evaluates the comparisons of a transaction. */
+/** Evaluates one comparison of a transaction. */
 
 import { type Compare, CompareResult, CompareTarget } from "../../../codec/kv.ts";
-import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { compareBytes, noBytes } from "../../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { Version } from "../../../storage/backend/backend.ts";
+import type { KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
-import { isEmpty, type ReadView, spanOf } from "../read/read-view.ts";
+import type { ReadView } from "../read/read-view.ts";
+
+/** One step reads keys and values of about this size. */
+const stepBytes = 512 * 1024;
+/** Reading this many bytes costs about as much as a further row. */
+export const bytesPerRow = 1024;
 
 /** The fields that a missing key compares as. A value comparison with a missing key always fails. */
 const missing = {
@@ -18,52 +22,41 @@ const missing = {
   value: noBytes,
 };
 
-type Comparable = Pick<Version, "createRevision" | "modRevision" | "version" | "lease"> & {
-  readonly value?: Uint8Array;
-};
-
-/** Whether all comparisons hold at the view's revision. Stops at the first one that fails. */
-export function* comparesHold(view: ReadView, compares: readonly Compare[]): Steps<boolean> {
-  for (const compare of compares) {
-    const { slowReads } = view.layers;
-    const holds =
-      compare.rangeEnd.length === 0 ? holdsForKey(view, compare) : yield* holdsForSpan(view, compare);
-    if (view.layers.slowReads !== slowReads) yield;
-    if (!holds) return false;
-  }
-  return true;
+export interface Comparable {
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly lease: bigint;
+  readonly value?: Uint8Array | undefined;
 }
 
-function holdsForKey(view: ReadView, compare: Compare): boolean {
-  const key = toBinaryKey(compare.key);
-  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.metadataAt(key);
-  if (version === undefined || version.version === 0) return holdsForMissingKey(compare);
-  return holdsFor(compare, version);
-}
-
-/** A range comparison holds if it holds for every key. An empty range is compared like a missing key. */
-function* holdsForSpan(view: ReadView, compare: Compare): Steps<boolean> {
-  const span = spanOf(toBinaryKey(compare.key), toBinaryKey(compare.rangeEnd));
-  if (isEmpty(span)) return holdsForMissingKey(compare);
-  const scan = new MergedScan(view, span, { keysOnly: compare.target !== CompareTarget.value });
-  let hasRows = false;
+/**
+ * Passes the rows of a span to `visit` until that returns false. They have values only if `target` needs
+ * them. Returns the cost of the scan, in rows.
+ */
+export function* visitRows(
+  view: ReadView,
+  span: KeySpan,
+  target: number,
+  visit: (row: Version) => boolean,
+): Steps<number> {
+  const scan = new MergedScan(view, span, { keysOnly: target !== CompareTarget.value, bytes: stepBytes });
+  let cost = 0;
   for (;;) {
     const rows: Version[] = [];
-    scan.fill(rows, keysPerStep);
-    for (const row of rows) {
-      if (!holdsFor(compare, row)) return false;
-    }
-    hasRows ||= rows.length > 0;
-    if (scan.done) return hasRows || holdsForMissingKey(compare);
+    const bytes = scan.fill(rows, keysPerStep, stepBytes);
+    // A step that does not end the scan may have skipped deleted keys instead of returning rows.
+    cost += (scan.done ? rows.length : keysPerStep) + Math.floor(bytes / bytesPerRow);
+    if (!rows.every(visit) || scan.done) return cost;
     yield;
   }
 }
 
-function holdsForMissingKey(compare: Compare): boolean {
+export function holdsForMissingKey(compare: Compare): boolean {
   return compare.target !== CompareTarget.value && holdsFor(compare, missing);
 }
 
-function holdsFor(compare: Compare, version: Comparable): boolean {
+export function holdsFor(compare: Compare, version: Comparable): boolean {
   const order = orderOf(compare, version);
   switch (compare.result) {
     case CompareResult.equal:
@@ -89,13 +82,13 @@ function orderOf(compare: Compare, version: Comparable): number {
     case CompareTarget.value:
       return compareBytes(version.value ?? noBytes, operand instanceof Uint8Array ? operand : noBytes);
     case CompareTarget.create:
-      return version.createRevision - toNumber(operand);
+      return version.createRevision - numberOperand(compare);
     case CompareTarget.mod:
-      return version.modRevision - toNumber(operand);
+      return version.modRevision - numberOperand(compare);
     case CompareTarget.version:
-      return version.version - toNumber(operand);
+      return version.version - numberOperand(compare);
     case CompareTarget.lease: {
-      const other = typeof operand === "bigint" ? operand : BigInt(toNumber(operand));
+      const other = leaseOperand(compare);
       if (version.lease === other) return 0;
       return version.lease < other ? -1 : 1;
     }
@@ -104,6 +97,10 @@ function orderOf(compare: Compare, version: Comparable): number {
   }
 }
 
-function toNumber(operand: Compare["operand"]): number {
+export function leaseOperand(compare: Compare): bigint {
+  return typeof compare.operand === "bigint" ? compare.operand : BigInt(numberOperand(compare));
+}
+
+export function numberOperand({ operand }: Compare): number {
   return typeof operand === "number" || typeof operand === "bigint" ? Number(operand) : 0;
 }

@@ -9,17 +9,21 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Version } from "../../../storage/backend/backend.ts";
 import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
+import { EarlierWrites } from "../read/earlier-writes.ts";
 import { spanOf } from "../read/read-view.ts";
-import { overlaps, writtenSpan } from "../read/txn-reads.ts";
+
+const opsPerStep = 256;
 
 export class PrevKvLimit {
   #remainingBytes: number;
-  readonly #ops: () => Iterable<RequestOp>;
+  readonly #ops: () => Iterator<RequestOp>;
+  /** The operations after the latest deletion that has exceeded the limit, and the writes up to it. */
+  #position: { readonly rest: Iterator<RequestOp>; readonly writes: EarlierWrites } | undefined;
   /** The latest deletion that has exceeded the limit. */
   #decided: DeleteRangeRequest | undefined;
 
   /** `ops` lists the operations of the transaction in order, if the request is one. */
-  constructor(bytesMax: number, ops: () => Iterable<RequestOp> = () => []) {
+  constructor(bytesMax: number, ops: () => Iterator<RequestOp> = () => [].values()) {
     this.#remainingBytes = bytesMax;
     this.#ops = ops;
   }
@@ -38,21 +42,27 @@ export class PrevKvLimit {
     if (!exceedsLimit || request === this.#decided) return;
 
     this.#decided = request;
-    if (this.#canReadAgain(request)) collector.omit(request);
+    const canReadAgain = yield* this.#canReadAgain(request);
+    if (canReadAgain) collector.omit(request);
   }
 
   /**
    * Whether the previous values of `request` equal a range at the previous revision, because no earlier write
    * is in its span.
    */
-  #canReadAgain(request: DeleteRangeRequest): boolean {
-    const span = spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
-    for (const op of this.#ops()) {
-      if (op.kind === "deleteRange" && op.deleteRange === request) break;
+  *#canReadAgain(request: DeleteRangeRequest): Steps<boolean> {
+    this.#position ??= { rest: this.#ops(), writes: new EarlierWrites() };
+    const { rest, writes } = this.#position;
+    for (let count = 1; ; count++) {
+      const { done, value: op } = rest.next();
+      if (done || (op.kind === "deleteRange" && op.deleteRange === request)) break;
 
-      const written = writtenSpan(op);
-      if (written !== undefined && overlaps(written, span)) return false;
+      writes.add(op);
+      if (count % opsPerStep === 0) yield;
     }
-    return true;
+
+    const isUnchanged = !writes.overlaps(spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd)));
+    writes.add({ kind: "deleteRange", deleteRange: request });
+    return isUnchanged;
   }
 }
