@@ -164,13 +164,20 @@ const valueCostBytes = 64;
 
 /**
  * Like `toBinary`, in steps, for a message with long repeated fields. The result is the concatenation of the
- * chunks.
+ * chunks. `meter` receives the size of each.
  */
 export function* toBinaryChunks<Name extends MessageName>(
   name: Name,
   init: MessageInit<Name>,
+  meter?: (bytes: number) => void,
 ): Steps<Uint8Array[]> {
   const chunks: Uint8Array[] = [];
+  const addChunk = (fields: Fields) => {
+    const chunk = encodeFields(name, fields);
+    chunks.push(chunk);
+    meter?.(chunk.length);
+  };
+
   let pending: Fields = {};
   let cost = 0;
   for (const field of messageType(name).fields) {
@@ -184,7 +191,7 @@ export function* toBinaryChunks<Name extends MessageName>(
     let batch: unknown[] = [];
     for (const element of value) {
       if (cost >= chunkBytes) {
-        chunks.push(encodeFields(name, { ...pending, [localName]: batch }));
+        addChunk({ ...pending, [localName]: batch });
         pending = {};
         batch = [];
         cost = 0;
@@ -196,7 +203,7 @@ export function* toBinaryChunks<Name extends MessageName>(
     pending[localName] = batch;
   }
 
-  chunks.push(encodeFields(name, pending));
+  addChunk(pending);
   return chunks;
 }
 

@@ -228,7 +228,7 @@ describe("leases on a single member", () => {
     await test.put("a", "1", 7n as LeaseId);
     await test.pass(4_000);
     test.clock.pause(3_600_000);
-    const { remainingSeconds } = await test.server.leaseCalls.times(7n as LeaseId, false);
+    const { remainingSeconds } = await test.server.leaseCalls.times(7n as LeaseId);
     assert.equal(remainingSeconds, 5);
     await test.pass(5_800);
     assert.equal(test.get("a"), "1");

@@ -2,18 +2,20 @@
 
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
+import { type MessageOf, toBinary } from "../../codec/messages.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Size } from "../../lib/level-sizes.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { WorkSlots } from "../../server/work-slots.ts";
 import { checkRange } from "../../state/auth/permission.ts";
-import type { LevelRequest } from "../../state/mvcc/read/level.ts";
+import type { LevelEntry, LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import { separatorBytesMax } from "../../state/mvcc/read/sizes.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
-import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
+import { linearized, responseHeader, stepped, unaryMessages } from "./handler.ts";
+import { encodeItems, type Meter, respondWithList, unaryList, unaryResponding } from "./lists.ts";
 import type { RpcMethod } from "./method.ts";
 import type { MaintenanceSource, ServerView } from "./server-view.ts";
 
@@ -29,33 +31,54 @@ const listLevelMethod: RpcMethod = {
 };
 
 function listLevelHandler(server: ServerView): SingleRequestHandler {
-  return unaryList(server, "ListLevelRequest", "ListLevelResponse", async (request, call) => {
-    const { key, rangeEnd, separator, limit, count, prefixLength, revision, serializable } = request;
+  return unaryResponding("ListLevelRequest", async (request, call) => {
+    const { key, rangeEnd, separator, limit, prefixLength, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (separator.length === 0) throw invalid("the separator is empty");
     if (prefixLength < 0n || limit < 0n) throw invalid("prefix_length and limit cannot be negative");
 
     if (!serializable) await linearized(server);
-    const query: LevelRequest = {
-      span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
-      prefixLength: Number(prefixLength),
-      separator: toBinaryKey(separator),
-      limit: Math.min(Number(limit) || entriesMax, entriesMax),
-      count,
-    };
-    const level = await readPermitted(server, call, request, () =>
-      server.store.listLevel(query, Number(revision)),
-    );
-    return {
-      header: responseHeader(server, level.revision),
-      entries: level.entries.map((entry) => ({
-        key: fromBinaryKey(entry.key),
-        isBranch: entry.isBranch,
-        count: BigInt(entry.count),
-      })),
-      next: level.next === undefined ? new Uint8Array(0) : fromBinaryKey(level.next),
-    };
+    await asCaller(server, call, async (caller) => {
+      checkRange(server.auth.state, caller, key, rangeEnd);
+      await respondWithList(server, call, function* (meter) {
+        const parts = yield* encodeLevel(server, request, meter);
+        checkNotStale(server, caller);
+        return parts;
+      });
+    });
   });
+}
+
+function* encodeLevel(
+  server: ServerView,
+  { key, rangeEnd, separator, limit, count, prefixLength, revision }: MessageOf<"ListLevelRequest">,
+  meter: Meter,
+): Steps<Uint8Array[]> {
+  // The search for the separator copies it, and has a table of 4 bytes for each of its bytes.
+  meter(6 * separator.length);
+
+  const query: LevelRequest = {
+    span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
+    prefixLength: Number(prefixLength),
+    separator: toBinaryKey(separator),
+    limit: Math.min(Number(limit) || entriesMax, entriesMax),
+    count,
+    meter,
+  };
+  const level = yield* server.store.listLevel(query, Number(revision));
+
+  const fieldOf = (entries: LevelEntry[]) => ({
+    entries: entries.map((entry) => ({
+      key: fromBinaryKey(entry.key),
+      isBranch: entry.isBranch,
+      count: BigInt(entry.count),
+    })),
+  });
+  return [
+    toBinary("ListLevelResponse", { header: responseHeader(server, level.revision) }),
+    ...(yield* encodeItems("ListLevelResponse", level.entries, fieldOf, meter)),
+    ...(level.next === undefined ? [] : [toBinary("ListLevelResponse", { next: fromBinaryKey(level.next) })]),
+  ];
 }
 
 /** Maximum number of keys or versions scanned per call. */
@@ -79,6 +102,8 @@ const listSizesMethod: RpcMethod = {
 };
 
 function listSizesHandler(server: ServerView): SingleRequestHandler {
+  const slots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
+
   return unaryList(server, "ListSizesRequest", "ListSizesResponse", async (request, call) => {
     const { key, rangeEnd, separator, prefixLength, revision, resumeRevision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -97,9 +122,8 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
       scannedMax,
       isLate: () => server.clock.monotonicMs() >= endMs,
     };
-    const level = await readPermitted(server, call, request, () =>
-      server.store.measureLevel(query, Number(revision)),
-    );
+    const start = () => server.store.measureLevel(query, Number(revision));
+    const level = await readPermitted(server, call, request, start, slots);
     return {
       header: responseHeader(server, level.revision),
       entries: level.entries.map((entry) => ({
@@ -124,7 +148,10 @@ const sizeFields = ({ keys, bytes, versions, historyBytes }: Size) => ({
 /** Maximum number of keys returned per call. */
 const keysMax = 1_000;
 
-/** A running search holds a value, a copy of it and its pattern's table, which no memory budget counts. */
+/**
+ * A running search holds a value, a copy of it and its pattern's table, and a measurement holds the sizes of
+ * the overlay's versions. No memory budget counts those.
+ */
 const searchesRunningMax = 2;
 const searchesWaitingMax = 1_024;
 
@@ -250,19 +277,19 @@ export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
   auditLinesMethod,
 ];
 
-/** Runs a read of a key range, if the caller may read all of it. With `slots`, it first waits for one. */
+/** Runs a read of a key range, if the caller may read all of it, once it has one of `slots`. */
 function readPermitted<T>(
   server: ServerView,
   call: GrpcCall,
   { key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
   start: () => Steps<T>,
-  slots?: WorkSlots,
+  slots: WorkSlots,
 ): Promise<T> {
   const run = () => stepped(server, call, start());
 
   return asCaller(server, call, async (caller) => {
     checkRange(server.auth.state, caller, key, rangeEnd);
-    const read = await (slots ? slots.run(() => untilCancelled(call, run)) : run());
+    const read = await slots.run(() => untilCancelled(call, run));
     checkNotStale(server, caller);
     return read;
   });

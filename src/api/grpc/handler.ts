@@ -2,7 +2,7 @@
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { MessageInit, MessageName, MessageOf } from "../../codec/messages.ts";
-import { fromBinary, toBinary, toBinaryChunks } from "../../codec/messages.ts";
+import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
@@ -40,7 +40,7 @@ function singleRequest(
   };
 }
 
-type Handle<Input extends MessageName, Output extends MessageName> = (
+export type Handle<Input extends MessageName, Output extends MessageName> = (
   request: MessageOf<Input>,
   call: GrpcCall,
   bytes: Uint8Array,
@@ -55,20 +55,6 @@ export function unaryMessages<Input extends MessageName, Output extends MessageN
   return unary((call, bytes) => {
     handle(parse(input, bytes), call, bytes)
       .then((response) => call.respond(toBinary(output, response)))
-      .catch((error: unknown) => call.fail(statusOf(error)));
-  });
-}
-
-/** Like `unaryMessages`, for a response with a list that grows with the data: it is encoded in steps. */
-export function unaryList<Input extends MessageName, Output extends MessageName>(
-  server: ServerView,
-  input: Input,
-  output: Output,
-  handle: Handle<Input, Output>,
-): SingleRequestHandler {
-  return unary((call, bytes) => {
-    handle(parse(input, bytes), call, bytes)
-      .then((response) => respondInSteps(server, call, toBinaryChunks(output, response)))
       .catch((error: unknown) => call.fail(statusOf(error)));
   });
 }
@@ -130,7 +116,7 @@ export function stepped<T>(
   });
 }
 
-/** Builds the response header for `unaryMessages` and `unaryList`. */
+/** Builds the response header for `unaryMessages` and the lists. */
 export function responseHeader(server: ClusterSource, revision?: number): MessageInit<"ResponseHeader"> {
   return {
     clusterId: server.cluster.id,

@@ -15,18 +15,25 @@ import { linearize } from "../../replication/log.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
+import type { EtcdServerSettings } from "../server-options.ts";
+import { WorkSlots } from "../work-slots.ts";
+import { leaseKeysLimit } from "./lease-keys-limit.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
 const lingerMs = 10;
 /** The longest delay of a lease list. It covers an election, and is half of etcdctl's timeout. */
 const catchUpMsMax = 2500;
+const keyListsWaitingMax = 1024;
+/** The memory of a key in a list, besides its bytes. */
+const keyOverheadBytes = 128;
 
 export interface LeaseCallsOptions {
   readonly machine: StateMachine;
   readonly log: Pick<ReplicatedLog, "readIndex" | "leader" | "leaderAgeMs">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
+  readonly settings: Pick<EtcdServerSettings, "heldResponseBytesMax">;
   readonly leaderCalls: LeaderCalls;
   readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere">;
 }
@@ -41,6 +48,8 @@ export class LeaseCalls {
    */
   #batch: Batch = new Map();
   #batchesInFlight = 0;
+  /** The send budget does not count the responses to peers. */
+  readonly #keySlots = new WorkSlots(1, keyListsWaitingMax);
 
   constructor(options: LeaseCallsOptions) {
     this.#options = options;
@@ -50,26 +59,42 @@ export class LeaseCalls {
    * Fetches the TTLs of a lease from the leader.
    * @throws EtcdError `leaseNotFound`, or as `LeaderCalls.query` does.
    */
-  times(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
+  times(id: LeaseId): Promise<Omit<LeaseTimes, "keys">> {
     const { machine, peers, leaderCalls } = this.#options;
     const attempt = (leader: Member, signal: AbortSignal) =>
       leader.id === machine.cluster.localId
-        ? this.timesHere(id, withKeys)
-        : peers.leaseTimes(leader, id, withKeys, signal);
+        ? this.timesHere(id, false)
+        : peers.leaseTimes(leader, id, false, signal);
     return leaderCalls.query(attempt, ["leaseNotFound"]);
   }
 
-  /** As `times`, but rejects with `notLeader` instead of forwarding. */
+  /**
+   * As `times`, but rejects with `notLeader` instead of forwarding. Only followers that run etcd or an
+   * earlier release request the keys.
+   * @throws ResponseTooLargeError if the keys do not fit into memory.
+   */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     const { machine, log, manager } = this.#options;
-    const { lessor, scheduler } = machine;
+    const { lessor } = machine;
     await linearize(log);
-    const keys = withKeys ? await scheduler.toPromise(machine.storage.store.keysOfLease(id)) : [];
+    const keys = withKeys ? await this.#keySlots.run(() => this.#keysOf(id)) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
     const { grantedTtlSeconds, remainingSeconds } = lease;
     return { grantedTtlSeconds, remainingSeconds, keys };
+  }
+
+  async #keysOf(id: LeaseId): Promise<Uint8Array[]> {
+    const { machine, settings } = this.#options;
+    const countTowardsLimit = leaseKeysLimit(settings);
+    const keys: Uint8Array[] = [];
+    const collect = (key: Uint8Array) => {
+      countTowardsLimit(key.length + keyOverheadBytes);
+      keys.push(key);
+    };
+    await machine.scheduler.toPromise(machine.storage.store.visitKeysOfLease(id, collect));
+    return keys;
   }
 
   /**

@@ -16,6 +16,7 @@ import {
 import { assert } from "../../lib/assert.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
+import { SortedNames } from "./sorted-names.ts";
 import { TrustState } from "./trust-state.ts";
 
 export const authBuckets = { auth: "auth", users: "authUsers", roles: "authRoles" } as const;
@@ -34,6 +35,8 @@ export class AuthState {
   /** Users and roles, keyed by name. */
   readonly #users = new Map<string, UserRow>();
   readonly #roles = new Map<string, RoleRow>();
+  readonly #userNames = new SortedNames(rowKey);
+  readonly #roleNames = new SortedNames(rowKey);
 
   /** Replaces the state with the rows of a store. */
   load(
@@ -56,6 +59,8 @@ export class AuthState {
       const role = decodeRoleRow(row);
       this.#roles.set(role.name, role);
     }
+    this.#userNames.reset(sortedByBytes([...this.#users.keys()]));
+    this.#roleNames.reset(sortedByBytes([...this.#roles.keys()]));
   }
 
   get enabled(): boolean {
@@ -84,12 +89,12 @@ export class AuthState {
   }
 
   /** Returns the names in byte order. */
-  userNames(): string[] {
-    return sortedByBytes([...this.#users.keys()]);
+  userNames(): readonly string[] {
+    return this.#userNames.list();
   }
 
-  roleNames(): string[] {
-    return sortedByBytes([...this.#roles.keys()]);
+  roleNames(): readonly string[] {
+    return this.#roleNames.list();
   }
 
   // This mutator and the following ones each return the row to store. `commit` completes a group of related
@@ -102,22 +107,26 @@ export class AuthState {
   }
 
   putUser(user: UserRow): MetaChange {
+    if (!this.#users.has(user.name)) this.#userNames.add(user.name);
     this.#users.set(user.name, user);
     return { bucket: authBuckets.users, key: rowKey(user.name), value: encodeUserRow(user) };
   }
 
   deleteUser(name: string): MetaChange {
     this.#users.delete(name);
+    this.#userNames.delete(name);
     return { bucket: authBuckets.users, key: rowKey(name), value: undefined };
   }
 
   putRole(role: RoleRow): MetaChange {
+    if (!this.#roles.has(role.name)) this.#roleNames.add(role.name);
     this.#roles.set(role.name, role);
     return { bucket: authBuckets.roles, key: rowKey(role.name), value: encodeRoleRow(role) };
   }
 
   deleteRole(name: string): MetaChange {
     this.#roles.delete(name);
+    this.#roleNames.delete(name);
     return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
   }
 

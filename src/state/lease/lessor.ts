@@ -26,6 +26,8 @@ export const maxLeaseTtlSeconds = 9_000_000_000;
 export const leaseCheckpointMs = 300_000;
 /** Leases processed between two yields. */
 const leasesPerStep = 1000;
+/** What the arrays of `list` and of its sort take for one lease. */
+const listedLeaseBytes = 64;
 /** The remaining TTL in the row of a retired lease: the shortest that a checkpoint can record. */
 const retiredTtlSeconds = 1;
 
@@ -118,20 +120,34 @@ export class Lessor {
     return ids;
   }
 
-  /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
-  *list(): Steps<LeaseId[]> {
+  /**
+   * Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified.
+   * `meter` receives the bytes that the list takes, as it grows.
+   */
+  *list(meter?: (bytes: number) => void): Steps<LeaseId[]> {
     const primary = this.#primary;
-    const entries: { readonly id: LeaseId; readonly keyMs: number }[] = [];
-    for (const lease of this.#leases.values()) {
-      entries.push({ id: lease.id, keyMs: primary?.deadlineMs(lease) ?? 0 });
-      if (entries.length % leasesPerStep === 0) yield;
-    }
-    const sorted = yield* sortInSteps(entries, (a, b) => a.keyMs - b.keyMs);
     const ids: LeaseId[] = [];
-    for (const { id } of sorted) {
-      if (ids.push(id) % leasesPerStep === 0) yield;
+    const deadlinesMs: number[] = [];
+    const positions: number[] = [];
+    for (const lease of this.#leases.values()) {
+      positions.push(ids.length);
+      ids.push(lease.id);
+      deadlinesMs.push(primary?.deadlineMs(lease) ?? 0);
+      if (ids.length % leasesPerStep !== 0) continue;
+
+      meter?.(leasesPerStep * listedLeaseBytes);
+      yield;
     }
-    return ids;
+    if (primary === undefined) return ids;
+
+    // An object for each lease would take several times the memory of its position.
+    const sorted = yield* sortInSteps(positions, (a, b) => deadlinesMs[a]! - deadlinesMs[b]!);
+    const sortedIds: LeaseId[] = [];
+    for (const position of sorted) {
+      sortedIds.push(ids[position]!);
+      if (sortedIds.length % leasesPerStep === 0) yield;
+    }
+    return sortedIds;
   }
 
   /** Returns the IDs of the leases that have a checkpointed remaining TTL. */

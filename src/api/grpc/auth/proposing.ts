@@ -19,7 +19,8 @@ import { authUserList } from "../../../state/requests/auth/user-list.ts";
 import { authUserRevokeRole } from "../../../state/requests/auth/user-revoke-role.ts";
 import type { MessageKind } from "../../../state/requests/message-kind.ts";
 import { asCaller, proposedFor } from "../caller.ts";
-import { linearized, responseHeader, statusOf, unary, unaryList, unaryMessages } from "../handler.ts";
+import { linearized, responseHeader, statusOf, unary, unaryMessages } from "../handler.ts";
+import { unaryList } from "../lists.ts";
 import type { RpcMethod } from "../method.ts";
 
 const statusFields = ({ enabled, revision }: { enabled: boolean; revision: number }) => ({

@@ -9,7 +9,8 @@ import { certificateAdd, certificateMessage, mergeProposal } from "../../../stat
 import { proposalOf } from "../../../state/requests/message-kind.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { proposedFor } from "../caller.ts";
-import { linearized, unaryList, unaryMessages } from "../handler.ts";
+import { linearized, unaryMessages } from "../handler.ts";
+import { unaryList } from "../lists.ts";
 import type { RpcMethod } from "../method.ts";
 import type { ServerView } from "../server-view.ts";
 

@@ -13,7 +13,6 @@ import { stepped } from "../handler.ts";
 import type { LeaseSource, ServerView } from "../server-view.ts";
 
 const oneKey = new Uint8Array(0);
-const keysPerStep = 256;
 
 /**
  * Runs `check` and resolves to the caller. Rejects if the caller is not a user or `check` fails. Only keys
@@ -37,26 +36,22 @@ export function checkLeases(
   });
 }
 
-export function* checkReadable(
-  { auth }: ServerView,
-  caller: Caller,
-  keys: readonly Uint8Array[],
-): Steps<void> {
-  for (let i = 0; i < keys.length; i++) {
-    checkRange(auth.state, caller, keys[i]!, oneKey);
-    if (i % keysPerStep === keysPerStep - 1) yield;
-  }
-}
+/** Throws unless the caller may read `key`. */
+export type KeyCheck = (key: Uint8Array) => void;
 
-export function* checkLeasesReadable(
-  server: ServerView,
-  caller: Caller,
-  leases: readonly LeaseId[],
-): Steps<void> {
-  for (const id of leases) {
-    yield* checkReadable(server, caller, yield* server.store.keysOfLease(id));
-    yield;
-  }
+/** Like `checkLeases`, for a read that checks keys as it goes. `read` gets no check if none is needed. */
+export function* withReadCheck<T>(
+  { auth: { state } }: ServerView,
+  caller: Caller | undefined,
+  read: (check: KeyCheck | undefined) => Steps<T>,
+): Steps<T> {
+  checkUser(state, caller);
+  if (caller === undefined || isAdmin(state, caller)) return yield* read(undefined);
+
+  const { revision } = state;
+  const result = yield* read((key) => checkRange(state, caller, key, oneKey));
+  if (state.revision !== revision) throw errors.authOldRevision();
+  return result;
 }
 
 /** Renewing a lease extends the life of its keys, so it requires write permission on them. */

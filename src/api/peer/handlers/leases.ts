@@ -9,6 +9,7 @@ import { fromBinary, toBinary } from "../../../codec/messages.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { LeaseId } from "../../../lib/ids.ts";
 import { renewalBatchMax } from "../../../server/peers.ts";
+import { ResponseTooLargeError } from "../../../state/mvcc/read/range.ts";
 import type { Exchange } from "../exchange.ts";
 import { BodyTooLargeError } from "../exchange.ts";
 import type { PeerLimits } from "../limits.ts";
@@ -142,6 +143,7 @@ function reject(exchange: Exchange, error: unknown, notPrimaryStatus: number): v
   const { reason } = EtcdError.from(error);
   if (reason === "leaseNotFound") exchange.sendError(404, leaseTexts.notFound);
   else if (reason === "timeoutWaitAppliedIndex") exchange.sendError(408, leaseTexts.behind);
+  else if (error instanceof ResponseTooLargeError) exchange.sendError(413, error.message);
   else exchange.sendError(notPrimaryStatus, leaseTexts.notPrimary);
 }
 

@@ -21,6 +21,8 @@ export interface LevelRequest {
   readonly limit: number;
   /** Whether to count the keys below each branch, which takes time for each of those keys. */
   readonly count: boolean;
+  /** Receives the size in bytes of each entry as it is found. */
+  readonly meter?: ((bytes: number) => void) | undefined;
 }
 
 export interface LevelEntry {
@@ -45,6 +47,8 @@ export const pageBytesMax = 1024 * 1024;
 /** Rows per read. Kept small, because most of them may be skipped. */
 const rowsPerReadMin = 2;
 const rowsPerReadMax = 64;
+/** The memory of an entry, besides its key. */
+const entryBytes = 128;
 
 /** Returns the smallest key after all keys that start with `prefix`, or undefined if there is none. */
 function prefixSuccessor(prefix: BinaryKey): BinaryKey | undefined {
@@ -142,6 +146,7 @@ class LevelPage {
       }
 
       this.entries.push(entry);
+      this.#request.meter?.(entry.key.length + entryBytes);
       if (isBranch) return;
     }
   }
