@@ -65,6 +65,8 @@ const cachedBytesMin = 32 * 1024;
 const bytesPerPause = defaultBatches.bytes;
 /** Each sorted row may need a lookup of its value. */
 const sortedRowsPerStep = 64;
+/** A paused scan holds its last key as a row, as its position and as the start of the next cached block. */
+const keyCopiesPerScan = 4;
 
 /**
  * Resolves the requested revision; 0 or less means `current`.
@@ -340,6 +342,7 @@ function* scanRows(
   encodeBatch: (found: readonly Version[]) => EncodedRows,
 ): Batches<number> {
   let rows = 0;
+  let keyBytesMax = 0;
   while (!scan.done && rows < rowsMax) {
     const found: Version[] = [];
     const wanted = Math.min(rowsMax - rows, batchRows);
@@ -348,6 +351,14 @@ function* scanRows(
       const added = scan.fill(found, wanted, batchBytes - bytes);
       meter?.(added);
       bytes += added;
+
+      // The scan's position is not released with a batch, and a key can be as large as a request.
+      const keyBytes = scan.lastKey?.length ?? 0;
+      if (keyBytes > Math.max(keyBytesMax, batchBytes)) {
+        meter?.(keyCopiesPerScan * (keyBytes - keyBytesMax));
+        keyBytesMax = keyBytes;
+      }
+
       // Also before encoding, so that a caller that stops here does not pay for it.
       yield;
     } while (!scan.done && found.length < wanted && bytes < batchBytes);
