@@ -145,14 +145,17 @@ export async function openPorts(
 function admissionOf(config: Config): Admission {
   const files = openFilesMax();
   const memory = memoryBudgetOf(config);
+  const measure = memoryGauge();
   return new Admission({
-    memory: { limitBytes: () => memory().limitBytes, measure: memoryGauge() },
+    memory: { limitBytes: () => memory().limitBytes, measure },
     connectionsMax: connectionsMaxFor(files, peerConnectionsMaxFor(files)),
     requestBytes: () => memory().requestBytes,
     anonymousBytes: () => memory().anonymousBytes,
     send: {
       serverBytes: () => memory().responseBytes,
       connectionBytes: () => memory().connectionResponseBytes,
+      heldBytes: () => memory().heldResponseBytes + memory().responseBytes,
+      isMemoryExhausted: () => (measure?.() ?? 0) > (15 / 16) * memory().limitBytes,
     },
   });
 }

@@ -48,6 +48,7 @@ interface SharedBudget {
   readonly serverBytes: number;
   readonly limits: {
     readonly largeReadBytes: number;
+    readonly isMemoryExhausted: () => boolean;
   };
   readonly usedBytes: number;
   readonly isOverLimit: boolean;
@@ -153,6 +154,15 @@ export class ConnectionSendBudget {
       if (read.isPaused) return this.#isWithinOwnLimit("read", read) ? read : undefined;
     }
     return undefined;
+  }
+
+  /**
+   * Whether a read of `bytes` may still grow. The limit of a response assumes that little else is in memory.
+   * A read that is sent in batches stays far below twice the server limit, and so is never rejected.
+   */
+  hasMemoryFor(bytes: number): boolean {
+    const { serverBytes, limits } = this.#server;
+    return bytes <= 2 * serverBytes || !limits.isMemoryExhausted();
   }
 
   /** Whether both limits let `producer` add bytes. `read` is its reservation, if it is a charged read. */

@@ -1,7 +1,11 @@
+import { errors } from "../../codec/errors/table.ts";
 import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 
 /** A read up to this size is small. It is not charged if it ends in its first time slice. */
 export const smallReadBytes = 64 * 1024;
+
+/** Measuring the memory of the process reads a file. */
+const bytesPerMeasurement = 1024 * 1024;
 
 /** The part of a `ConnectionSendBudget` that a reservation uses. */
 export interface ReadBudget {
@@ -9,6 +13,7 @@ export interface ReadBudget {
   readonly callMustWait: boolean;
   readonly isServerOverLimit: boolean;
   allows(producer: "read", read: ReadReservation): boolean;
+  hasMemoryFor(bytes: number): boolean;
   changeReserved(bytes: number): void;
   changePausedReads(count: number): void;
 }
@@ -32,10 +37,15 @@ export class ReadReservation {
   isEnded = false;
   /** Set while a streaming read waits for its client, so that another read can have the turn. */
   isIdle = false;
+  /** For how long the read has had the turn, but no memory. */
+  memoryWaitMs = 0;
+  /** Set once it has waited too long for that. */
+  isRejected = false;
   readonly #call: ReadingCall;
   /** `budget`, while the bytes count against it. */
   #charged: ReadBudget | undefined;
   #resume: (() => void) | undefined;
+  #measureAtBytes = bytesPerMeasurement;
 
   constructor(call: ReadingCall, requestBytes: number) {
     this.#call = call;
@@ -47,10 +57,17 @@ export class ReadReservation {
     return this.#resume !== undefined;
   }
 
+  /** @throws EtcdError `tooManyRequests` if the member has no memory for the read. */
   add(bytes: number): void {
+    if (this.isRejected && bytes > 0) throw errors.tooManyRequests();
+
     noteGarbage(bytes);
     this.bytes += bytes;
     this.#charged?.changeReserved(bytes);
+    if (this.bytes < this.#measureAtBytes) return;
+
+    this.#measureAtBytes = this.bytes + bytesPerMeasurement;
+    if (this.budget?.hasMemoryFor(this.bytes) === false) throw errors.tooManyRequests();
   }
 
   /** Starts counting against the budget, until `end` or the cancellation of the call. Idempotent. */

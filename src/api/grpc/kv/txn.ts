@@ -198,7 +198,11 @@ function checkResponseSize(
         propose(reservation);
         return true;
       },
-      failed: (error) => (error instanceof ResponseTooLargeError ? call.fail(error) : propose()),
+      failed(error) {
+        const lacksMemory = error instanceof ResponseTooLargeError || error.reason === "tooManyRequests";
+        if (lacksMemory) call.fail(error);
+        else propose();
+      },
     });
   };
   linearize(
