@@ -198,9 +198,7 @@ export class ServerProcess {
 
   /** CPU time of all threads in seconds (Linux only; assumes 100 ticks per second). */
   cpuSeconds(): number {
-    const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return (Number(fields[11]) + Number(fields[12])) / 100;
+    return cpuSecondsOf(this.pid);
   }
 
   /**
@@ -230,6 +228,13 @@ export function cleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(ETCD|ETCDCTL|BUN_JSC|BUN_GC|MIMALLOC)_/.test(name)),
   );
+}
+
+/** @see ServerProcess.cpuSeconds */
+export function cpuSecondsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
 export function describeExit(exit: ServerExit): string {

@@ -5,14 +5,18 @@ import type { Protocol } from "./protocols.ts";
 
 export const methodNameOf = ({ name }: Case): string => name.split(" ")[0]!;
 
-/** Prepares the server for a case. Resolves with a function that makes the call and checks its outcome. */
-export async function prepareCall(
+/** Prepares the server for a case. Resolves with the request of call number `call`. */
+export const prepareRequest = async (testCase: Case, fixture: Fixture, call: number): Promise<object> =>
+  (await testCase.request?.(fixture, call)) ?? {};
+
+/** Returns a function that sends a prepared request and checks its outcome. */
+export function callOf(
   testCase: Case,
   protocol: Protocol,
   fixture: Fixture,
-): Promise<() => Promise<void>> {
+  request: object,
+): () => Promise<void> {
   const { bytesMin = 1, error, isEndless } = testCase;
-  const request = (await testCase.request?.(fixture)) ?? {};
   const method = methods.get(methodNameOf(testCase))!;
   const cancelAfterBytes = isEndless ? bytesMin : Number.POSITIVE_INFINITY;
 

@@ -1,4 +1,7 @@
-/** For each method, the requests that cost the server most. run.ts fails if a method has no case. */
+/**
+ * For each method, the requests that cost the server most. The suites `limits` and `sizes` send them, and
+ * `npm run check` fails if a method has none.
+ */
 import {
   accounts,
   bytes,
@@ -16,16 +19,25 @@ import {
 export interface Case {
   /** `Service/Method`, optionally followed by a space and a description. */
   readonly name: string;
-  /** Prepares the server and returns the request. Runs before each call and is not measured. */
-  readonly request?: (fixture: Fixture) => object | Promise<object>;
+  /**
+   * Prepares the server and returns the request. Runs before each call and is not measured. `call` numbers
+   * the calls that are sent at once.
+   */
+  readonly request?: (fixture: Fixture, call: number) => object | Promise<object>;
   /** Undoes the call. Not measured. */
-  readonly cleanUp?: (fixture: Fixture) => Promise<unknown>;
+  readonly cleanUp?: (fixture: Fixture, call: number) => Promise<unknown>;
   /** The response must have at least this many bytes, which proves that the case is as large as intended. */
   readonly bytesMin?: number;
   /** The stream has no end, so the client cancels it after `bytesMin`. */
   readonly isEndless?: boolean;
   /** The call must fail with this error. */
   readonly error?: RegExp;
+  /** The call fails with this error on a member with the default flags and 128 MiB. */
+  readonly errorIfSmall?: RegExp;
+  /** Only one of several calls at once need succeed. The others may fail with this error. */
+  readonly conflict?: RegExp;
+  /** Set if the server cannot be prepared for several calls. They all send the request of the first. */
+  readonly isPreparedOnce?: boolean;
 }
 
 const large = { request: () => under("large/"), bytesMin: largeValues * fieldBytes };
@@ -38,12 +50,14 @@ const nested = (count: number, ops: (index: number) => object[]) =>
 const cube = (op: (index: number) => object) =>
   nested(42, (i) => nested(42, (j) => times(42, (k) => op((i * 42 + j) * 42 + k))));
 const tooLarge = /transaction response would exceed/;
+const tooManyOps = /too many operations/;
 
 /** run.ts also uses this request to measure the speed of the host. */
 export const largestTxn: Case = {
   name: "KV/Txn of 74,088 puts",
   request: () => ({ success: cube((i) => ({ request_put: { key: bytes(`t${i}`) } })) }),
   bytesMin: 74_088,
+  errorIfSmall: tooManyOps,
 };
 
 const kv: Case[] = [
@@ -53,6 +67,7 @@ const kv: Case[] = [
     name: "KV/Range sorted by value",
     ...large,
     request: () => ({ ...under("large/"), sort_target: 4, sort_order: 2 }),
+    errorIfSmall: /the range needs more than/,
   },
   { name: "KV/RangeStream of large values", ...large },
   { name: "KV/RangeStream of small values", ...small },
@@ -63,14 +78,23 @@ const kv: Case[] = [
   },
   {
     name: "KV/DeleteRange",
-    request: async (f) => f.putSmallKeys("gone/", 20_000).then(() => ({ ...under("gone/"), prev_kv: true })),
+    request: async (f, call) => {
+      await f.putSmallKeys(`gone${call}/`, 20_000);
+      return { ...under(`gone${call}/`), prev_kv: true };
+    },
     bytesMin: 20_000 * 100,
   },
-  { name: "KV/Txn that reads", ...large, request: () => ({ success: [range(under("large/"))] }) },
+  {
+    name: "KV/Txn that reads",
+    ...large,
+    request: () => ({ success: [range(under("large/"))] }),
+    errorIfSmall: tooLarge,
+  },
   {
     name: "KV/Txn that reads and writes",
     ...large,
     request: () => ({ success: [put, range(under("large/"))] }),
+    errorIfSmall: tooLarge,
   },
   {
     name: "KV/Txn that reads too much",
@@ -86,13 +110,13 @@ const kv: Case[] = [
     name: "KV/Txn of 74,088 gets",
     request: () => ({ success: cube(() => range({ key: bytes("small/1") })) }),
     bytesMin: 74_088 * 100,
+    errorIfSmall: tooManyOps,
   },
   largestTxn,
   {
     name: "KV/Txn with too many operations",
     request: () => ({ success: times(700_000, () => ({})) }),
-    // JSON reaches its limit on the number of values first.
-    error: /too many operations|a JSON request is larger than \d+ values/,
+    error: tooManyOps,
   },
   {
     name: "Watch/Watch of large values",
@@ -108,18 +132,18 @@ const kv: Case[] = [
   },
 ];
 
-const spareLease = { ID: 1_000_000n, TTL: 86_400n };
+const spareLease = (call: number) => ({ ID: BigInt(1_000_000 + call), TTL: 86_400n });
 const lease: Case[] = [
   {
     name: "Lease/LeaseGrant",
-    request: () => spareLease,
-    cleanUp: (f) => f.call("Lease/LeaseRevoke", spareLease),
+    request: (_, call) => spareLease(call),
+    cleanUp: (f, call) => f.call("Lease/LeaseRevoke", spareLease(call)),
   },
   {
     name: "Lease/LeaseRevoke",
-    async request(f) {
-      const { ID } = await f.call<{ ID: bigint }>("Lease/LeaseGrant", { TTL: spareLease.TTL });
-      await f.putSmallKeys("gone/", 20_000, ID);
+    async request(f, call) {
+      const { ID } = await f.call<{ ID: bigint }>("Lease/LeaseGrant", { TTL: 86_400n });
+      await f.putSmallKeys(`gone${call}/`, 20_000, ID);
       return { ID };
     },
   },
@@ -147,18 +171,20 @@ const addLearner = async (f: Fixture) => {
 };
 const removeLearner = async (f: Fixture) => f.call("Cluster/MemberRemove", { ID: await findMember(f, true) });
 
-const cluster: Case[] = [
+const members: Case[] = [
   {
     name: "Cluster/MemberAdd",
     request: () => ({ ...newUrls(), isLearner: true }),
     cleanUp: removeLearner,
     bytesMin: 40_000,
+    conflict: /Peer URLs already exists|member ID already exist|too many learner/,
   },
-  { name: "Cluster/MemberRemove", request: addLearner },
+  { name: "Cluster/MemberRemove", request: addLearner, conflict: /member not found/ },
   {
     name: "Cluster/MemberUpdate",
     request: async (f) => ({ ...(await addLearner(f)), ...newUrls() }),
     cleanUp: removeLearner,
+    conflict: /Peer URLs already exists/,
   },
   {
     name: "Cluster/MemberList",
@@ -172,6 +198,11 @@ const cluster: Case[] = [
     cleanUp: removeLearner,
     error: /in sync with leader/,
   },
+];
+
+const cluster: Case[] = [
+  // A cluster can have only one learner.
+  ...members.map((testCase) => ({ ...testCase, isPreparedOnce: true })),
   { name: "Maintenance/Alarm" },
   { name: "Maintenance/Status" },
   { name: "Maintenance/Hash" },
@@ -196,96 +227,120 @@ const cluster: Case[] = [
 ];
 
 /** The longest name that a user or role can have. */
-const name = long("name", 32_768);
-const perm = { permType: 2, key: bytes(long("key", fieldBytes - name.length)) };
-const addUser = (f: Fixture) => f.call("Auth/UserAdd", { name, password: long("", 72) });
-const addRole = (f: Fixture) => f.call("Auth/RoleAdd", { name });
-const deleteUser = (f: Fixture) => f.call("Auth/UserDelete", { name });
-const deleteRole = (f: Fixture) => f.call("Auth/RoleDelete", { role: name });
-const grantRole = (f: Fixture) => f.call("Auth/UserGrantRole", { user: name, role: name });
-const grantPermission = (f: Fixture) => f.call("Auth/RoleGrantPermission", { name, perm });
-const deleteBoth = (f: Fixture) => deleteUser(f).then(() => deleteRole(f));
-const after = (steps: ((f: Fixture) => Promise<unknown>)[], request: object) => async (f: Fixture) => {
-  for (const step of steps) await step(f);
-  return request;
+const nameBytes = 32_768;
+const nameOf = (call: number) => long(`name${call}`, nameBytes);
+const perm = { permType: 2, key: bytes(long("key", fieldBytes - nameBytes)) };
+const password = long("", 72);
+
+type Step = (f: Fixture, call: number) => Promise<unknown>;
+/** A call about the user or role of the case's call. */
+const step =
+  (method: string, requestOf: (name: string) => object): Step =>
+  (f, call) =>
+    f.call(method, requestOf(nameOf(call)));
+const addUser = step("Auth/UserAdd", (name) => ({ name, password }));
+const addRole = step("Auth/RoleAdd", (name) => ({ name }));
+const deleteUser = step("Auth/UserDelete", (name) => ({ name }));
+const deleteRole = step("Auth/RoleDelete", (role) => ({ role }));
+const grantRole = step("Auth/UserGrantRole", (name) => ({ user: name, role: name }));
+const grantPermission = step("Auth/RoleGrantPermission", (name) => ({ name, perm }));
+const deleteBoth: Step = (f, call) => deleteUser(f, call).then(() => deleteRole(f, call));
+const after = (steps: Step[], requestOf: (name: string) => object) => async (f: Fixture, call: number) => {
+  for (const each of steps) await each(f, call);
+  return requestOf(nameOf(call));
 };
+
+const loggedOut = /invalid auth token/;
 
 const auth: Case[] = [
   {
     name: "Auth/AuthEnable",
-    request: after([(f) => f.call("Auth/AuthDisable")], {}),
+    request: after([(f) => f.call("Auth/AuthDisable")], () => ({})),
+    isPreparedOnce: true,
+    conflict: loggedOut,
     cleanUp: (f) => f.logIn(),
   },
-  { name: "Auth/AuthDisable", cleanUp: (f) => f.call("Auth/AuthEnable").then(() => f.logIn()) },
+  {
+    name: "Auth/AuthDisable",
+    cleanUp: (f) => f.call("Auth/AuthEnable").then(() => f.logIn()),
+    isPreparedOnce: true,
+    conflict: loggedOut,
+  },
   { name: "Auth/AuthStatus" },
   {
     name: "Auth/Authenticate",
-    request: after([addUser], { name, password: long("", 72) }),
+    request: after([addUser], (name) => ({ name, password })),
     cleanUp: deleteUser,
   },
-  { name: "Auth/UserAdd", request: () => ({ name, password: long("", 72) }), cleanUp: deleteUser },
+  { name: "Auth/UserAdd", request: after([], (name) => ({ name, password })), cleanUp: deleteUser },
   {
     name: "Auth/UserGet",
-    request: after([addUser, addRole, grantRole], { name }),
+    request: after([addUser, addRole, grantRole], (name) => ({ name })),
     cleanUp: deleteBoth,
-    bytesMin: name.length,
+    bytesMin: nameBytes,
   },
   { name: "Auth/UserList", bytesMin: accounts * 100 },
-  { name: "Auth/UserDelete", request: after([addUser], { name }) },
+  { name: "Auth/UserDelete", request: after([addUser], (name) => ({ name })) },
   {
     name: "Auth/UserChangePassword",
-    request: after([addUser], { name, password: long("b", 72) }),
+    request: after([addUser], (name) => ({ name, password: long("b", 72) })),
     cleanUp: deleteUser,
   },
   {
     name: "Auth/UserGrantRole",
-    request: after([addUser, addRole], { user: name, role: name }),
+    request: after([addUser, addRole], (name) => ({ user: name, role: name })),
     cleanUp: deleteBoth,
   },
   {
     name: "Auth/UserRevokeRole",
-    request: after([addUser, addRole, grantRole], { name, role: name }),
+    request: after([addUser, addRole, grantRole], (name) => ({ name, role: name })),
     cleanUp: deleteBoth,
   },
-  { name: "Auth/RoleAdd", request: () => ({ name }), cleanUp: deleteRole },
+  { name: "Auth/RoleAdd", request: after([], (name) => ({ name })), cleanUp: deleteRole },
   {
     name: "Auth/RoleGet",
-    request: after([addRole, grantPermission], { role: name }),
+    request: after([addRole, grantPermission], (name) => ({ role: name })),
     cleanUp: deleteRole,
     bytesMin: perm.key.length,
   },
   { name: "Auth/RoleList", bytesMin: accounts * 100 },
-  { name: "Auth/RoleDelete", request: after([addRole], { role: name }) },
-  { name: "Auth/RoleGrantPermission", request: after([addRole], { name, perm }), cleanUp: deleteRole },
+  { name: "Auth/RoleDelete", request: after([addRole], (name) => ({ role: name })) },
+  {
+    name: "Auth/RoleGrantPermission",
+    request: after([addRole], (name) => ({ name, perm })),
+    cleanUp: deleteRole,
+  },
   {
     name: "Auth/RoleRevokePermission",
-    request: after([addRole, grantPermission], { role: name, key: perm.key }),
+    request: after([addRole, grantPermission], (name) => ({ role: name, key: perm.key })),
     cleanUp: deleteRole,
   },
 ];
 
 /** Acquiring a lock proposes a transaction that contains its name several times. */
-const lock = { name: bytes(long("queue/", fieldBytes / 10)), lease: 2n };
-const campaign = { name: bytes("queue/election"), lease: 2n, value: bytes(long("", fieldBytes - 1024)) };
-const elect = (f: Fixture) => f.call<{ leader: object }>("Election/Campaign", campaign);
-const leader = async (f: Fixture) => ({ leader: (await elect(f)).leader });
+const lockOf = (call: number) => ({ name: bytes(long(`queue/${call}`, fieldBytes / 10)), lease: 2n });
+const proclaimed = bytes(long("", fieldBytes - 1024));
+const campaignOf = (call: number) => ({ name: bytes(`queue/election${call}`), lease: 2n, value: proclaimed });
+const leader = async (f: Fixture, call: number) => ({
+  leader: (await f.call<{ leader: object }>("Election/Campaign", campaignOf(call))).leader,
+});
 const cleanUp = (f: Fixture) => f.call("KV/DeleteRange", under("queue/"));
 const observe = {
-  request: after([elect], { name: campaign.name }),
+  request: (f: Fixture, call: number) => leader(f, call).then(() => ({ name: campaignOf(call).name })),
   cleanUp,
-  bytesMin: campaign.value.length,
+  bytesMin: proclaimed.length,
 };
 
 const concurrency: Case[] = [
-  { name: "Lock/Lock", request: () => lock, cleanUp, bytesMin: lock.name.length },
+  { name: "Lock/Lock", request: (_, call) => lockOf(call), cleanUp, bytesMin: lockOf(0).name.length },
   {
     name: "Lock/Unlock",
-    request: async (f) => ({ key: (await f.call<{ key: Uint8Array }>("Lock/Lock", lock)).key }),
+    request: async (f, call) => ({ key: (await f.call<{ key: Uint8Array }>("Lock/Lock", lockOf(call))).key }),
   },
-  { name: "Election/Campaign", request: () => campaign, cleanUp },
+  { name: "Election/Campaign", request: (_, call) => campaignOf(call), cleanUp },
   {
     name: "Election/Proclaim",
-    request: async (f) => ({ ...(await leader(f)), value: campaign.value }),
+    request: async (f, call) => ({ ...(await leader(f, call)), value: proclaimed }),
     cleanUp,
   },
   { name: "Election/Leader", ...observe },
@@ -323,7 +378,7 @@ const extensions: Case[] = [
   { name: "Admin/ClusterState" },
   {
     name: "Admin/CheckCluster",
-    request: after([addUser], { name, password: long("", 72) }),
+    request: after([addUser], (name) => ({ name, password })),
     cleanUp: deleteUser,
   },
   { name: "Admin/RenewConnections", bytesMin: 0 },
@@ -341,7 +396,11 @@ const extensions: Case[] = [
 
 /** These run after the watches, which need the history. */
 const compaction: Case[] = [
-  { name: "KV/Compact", request: async (f) => ({ revision: await f.put("txn", ""), physical: true }) },
+  {
+    name: "KV/Compact",
+    request: async (f) => ({ revision: await f.put("txn", ""), physical: true }),
+    conflict: /has been compacted/,
+  },
   { name: "Maintenance/Defragment", bytesMin: 0 },
 ];
 

@@ -56,12 +56,12 @@ export class Fixture {
   }
 
   async populate(): Promise<void> {
-    await this.#repeat(leases, (i) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n }));
+    await this.repeat(leases, (i) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n }));
     for (let i = 0; i < largeValues; i++) await this.put(`large/${i}`, long(""));
     await this.putSmallKeys("small/", smallKeys, sharedLease);
     await this.call("Auth/UserAdd", { name: "root", password: "root" });
     await this.call("Auth/UserGrantRole", { user: "root", role: "root" });
-    await this.#repeat(accounts, async (i) => {
+    await this.repeat(accounts, async (i) => {
       const name = long(`${i}-`, 100);
       await this.call("Auth/UserAdd", { name, options: { no_password: true } });
       await this.call("Auth/RoleAdd", { name });
@@ -87,16 +87,17 @@ export class Fixture {
   }
 
   /** `count` must be a multiple of 100. */
-  putSmallKeys(prefix: string, count: number, lease = 0n): Promise<void> {
+  putSmallKeys(prefix: string, count: number, lease = 0n, suffix = ""): Promise<void> {
     const put = (i: number) => ({
-      request_put: { key: bytes(`${prefix}${i}`), value: bytes(long("", 100)), lease },
+      request_put: { key: bytes(`${prefix}${i}${suffix}`), value: bytes(long("", 100)), lease },
     });
-    return this.#repeat(count / 100, (i) =>
+    return this.repeat(count / 100, (i) =>
       this.call("KV/Txn", { success: times(100, (j) => put(100 * i + j)) }),
     );
   }
 
-  async #repeat(count: number, call: (index: number) => Promise<unknown>): Promise<void> {
+  /** Runs `call` for each index below `count`, 50 at a time. */
+  async repeat(count: number, call: (index: number) => Promise<unknown>): Promise<void> {
     let next = 0;
     const worker = async () => {
       while (next < count) await call(next++);

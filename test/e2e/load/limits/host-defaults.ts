@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { printTable } from "../../../framework/table.ts";
 import { tool } from "../../../framework/tools.ts";
-import { prepareCall } from "./call.ts";
+import { callOf, prepareRequest } from "./call.ts";
 import { cases } from "./cases.ts";
 import { Fixture, fixtureFlags } from "./fixture.ts";
 import { protocols } from "./protocols.ts";
@@ -32,7 +32,7 @@ async function peaksOf(binary: string, dir: string): Promise<number[]> {
 
     const peaks: number[] = [];
     for (const { testCase, protocol } of calls) {
-      const call = await prepareCall(testCase, protocol, fixture);
+      const call = callOf(testCase, protocol, fixture, await prepareRequest(testCase, fixture, 0));
       await call();
       peaks.push(mebibytes(server.peakResidentBytes()));
     }

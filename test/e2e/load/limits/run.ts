@@ -11,7 +11,7 @@ import { Report } from "../../../framework/report.ts";
 import { ServerProcess } from "../../../framework/server-process.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { printTable } from "../../../framework/table.ts";
-import { methodNameOf, prepareCall } from "./call.ts";
+import { callOf, methodNameOf, prepareRequest } from "./call.ts";
 import { type Case, cases, largestTxn } from "./cases.ts";
 import { Fixture, fixtureFlags, methods } from "./fixture.ts";
 import { compareHostDefaults } from "./host-defaults.ts";
@@ -35,10 +35,6 @@ const delayShareMax = 0.2;
 /** Also the server's memory limit, so that the host does not decide the verdict: see host-defaults.ts. */
 const rssMiBMax = 1024;
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
-
-await report.check("every method has a case", () => {
-  assert.deepEqual(new Set(cases.map(methodNameOf)), new Set(methods.keys()));
-});
 
 await report.check(
   "with the host's defaults, large ranges take no more memory than in etcd",
@@ -104,13 +100,13 @@ async function bestAttempt(testCase: Case, protocol: Protocol): Promise<Omit<Sam
 }
 
 async function measure(testCase: Case, protocol: Protocol): Promise<Sample> {
-  const call = await prepareCall(testCase, protocol, fixture);
+  const call = callOf(testCase, protocol, fixture, await prepareRequest(testCase, fixture, 0));
   await takeSample();
   try {
     await call();
     return await takeSample();
   } finally {
-    await testCase.cleanUp?.(fixture);
+    await testCase.cleanUp?.(fixture, 0);
   }
 }
 

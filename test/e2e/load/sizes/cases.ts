@@ -1,0 +1,174 @@
+/**
+ * The table of the suite: the cases of `limits`, which cover every method, and those that come closest to the
+ * limits of a member with 128 MiB.
+ */
+import { nestedTxn } from "../../../../src/codec/testing/nested-txn.ts";
+import { type Case, cases as casesOfAllMethods } from "../limits/cases.ts";
+import { bytes, type Fixture, fieldBytes, long, sharedLease, times, under } from "../limits/fixture.ts";
+
+/** With the transactions that nest them, these are just below the default limit. */
+const opsMax = 15_800;
+/** The large values that fit into the largest response, 48 MiB. */
+const valuesMax = 31;
+const manyLeases = 100_000;
+const manyUsers = 10_000;
+
+const put = { request_put: { key: bytes("txn") } };
+const smallKey = (index: number) => bytes(`small/${index}`);
+const isPositive = { result: 1, target: 0, version: 0n };
+const largestTxn = (opAt: (index: number, call: number) => object): Pick<Case, "request" | "bytesMin"> => ({
+  request: (_, call) => nestedTxn(opsMax, (index) => opAt(index, call)),
+  bytesMin: opsMax,
+});
+
+/** A writing transaction of half as many nested ones, each with one compare. */
+const withCompares = (compareAt: (index: number) => object) => () =>
+  nestedTxn(opsMax / 2, (index) => (index === 0 ? put : { request_txn: { compare: [compareAt(index)] } }));
+
+/** Runs `prepare` before the first call to each member. */
+function once(prepare: (f: Fixture) => Promise<unknown>, request: object = {}): Case["request"] & object {
+  const prepared = new WeakSet<Fixture>();
+  return async (f) => {
+    if (!prepared.has(f)) await prepare(f);
+    prepared.add(f);
+    return request;
+  };
+}
+
+const fullValues = once(async (f) => {
+  for (let index = 0; index < valuesMax; index++) await f.put(`full/${index}`, long(""));
+});
+const ofFullValues = (request: object): Pick<Case, "request" | "bytesMin"> => ({
+  request: (f, call) => Promise.resolve(fullValues(f, call)).then(() => request),
+  bytesMin: valuesMax * fieldBytes,
+});
+
+const transactions: Case[] = [
+  { name: "KV/Txn of the most empty transactions", ...largestTxn(() => ({ request_txn: {} })) },
+  {
+    name: "KV/Txn of the most gets",
+    ...largestTxn((index) => ({ request_range: { key: smallKey(index) } })),
+  },
+  {
+    name: "KV/Txn of the most puts with previous values",
+    ...largestTxn((index) => ({
+      request_put: { key: smallKey(index), ignore_value: true, lease: sharedLease, prev_kv: true },
+    })),
+  },
+  {
+    name: "KV/Txn of the most puts of new keys",
+    ...largestTxn((index, call) => ({ request_put: { key: bytes(`new/${call}/${index}`) } })),
+    cleanUp: (f, call) => f.call("KV/DeleteRange", under(`new/${call}/`)),
+  },
+  {
+    name: "KV/Txn of the most range deletions with previous values",
+    async request(f, call) {
+      await f.putSmallKeys(`gone${call}/`, opsMax);
+      return nestedTxn(opsMax, (index) => {
+        const key = `gone${call}/${index}`;
+        return { request_delete_range: { key: bytes(key), range_end: bytes(`${key}!`), prev_kv: true } };
+      });
+    },
+    bytesMin: opsMax * 100,
+  },
+  {
+    name: "KV/Txn that writes after the most overlapping range compares",
+    request: withCompares((index) => ({ ...isPositive, ...under("small/"), key: smallKey(index) })),
+  },
+  {
+    name: "KV/Txn that writes after the most compares of a large value",
+    request: withCompares(() => ({ key: bytes("large/1"), result: 1, target: 3, value: bytes("") })),
+  },
+  {
+    name: "KV/Txn that writes and counts overlapping ranges",
+    request: () => ({
+      success: [
+        put,
+        ...times(127, (index) => ({
+          request_range: { ...under("small/"), key: smallKey(index), count_only: true },
+        })),
+      ],
+    }),
+  },
+  {
+    name: "KV/Txn that writes and filters a range",
+    request: () => ({ success: [put, { request_range: { ...under("small/"), max_mod_revision: 1n } }] }),
+  },
+  {
+    name: "KV/Txn with the largest response",
+    ...ofFullValues({ success: [{ request_range: under("full/") }] }),
+  },
+  {
+    name: "KV/Txn that writes, with the largest response",
+    ...ofFullValues({ success: [put, { request_range: under("full/") }] }),
+  },
+];
+
+const ranges: Case[] = [
+  {
+    name: "KV/Range with the largest sorted response",
+    ...ofFullValues({ ...under("full/"), sort_target: 3, sort_order: 2 }),
+  },
+  {
+    name: "KV/Range of small values, sorted",
+    request: () => ({ ...under("small/"), sort_target: 3, sort_order: 2 }),
+    bytesMin: 10_000_000,
+  },
+];
+
+const leaseOfLongKeys = (ID: bigint, count: number) =>
+  once(
+    async (f) => {
+      await f.call("Lease/LeaseGrant", { ID, TTL: 86_400n });
+      await f.repeat(count, (index) =>
+        f.call("KV/Put", { key: bytes(long(`leased/${ID}/${index}/`, 10_000)), lease: ID }),
+      );
+    },
+    { ID, keys: true },
+  );
+
+/** These come last, because their leases and users stay in memory. */
+const lists: Case[] = [
+  {
+    name: "Explore/ListLevel of a full page of branches",
+    request: once((f) => f.putSmallKeys("tree/", 20_000, 0n, "/leaf"), {
+      ...under("tree/"),
+      separator: bytes("/"),
+      prefix_length: 5n,
+      count: true,
+    }),
+    bytesMin: 150_000,
+  },
+  {
+    name: "Lease/LeaseTimeToLive with the most key bytes",
+    request: leaseOfLongKeys(2_000_000n, 2_500),
+    bytesMin: 25_000_000,
+  },
+  {
+    name: "Lease/LeaseTimeToLive with too many key bytes",
+    request: leaseOfLongKeys(2_000_001n, 2_600),
+    error: /the keys of the lease need more than/,
+  },
+  {
+    name: "Auth/UserList of 10,000 users",
+    request: once((f) =>
+      f.repeat(manyUsers, (index) =>
+        f.call("Auth/UserAdd", { name: `user-${index}`, options: { no_password: true } }),
+      ),
+    ),
+    bytesMin: 10 * manyUsers,
+  },
+  {
+    name: "Lease/LeaseLeases of 100,000 leases",
+    request: once(async (f) => {
+      const { leases } = await f.call<{ leases: unknown[] }>("Lease/LeaseLeases");
+      await f.repeat(manyLeases - leases.length, () => f.call("Lease/LeaseGrant", { TTL: 86_400n }));
+    }),
+    bytesMin: 8 * manyLeases,
+  },
+];
+
+export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
+
+/** The stall that a case may cause instead of the usual one, in ms. limits.md states each. */
+export const longerStallsMs: ReadonlyMap<string, number> = new Map([]);
