@@ -45,7 +45,7 @@ export interface UserRow {
 
 /** Added to a byte above 0x7f, this gives a lone surrogate, which no UTF-8 decodes to. */
 const escapeOffset = 0xdc00;
-const escapedName = /^[\p{ASCII}\udc80-\udcff]*$/u;
+const escapedName = /^\p{ASCII}*[\udc80-\udcff][\p{ASCII}\udc80-\udcff]*$/u;
 
 /**
  * Old versions of etcd accept a user or role whose name is not UTF-8. Its bytes are escaped, so that the row
@@ -109,13 +109,20 @@ function readOptions(reader: Reader): { noPassword: boolean } {
   return { noPassword };
 }
 
-export function encodeRoleRow({ name, permissions }: RoleRow): Uint8Array {
-  const nameBytes = encodeName(name);
-  let size = bytesFieldSize(nameBytes);
-  for (const permission of permissions) size += lengthFieldSize(permissionSize(permission));
-  const buffer = new Uint8Array(size);
-  let at = writeBytesField(buffer, 0, 0x0a, nameBytes);
-  for (const permission of permissions) {
+export function roleRowSize({ name, permissions }: RoleRow): number {
+  let size = bytesFieldSize(encodeName(name));
+  for (const permission of permissions) size += permissionFieldSize(permission);
+  return size;
+}
+
+/** The bytes that a permission adds to its role's row. */
+export const permissionFieldSize = (permission: KeyPermission): number =>
+  lengthFieldSize(permissionSize(permission));
+
+export function encodeRoleRow(role: RoleRow): Uint8Array {
+  const buffer = new Uint8Array(roleRowSize(role));
+  let at = writeBytesField(buffer, 0, 0x0a, encodeName(role.name));
+  for (const permission of role.permissions) {
     at = writeLength(buffer, at, 0x12, permissionSize(permission));
     at = writeNumberField(buffer, at, 0x08, permission.type);
     at = writeBytesField(buffer, at, 0x12, permission.key);

@@ -6,6 +6,7 @@
  * members must agree, so this reproduces Go's sort (pattern-defeating quicksort: Peters, arXiv 2106.05123)
  * for a sorted list with one appended item.
  */
+import { binarySearch } from "../../lib/binary-search.ts";
 
 /** Maximum length that is sorted by insertion sort. */
 const insertionMax = 12;
@@ -15,10 +16,13 @@ const movingMin = 50;
 export type IsBefore<Item> = (a: Item, b: Item) => boolean;
 
 export function addSorted<Item>(sorted: readonly Item[], item: Item, isBefore: IsBefore<Item>): Item[] {
+  if (sorted.length + 1 >= movingMin) {
+    const position = binarySearch(sorted.length, (at) => isBefore(item, sorted[at]!));
+    return sorted.toSpliced(position, 0, item);
+  }
+
   const items = [...sorted, item];
-  const sorter = new Sorter(items, isBefore);
-  if (items.length < movingMin) sorter.sort(0, items.length);
-  else sorter.insert(0, items.length);
+  new Sorter(items, isBefore).sort(0, items.length);
   return items;
 }
 
@@ -58,10 +62,10 @@ class Sorter<Item> {
         to = middle;
       }
     }
-    this.insert(from, to);
+    this.#insert(from, to);
   }
 
-  insert(from: number, to: number): void {
+  #insert(from: number, to: number): void {
     for (let next = from + 1; next < to; next++) {
       for (let at = next; at > from && this.#less(at, at - 1); at--) this.#swap(at, at - 1);
     }

@@ -11,11 +11,13 @@ import {
   encodeRoleRow,
   encodeUserRow,
   type RoleRow,
+  roleRowSize,
   type UserRow,
 } from "../../codec/auth-row.ts";
 import { assert } from "../../lib/assert.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
+import { Grants } from "./grants.ts";
 import { SortedNames } from "./sorted-names.ts";
 import { TrustState } from "./trust-state.ts";
 
@@ -35,8 +37,11 @@ export class AuthState {
   /** Users and roles, keyed by name. */
   readonly #users = new Map<string, UserRow>();
   readonly #roles = new Map<string, RoleRow>();
+  /** The encoded sizes of the roles that have changed since `load`. */
+  readonly #roleRowBytes = new Map<string, number>();
   readonly #userNames = new SortedNames(rowKey);
   readonly #roleNames = new SortedNames(rowKey);
+  readonly grants = new Grants(this.#roles);
 
   /** Replaces the state with the rows of a store. */
   load(
@@ -51,6 +56,8 @@ export class AuthState {
     this.trust.load(auth);
     this.#users.clear();
     this.#roles.clear();
+    this.#roleRowBytes.clear();
+    this.grants.noteRoleChange();
     for (const row of users.values()) {
       const user = decodeUserRow(row);
       this.#users.set(user.name, user);
@@ -118,15 +125,34 @@ export class AuthState {
     return { bucket: authBuckets.users, key: rowKey(name), value: undefined };
   }
 
-  putRole(role: RoleRow): MetaChange {
+  /**
+   * A row holds all permissions of its role, so it is encoded only when it is written or read.
+   * @param addedBytes How much longer it is than the role's current row, if known.
+   */
+  putRole(role: RoleRow, addedBytes?: number): MetaChange {
+    const bytesBefore = this.#roleRowBytes.get(role.name);
+    const isKnown = bytesBefore !== undefined && addedBytes !== undefined;
+    const valueBytes = isKnown ? bytesBefore + addedBytes : roleRowSize(role);
+    this.#roleRowBytes.set(role.name, valueBytes);
+
     if (!this.#roles.has(role.name)) this.#roleNames.add(role.name);
     this.#roles.set(role.name, role);
-    return { bucket: authBuckets.roles, key: rowKey(role.name), value: encodeRoleRow(role) };
+    this.grants.noteRoleChange();
+    return {
+      bucket: authBuckets.roles,
+      key: rowKey(role.name),
+      valueBytes,
+      get value() {
+        return encodeRoleRow(role);
+      },
+    };
   }
 
   deleteRole(name: string): MetaChange {
     this.#roles.delete(name);
+    this.#roleRowBytes.delete(name);
     this.#roleNames.delete(name);
+    this.grants.noteRoleChange();
     return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
   }
 

@@ -12,7 +12,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 export type Access = "read" | "write";
 
 /** The half-open interval [from, to). */
-interface Interval {
+export interface Interval {
   readonly from: string;
   readonly to: string;
 }
@@ -29,7 +29,7 @@ const rangeOf = (key: string, rangeEnd: string): Interval => ({
  * An empty `rangeEnd` means a single key; a zero byte means all keys from `key` on. An empty `key` sorts
  * after all others.
  */
-function intervalOf(key: Uint8Array, rangeEnd: Uint8Array): Interval {
+export function intervalOf(key: Uint8Array, rangeEnd: Uint8Array): Interval {
   const from = toBinaryKey(key);
   return rangeEnd.length === 0 ? pointOf(from) : rangeOf(from, toBinaryKey(rangeEnd));
 }
@@ -147,7 +147,7 @@ export class PermissionTree {
   }
 }
 
-function allows(type: number, access: Access): boolean {
+export function allows(type: number, access: Access): boolean {
   if (type === PermissionType.readWrite) return true;
   return type === (access === "read" ? PermissionType.read : PermissionType.write);
 }

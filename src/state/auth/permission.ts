@@ -1,11 +1,10 @@
 /** Permission checks. Each throws etcd's error on denial, and passes while authentication is disabled. */
-import type { UserRow } from "../../codec/auth-row.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../../codec/kv.ts";
 import { type LeaseId, noLease } from "../../lib/ids.ts";
 import type { AuthState } from "./auth-state.ts";
 import { type Caller, rootName } from "./caller.ts";
-import { type Access, PermissionTree } from "./permission-tree.ts";
+import type { Access } from "./permission-tree.ts";
 
 const oneKey = new Uint8Array(0);
 
@@ -51,7 +50,7 @@ export function checkRange(
  * auth revision.
  */
 export function mayRead(state: AuthState, caller: Caller, key: Uint8Array, rangeEnd: Uint8Array): boolean {
-  return isAdmin(state, caller) || allowedTo(state, caller.username)?.read.covers(key, rangeEnd) === true;
+  return isAdmin(state, caller) || isGranted(state, caller, "read", key, rangeEnd);
 }
 
 /** Requires write permission on a single key. Throws the same errors as `checkRange`. */
@@ -125,34 +124,17 @@ function checkAccess(
   if (caller === undefined || caller.authRevision === 0) throw errors.userEmpty();
   if (caller.authRevision < state.revision) throw errors.authOldRevision();
   if (hasRole(state, caller.username, rootName)) return;
-  if (!allowedTo(state, caller.username)?.[access].covers(key, rangeEnd)) throw errors.permissionDenied();
+  if (!isGranted(state, caller, access, key, rangeEnd)) throw errors.permissionDenied();
 }
 
-interface Allowed {
-  /** The auth revision at which the trees were built. */
-  readonly revision: number;
-  readonly read: PermissionTree;
-  readonly write: PermissionTree;
-}
-
-/** Permission trees, built on first use. A changed user has a new row and so a new entry. */
-const treeCache = new WeakMap<UserRow, Allowed>();
-
-/**
- * Returns the read and write permissions from a user's roles, with no special case for root. Undefined if the
- * user does not exist.
- */
-function allowedTo(state: AuthState, username: string): Allowed | undefined {
+/** Whether the user exists and its roles permit the range, with no special case for root. */
+function isGranted(
+  state: AuthState,
+  { username }: Caller,
+  access: Access,
+  key: Uint8Array,
+  rangeEnd: Uint8Array,
+): boolean {
   const user = state.user(username);
-  if (user === undefined) return undefined;
-  const found = treeCache.get(user);
-  if (found?.revision === state.revision) return found;
-  const permissions = user.roles.flatMap((role) => state.role(role)?.permissions ?? []);
-  const allowed = {
-    revision: state.revision,
-    read: new PermissionTree(permissions, "read"),
-    write: new PermissionTree(permissions, "write"),
-  };
-  treeCache.set(user, allowed);
-  return allowed;
+  return user !== undefined && state.grants.covers(user, access, key, rangeEnd);
 }

@@ -1,12 +1,19 @@
 /** Role operations. Each returns the rows to store, or throws etcd's error without changing anything. */
 
-import { type KeyPermission, PermissionType, type RoleRow } from "../../codec/auth-row.ts";
+import {
+  type KeyPermission,
+  PermissionType,
+  permissionFieldSize,
+  type RoleRow,
+} from "../../codec/auth-row.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
+import { compareBytes, concatBytes, sameBytes } from "../../lib/bytes.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { addSorted } from "./add-sorted.ts";
 import type { AuthState } from "./auth-state.ts";
 import { rootName } from "./caller.ts";
+import { firstFrom } from "./grants.ts";
 
 /** The permission that is reported for the root role, regardless of its stored row. */
 const rootPermission: KeyPermission = {
@@ -50,13 +57,19 @@ export function grantPermission(
 
   // Copy the keys, which may be views into a request buffer.
   const granted = { type, key: key.slice(), rangeEnd: rangeEnd.slice() };
-  const first = role.permissions.findIndex((other) => byKey(other, granted) >= 0);
-  const replaces = first >= 0 && isSameRange(role.permissions[first]!, granted);
+  const first = firstFrom(role.permissions, key);
+  const replaced = role.permissions[first];
+  if (replaced !== undefined && isSameRange(replaced, granted)) {
+    const addedBytes = permissionFieldSize(granted) - permissionFieldSize(replaced);
+    return state.commit(
+      state.putRole({ name, permissions: role.permissions.with(first, granted) }, addedBytes),
+    );
+  }
 
-  const permissions = replaces
-    ? role.permissions.map((other, index) => (index === first ? granted : other))
-    : addSorted(role.permissions, granted, (a, b) => byKey(a, b) < 0);
-  return state.commit(state.putRole({ name, permissions }));
+  const permissions = addSorted(role.permissions, granted, (a, b) => compareBytes(a.key, b.key) < 0);
+  const extended = { name, permissions };
+  state.grants.extend(role, extended, granted);
+  return state.commit(state.putRole(extended, permissionFieldSize(granted)));
 }
 
 export function revokePermission(
@@ -64,10 +77,17 @@ export function revokePermission(
   name: string,
   range: Pick<KeyPermission, "key" | "rangeEnd">,
 ): MetaChange[] {
-  const role = roleOf(state, name);
-  const permissions = role.permissions.filter((permission) => !isSameRange(permission, range));
-  if (permissions.length === role.permissions.length) throw errors.permissionNotGranted();
-  return state.commit(state.putRole({ name, permissions }));
+  const { permissions } = roleOf(state, name);
+  const from = firstFrom(permissions, range.key);
+  const to = firstFrom(permissions, concatBytes([range.key, Uint8Array.of(0)]));
+  const withKey = permissions.slice(from, to);
+  const removed = withKey.filter((permission) => isSameRange(permission, range));
+  if (removed.length === 0) throw errors.permissionNotGranted();
+
+  const kept = withKey.filter((permission) => !isSameRange(permission, range));
+  const removedBytes = removed.reduce((bytes, permission) => bytes + permissionFieldSize(permission), 0);
+  const remaining = permissions.slice(0, from).concat(kept, permissions.slice(to));
+  return state.commit(state.putRole({ name, permissions: remaining }, -removedBytes));
 }
 
 /** Returns a role's permissions as reported to clients. */
@@ -92,12 +112,5 @@ export function isValidRange({ key, rangeEnd }: KeyRange): boolean {
 type KeyRange = Pick<KeyPermission, "key" | "rangeEnd">;
 
 function isSameRange(a: KeyRange, b: KeyRange): boolean {
-  return toBinaryKey(a.key) === toBinaryKey(b.key) && toBinaryKey(a.rangeEnd) === toBinaryKey(b.rangeEnd);
-}
-
-function byKey(a: KeyPermission, b: KeyPermission): number {
-  const keyA = toBinaryKey(a.key);
-  const keyB = toBinaryKey(b.key);
-  if (keyA === keyB) return 0;
-  return keyA < keyB ? -1 : 1;
+  return sameBytes(a.key, b.key) && sameBytes(a.rangeEnd, b.rangeEnd);
 }

@@ -131,6 +131,11 @@ export interface MetaChange {
   readonly key: BinaryKey;
   /** Undefined deletes the row. */
   readonly value: Uint8Array | undefined;
+  /**
+   * The length of `value`, if reading that encodes it. A row that is replaced before the next write is then
+   * never encoded.
+   */
+  readonly valueBytes?: number;
 }
 
 /** The revisions and applied index that a backend has reached. */

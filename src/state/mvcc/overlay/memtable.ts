@@ -145,7 +145,7 @@ export class Memtable {
   /** The history, ordered by (modRevision, sub). */
   readonly versions: OverlayVersion[] = [];
   /** The latest value by bucket and key. Undefined marks a deletion. */
-  readonly meta = new Map<string, Map<BinaryKey, Uint8Array | undefined>>();
+  readonly meta = new Map<string, Map<BinaryKey, MetaChange>>();
   /**
    * Keys that were attached to each lease at some point in this memtable. They may have been detached
    * since.
@@ -271,9 +271,8 @@ export class Memtable {
       this.meta.set(change.bucket, bucket);
     }
     const before = bucket.get(change.key);
-    if (!bucket.has(change.key)) this.bytes += change.key.length + metaOverheadBytes;
-    this.bytes += (change.value?.length ?? 0) - (before?.length ?? 0);
-    bucket.set(change.key, change.value);
+    this.bytes += metaBytesOf(change) - (before === undefined ? 0 : metaBytesOf(before));
+    bucket.set(change.key, change);
   }
 
   /** Returns the index in `versions` of the first version after `revision`. */
@@ -290,8 +289,8 @@ export class Memtable {
     readonly compactRevision: Revision;
   }): SealedMemtable {
     const meta: MetaChange[] = [];
-    for (const [bucket, rows] of this.meta) {
-      for (const [key, value] of rows) meta.push({ bucket, key, value });
+    for (const rows of this.meta.values()) {
+      for (const { bucket, key, value } of rows.values()) meta.push({ bucket, key, value });
     }
     return { versions: this.versions, rangeTombstones: this.rangeTombstones?.all ?? [], meta, ...at };
   }
@@ -325,4 +324,8 @@ export function toKeyValue(version: Version, keyBytes: Uint8Array): KeyValue {
 /** Returns a row's key as bytes. Overlay rows already have them; the keys of backend rows are converted. */
 export function keyBytesOf(row: Version): Uint8Array {
   return row instanceof OverlayVersion ? row.keyBytes : fromBinaryKey(row.key);
+}
+
+function metaBytesOf(change: MetaChange): number {
+  return metaOverheadBytes + change.key.length + (change.valueBytes ?? change.value?.length ?? 0);
 }

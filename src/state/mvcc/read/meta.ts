@@ -1,7 +1,7 @@
 /** Reads the metadata buckets that other modules persist. Overlay rows override backend rows. */
 
 import type { Steps } from "../../../lib/steps.ts";
-import type { BinaryKey } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, MetaChange } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { Memtable } from "../overlay/memtable.ts";
 
@@ -13,7 +13,7 @@ interface MetaRow {
 }
 
 /** The rows of one bucket in a memtable. An undefined value deletes the row. */
-type BucketChanges = ReadonlyMap<BinaryKey, Uint8Array | undefined>;
+type BucketChanges = ReadonlyMap<BinaryKey, MetaChange>;
 
 /**
  * Returns all rows of a bucket. Changes applied between steps may or may not be included; modules read their
@@ -38,7 +38,7 @@ export function* readMeta(layers: Layers, bucket: string): Steps<Map<BinaryKey, 
 }
 
 function overlay(rows: Map<BinaryKey, Uint8Array>, memtable: Memtable, bucket: string): void {
-  for (const [key, value] of memtable.meta.get(bucket) ?? []) {
+  for (const { key, value } of memtable.meta.get(bucket)?.values() ?? []) {
     if (value === undefined) rows.delete(key);
     else rows.set(key, value);
   }
@@ -59,7 +59,7 @@ export function metaRowAfter(layers: Layers, bucket: string, after: BinaryKey): 
     const topmost = overlays.find((rows) => rows?.has(key));
     if (topmost === undefined) return stored;
 
-    const value = topmost.get(key);
+    const value = topmost.get(key)!.value;
     if (value !== undefined) return { key, value };
 
     // The overlay has deleted the row.
@@ -75,7 +75,7 @@ function firstKeyAfter(
 ): BinaryKey | undefined {
   let first = storedKey;
   for (const rows of overlays) {
-    for (const [key, value] of rows ?? []) {
+    for (const { key, value } of rows?.values() ?? []) {
       if (key <= after || value === undefined) continue;
       if (first === undefined || key < first) first = key;
     }
