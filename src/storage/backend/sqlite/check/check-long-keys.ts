@@ -1,4 +1,5 @@
 /** The part of `checkStore` that checks `stem` and `tail`, and that the long keys have their rows there. */
+import { binarySearch } from "../../../../lib/binary-search.ts";
 import { noBytes, sameBytes } from "../../../../lib/bytes.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { keyPartChecksum } from "../format/checksums.ts";
@@ -24,7 +25,7 @@ export class LongKeyCheck {
   /** Compares the numbers of the tails with those that the stems refer to. */
   readonly #sums = new FactSums();
   #hasProblem = false;
-  /** Adjacent keys often share their stem. */
+  /** Adjacent keys often share their stems. This one and all shorter ones exist. */
   #lastFound = noBytes;
 
   constructor(db: SqliteDatabase, file: string, findings: Findings) {
@@ -78,9 +79,9 @@ export class LongKeyCheck {
   }
 
   #hasStems(key: Uint8Array): boolean {
-    for (const stem of stemsOf(key)) {
-      if (sameBytes(stem, this.#lastFound)) continue;
-
+    const stems = [...stemsOf(key)];
+    const isNew = (stem: Uint8Array) => !sameBytes(stem, this.#lastFound.subarray(0, stem.length));
+    for (const stem of stems.slice(binarySearch(stems.length, (at) => isNew(stems[at]!)))) {
       // SQLite's buffered reads also fail on intact pages near a bad sector, which is no contradiction.
       const found = unlessUnreadable(() => this.#findStem.get(stem) ?? null);
       if (found === undefined) this.#findings.skippedRows("stem");

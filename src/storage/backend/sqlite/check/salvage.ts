@@ -179,7 +179,7 @@ export class Salvage {
     this.#file = file;
     this.#hadWal = hadWal;
     this.#signal = signal;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#values = new ValueReader(file);
     this.#log = new LogSalvager(db, file);
     this.#state = readState(db, file);

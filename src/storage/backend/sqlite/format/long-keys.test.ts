@@ -4,6 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
+import { Prng } from "../../../../lib/prng.ts";
+import type { SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
@@ -85,6 +87,90 @@ it("bounds what a key reads of another one by its own length, and keeps their or
   const { bytes } = db.prepare<{ bytes: number }>("SELECT sum(length(key)) AS bytes FROM tail").get()!;
   db.close();
   assert.ok(bytes <= 16 * 300, `${bytes} bytes of tails remain for a key of 306 bytes`);
+});
+
+/** Each key is the previous one, extended by more than a level. */
+const chainOf = (depth: number, filler: string): string[] =>
+  Array.from({ length: depth }, (_, index) => "k".repeat(256) + filler.repeat(37 * (index + 1)));
+
+/** Counts the lookups in `stem` and in the tables of keys, on all connections. */
+function countingLookups(counter: { lookups: number }): (driver: SqliteDriver) => SqliteDriver {
+  return (driver) => ({
+    ...driver,
+    open(...args) {
+      const db = driver.open(...args);
+      const prepare = db.prepare.bind(db);
+      db.prepare = <Row>(sql: string) => {
+        const statement = prepare<Row>(sql);
+        if (!/FROM (stem|cur|tombstone)\b/.test(sql)) return statement;
+
+        return new Proxy(statement, {
+          get(target, name) {
+            counter.lookups++;
+            const member = Reflect.get(target, name);
+            return typeof member === "function" ? member.bind(target) : member;
+          },
+        });
+      };
+      return db;
+    },
+  });
+}
+
+it("writes, lists and compacts nested keys with a few lookups for each", async () => {
+  const keys = chainOf(150, "a");
+  const counter = { lookups: 0 };
+  const store = await openLocally(mkdtempSync(join(tempDir, "store-")), {}, countingLookups(counter));
+  const history = new HistoryBuilder();
+  const expectFewLookups = async (name: string, work: () => unknown) => {
+    counter.lookups = 0;
+    await work();
+    assert.ok(counter.lookups > 0 && counter.lookups < 25 * keys.length, `${name}: ${counter.lookups}`);
+  };
+
+  for (const key of keys) history.put(key, "value");
+  await expectFewLookups("write", () => store.write(history.memtable()));
+  await expectFewLookups("list", () => assert.ok(keysIn(store).join() === keys.join()));
+  await expectFewLookups("get each", () => {
+    for (const key of keys.toReversed()) assert.ok(store.latestMetadata(key));
+  });
+
+  for (const key of keys) history.delete(key);
+  history.put("short").compactTo(history.revision);
+  await store.write(history.memtable());
+  await expectFewLookups("compact", () => store.compact(rev(history.revision)));
+  await store.close();
+});
+
+it("reads nested keys whose stems had other tails at the previous read", async () => {
+  const { dir, store, history } = await storeWith([]);
+  const random = new Prng(1);
+  let live: string[] = [];
+  for (let round = 0; round < 12; round++) {
+    const kept = round % 3 === 2 ? live.filter(() => random.chance(0.5)) : [];
+    for (const key of live) if (!kept.includes(key)) history.delete(key);
+    history.put("short").compactTo(history.revision);
+    await store.write(history.memtable());
+    await store.compact(rev(history.revision));
+
+    // These differ only in their tails, so that their stored keys can be equal.
+    const filler = `${random.pick(["a", "b"]).repeat(36)}/`;
+    const chain = Array.from({ length: 24 }, (_, index) => {
+      const path = "k".repeat(256) + `${filler}${"x".repeat(32)}`.repeat(index >> 1);
+      return path + (index % 2 === 0 ? filler : `${filler}y`);
+    });
+    for (const key of chain) history.put(key, "value");
+    await store.write(history.memtable());
+
+    live = [...new Set([...kept, ...chain])].sort();
+    assert.ok(keysIn(store).join() === [...live, "short"].join(), `round ${round}`);
+    for (const key of live) {
+      assert.ok(store.latestMetadata(key), `round ${round}`);
+      assert.equal(store.latestMetadata(`${key}${"z".repeat(100)}`), undefined);
+    }
+  }
+  await store.close();
+  assert.deepEqual((await checkOnce(dir)).problems, []);
 });
 
 for (const sql of [

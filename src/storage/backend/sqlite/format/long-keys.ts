@@ -15,6 +15,7 @@ import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sq
 import { type BinaryKey, type KeySpan, plainKeyBytesMax } from "../../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
 import { keyPartChecksum } from "./checksums.ts";
+import { KeyPath } from "./key-path.ts";
 import { justAbove, KeyTable, type StoredSpan } from "./key-tables.ts";
 import type { Row } from "./record.ts";
 import { headTableNames, type KeyPartRow } from "./schema.ts";
@@ -42,8 +43,15 @@ export class KeyCodec {
   readonly #file: string;
   readonly #stemFrom: SqliteStatement<StemRow>;
   readonly #stemBefore: SqliteStatement<KeyPartRow>;
+  readonly #path: KeyPath | undefined;
 
-  constructor(db: SqliteDatabase, file: string) {
+  /** For a connection that never writes. It is faster for nested keys. */
+  static ofReader(db: SqliteDatabase, file: string): KeyCodec {
+    return new KeyCodec(db, file, KeyPath.ofReader(db));
+  }
+
+  constructor(db: SqliteDatabase, file: string, path?: KeyPath) {
+    this.#path = path;
     this.#file = file;
     this.#stemFrom = db.prepare(`SELECT s.*, t.key AS tail, t.row_check AS tail_check
       FROM stem s LEFT JOIN tail t ON t.seq = iif(s.key = +?, s.seq, NULL) WHERE s.key >= +? ORDER BY s.key LIMIT 1`);
@@ -77,15 +85,23 @@ export class KeyCodec {
    * Like `encode`. Calls `onNewStem` with each stem and tail that must be added before the result can be
    * decoded.
    */
-  encodeBytes(key: Uint8Array, onNewStem?: (stem: Uint8Array, tail: Uint8Array) => void): Uint8Array {
+  encodeBytes(
+    key: Uint8Array,
+    onNewStem?: (stem: Uint8Array, tail: Uint8Array) => void,
+    path: KeyPath | undefined = this.#path,
+  ): Uint8Array {
     if (key.length <= plainKeyBytesMax) return key;
 
-    let stored = key.subarray(0, plainKeyBytesMax);
-    let rest = key.subarray(plainKeyBytesMax);
+    const levels = path?.isEmpty === false ? path.sharedLevels("key", toBinaryKey(key)) : [];
+    const shared = levels.at(-1);
+    let stored = shared ? fromBinaryKey(path!.upTo("stored", shared)) : key.subarray(0, plainKeyBytesMax);
+    let rest = key.subarray(shared?.key ?? plainKeyBytesMax);
+    let areStemsStored = true;
     while (rest.length > 0) {
       let tail = this.#tailOf(stored);
       if (tail === undefined) {
         tail = rest.subarray(0, tailFactorMax * (key.length - rest.length));
+        areStemsStored = false;
         onNewStem?.(stored, tail);
       }
 
@@ -94,7 +110,10 @@ export class KeyCodec {
       const literal = rest.subarray(common, common + literalBytes);
       stored = concatBytes([stored, codeOf(common, isAbove), literal]);
       rest = rest.subarray(common + literalBytes);
+      const isReusable = areStemsStored && literal.length === literalBytes;
+      if (isReusable) levels.push({ key: key.length - rest.length, stored: stored.length });
     }
+    path?.remember(levels, () => ({ key: toBinaryKey(key), stored: toBinaryKey(stored) }));
     return stored;
   }
 
@@ -103,17 +122,23 @@ export class KeyCodec {
    * @throws BackendCorruptError
    */
   decode(stored: Uint8Array): BinaryKey {
-    if (stored.length <= plainKeyBytesMax) return toBinaryKey(stored);
+    const text = toBinaryKey(stored);
+    if (stored.length <= plainKeyBytesMax) return text;
 
-    let key = toBinaryKey(stored.subarray(0, plainKeyBytesMax));
-    for (let at = plainKeyBytesMax; at < stored.length; at += levelBytes) {
+    const path = this.#path;
+    const levels = path?.sharedLevels("stored", text) ?? [];
+    const shared = levels.at(-1);
+    let key = shared ? path!.upTo("key", shared) : text.slice(0, plainKeyBytesMax);
+    for (let at = shared?.stored ?? plainKeyBytesMax; at < stored.length; at += levelBytes) {
       const stem = stored.subarray(0, at);
       const tail = this.#tailOf(stem);
       if (tail === undefined) throw this.#missing(`row of stem, key ${keyName(stem)}`);
 
       key += toBinaryKey(tail.subarray(0, commonLengthAt(stored, at)));
       key += toBinaryKey(stored.subarray(at + codeBytes, at + levelBytes));
+      if (at + levelBytes <= stored.length) levels.push({ key: key.length, stored: at + levelBytes });
     }
+    path?.remember(levels, () => ({ key, stored: text }));
     return key;
   }
 
@@ -174,24 +199,32 @@ export class StemWriter {
   }
 
   /**
-   * Returns the stored key for a new version. `seq` numbers its new tails, and must never have been passed
-   * before.
+   * Returns a function that gives the stored key for each new version. It is valid until a stem is released,
+   * or the transaction ends. The calls number their new tails from `firstSeq`; no number may be used again.
    */
-  store(key: Uint8Array, seq: number): Uint8Array {
+  storing(firstSeq: number): (key: Uint8Array) => Uint8Array {
+    const path = new KeyPath(() => 0);
+    let seq = firstSeq;
+    return (key) => this.#store(key, seq++, path);
+  }
+
+  #store(key: Uint8Array, seq: number, path: KeyPath): Uint8Array {
     let number = seq;
-    return this.codec.encodeBytes(key, (stem, tail) => {
+    const addStem = (stem: Uint8Array, tail: Uint8Array) => {
       this.#insertStem.run(stem, number, keyPartChecksum(stem, number));
       this.#insertTail.run(tail, number, keyPartChecksum(tail, number));
       number += tailNumberStep;
-    });
+    };
+    return this.codec.encodeBytes(key, addStem, path);
   }
 
   /**
    * Removes those stems of a stored key that no key continues any more. A stem next to a corrupt row stays.
    */
   release(stored: Uint8Array): void {
-    for (const stem of stemsOf(stored)) {
-      if (this.#isContinued(stem)) continue;
+    for (const stem of [...stemsOf(stored)].reverse()) {
+      // A key that continues this stem continues the shorter ones too.
+      if (this.#isContinued(stem)) return;
 
       const seq = unlessCorrupt(() => this.codec.findStem(stem)?.seq);
       if (seq === undefined) continue;

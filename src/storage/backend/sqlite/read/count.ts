@@ -48,7 +48,7 @@ export class CountReader {
   ) {
     this.#timer = timer;
     this.#cur = new KeyTable(db, file, "cur");
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#transaction = transaction;
     this.#past = past;
     this.#deleted = deleted;

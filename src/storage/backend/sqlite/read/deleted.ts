@@ -63,7 +63,7 @@ export class DeletedReader {
     timer: ReadTimer,
   ) {
     this.#timer = timer;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#transaction = transaction;
     this.#table = new KeyTable(db, file, "tombstone");
     this.#recentAfter = revision;

@@ -146,7 +146,7 @@ export class ListReader {
     this.#timer = timer;
     this.#values = values;
     this.#file = file;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#horizon = horizon;
     this.#past = past;
     this.#log = new LogTable(db, file);

@@ -37,7 +37,7 @@ export class PointReader {
   ) {
     this.#values = values;
     this.#file = file;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#horizon = horizon;
     this.#past = past;
     this.#keys = keys;

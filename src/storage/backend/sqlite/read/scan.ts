@@ -54,7 +54,7 @@ export class ScanReader {
   ) {
     this.#timer = timer;
     this.#values = values;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#cur = new KeyTable(db, file, "cur");
     this.#past = past;
     this.#deleted = deleted;

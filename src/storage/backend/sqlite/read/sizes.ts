@@ -33,7 +33,7 @@ export class SizeReader {
   constructor(db: SqliteDatabase, file: string, past: PastReader, timer: ReadTimer) {
     this.#past = past;
     this.#timer = timer;
-    this.#codec = new KeyCodec(db, file);
+    this.#codec = KeyCodec.ofReader(db, file);
     this.#cur = new KeyTable(db, file, "cur");
     this.#tombstone = new KeyTable(db, file, "tombstone");
     this.#log = new LogTable(db, file);

@@ -86,8 +86,7 @@ export class MemtableWriter {
     if (memtable.isImport || memtable.rangeTombstones.length > 0) this.#headroom.invalidate();
     this.#values.reserve(memtable.largeValueBlocks);
 
-    let tailSeq = state.next_seq;
-    memtable.storeLongKeys((key) => this.#stems.store(key, tailSeq++));
+    memtable.storeLongKeys(this.#stems.storing(state.next_seq));
 
     // Buffering metadata during an import is only correct if the table started empty.
     if (memtable.importContinues && state.next_seq === 1) {
