@@ -74,8 +74,6 @@ export class Grants {
 
   /** Returns undefined if etcd's result can depend on the shape of its tree. */
   #searchRoles(checked: Checked, access: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean | undefined {
-    if (key.length === 0) return false;
-
     const { roles } = checked;
     const { from, to } = intervalOf(key, rangeEnd);
     let reach = from;

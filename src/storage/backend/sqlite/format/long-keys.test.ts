@@ -15,6 +15,7 @@ import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";
 import { checkOnce } from "../check/check.ts";
 import { Salvage } from "../check/salvage.ts";
+import { KeyCodec } from "./long-keys.ts";
 import { fileName } from "./schema.ts";
 
 const tempDir = mkdtempSync(join(tmpdir(), "etclite-long-keys-"));
@@ -171,6 +172,37 @@ it("reads nested keys whose stems had other tails at the previous read", async (
   }
   await store.close();
   assert.deepEqual((await checkOnce(dir)).problems, []);
+});
+
+it("converts a nested key in the same way whichever key came before", async () => {
+  const random = new Prng(2);
+  const chain = chainOf(12, "m");
+  const near = () =>
+    random.pick(chain) + random.pick(["", "a", "m", "z"]).repeat(random.pick([1, 31, 32, 70]));
+  const keys = [...new Set([...chain, ...Array.from({ length: 40 }, near)])];
+  const { dir, store } = await storeWith(keys);
+  await store.close();
+
+  const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: true });
+  const [plain, reader] = [new KeyCodec(db, fileName), KeyCodec.ofReader(db, fileName)];
+  for (let round = 0; round < 1000; round++) {
+    const key = random.pick(keys);
+    assert.ok(reader.decode(plain.encode(key)) === key, `round ${round}`);
+
+    const other = random.pick([key, near()]) + "n".repeat(random.pick([0, 1, 40, 20_000]));
+    assert.deepEqual(reader.encode(other), plain.encode(other), `round ${round}`);
+    assert.deepEqual(reader.encodeIfKnown(other), plain.encodeIfKnown(other), `round ${round}`);
+  }
+
+  // This key would end with the literal bytes after the longest tail of a new stem.
+  const start = `${chain.at(-1)}${"q".repeat(100)}`;
+  let tailBytes = 0;
+  plain.encodeBytes(Buffer.from(start.padEnd(100_000, "q")), (_, tail) => {
+    tailBytes ||= tail.length;
+  });
+  const absent = start.padEnd((17 * tailBytes) / 16 + 32, "q");
+  assert.deepEqual([reader.encodeIfKnown(absent), reader.encodeIfKnown(absent)], [undefined, undefined]);
+  db.close();
 });
 
 for (const sql of [
