@@ -14,7 +14,7 @@ import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import { separatorBytesMax } from "../../state/mvcc/read/sizes.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
-import { linearized, responseHeader, stepped, unaryMessages } from "./handler.ts";
+import { linearized, responseHeader, stepped, steppedInSlot, unaryMessages } from "./handler.ts";
 import { encodeItems, type Meter, respondWithList, unaryList, unaryResponding } from "./lists.ts";
 import type { RpcMethod } from "./method.ts";
 import type { MaintenanceSource, ServerView } from "./server-view.ts";
@@ -285,21 +285,11 @@ function readPermitted<T>(
   start: () => Steps<T>,
   slots: WorkSlots,
 ): Promise<T> {
-  const run = () => stepped(server, call, start());
-
   return asCaller(server, call, async (caller) => {
     checkRange(server.auth.state, caller, key, rangeEnd);
-    const read = await slots.run(() => untilCancelled(call, run));
+    const read = await steppedInSlot(server, call, slots, start);
     checkNotStale(server, caller);
     return read;
-  });
-}
-
-/** Rejects if the call is cancelled. The promise of `stepped` then stays pending, and would keep its slot. */
-function untilCancelled<T>(call: GrpcCall, run: () => Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    call.onCancel(() => reject(new EtcdError(GrpcCode.canceled, "context canceled")));
-    if (!call.cancelled) run().then(resolve, reject);
   });
 }
 

@@ -1,9 +1,10 @@
 /** Adapters from method implementations to transport handlers. */
 
-import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { MessageInit, MessageName, MessageOf } from "../../codec/messages.ts";
 import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
+import type { WorkSlots } from "../../server/work-slots.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import type { ClusterSource, ServerView } from "./server-view.ts";
@@ -114,6 +115,24 @@ export function stepped<T>(
   return new Promise((resolve, reject) => {
     server.runSteps(steps, resolve, reject, () => call.cancelled);
   });
+}
+
+/** Like `stepped`, once the call has one of `slots`. Rejects if the call is cancelled, which frees its slot. */
+export function steppedInSlot<T>(
+  server: ServerView,
+  call: Pick<GrpcCall, "cancelled" | "onCancel">,
+  slots: WorkSlots,
+  start: () => DiskSteps<T>,
+): Promise<T> {
+  const run = () =>
+    new Promise<T>((resolve, reject) => {
+      const cancel = () => reject(new EtcdError(GrpcCode.canceled, "context canceled"));
+      if (call.cancelled) return cancel();
+
+      call.onCancel(cancel);
+      stepped(server, call, start()).then(resolve, reject);
+    });
+  return slots.run(run);
 }
 
 /** Builds the response header for `unaryMessages` and the lists. */
