@@ -12,6 +12,8 @@ const opsMax = 15_800;
 const valuesMax = 31;
 const manyLeases = 100_000;
 const manyUsers = 10_000;
+const manyPermissions = 10_000;
+const nestedKeys = 400;
 
 const put = { request_put: { key: bytes("txn") } };
 const smallKey = (index: number) => bytes(`small/${index}`);
@@ -114,6 +116,70 @@ const ranges: Case[] = [
     request: () => ({ ...under("small/"), sort_target: 3, sort_order: 2 }),
     bytesMin: 10_000_000,
   },
+  {
+    name: "KV/Range of nested long keys",
+    request: once(async (f) => {
+      for (let depth = 1; depth <= nestedKeys; depth++) await f.put(long("nested/", 37 * depth), "");
+    }, under("nested/")),
+    bytesMin: (37 * nestedKeys ** 2) / 2,
+  },
+  {
+    name: "KV/DeleteRange with large previous values",
+    async request(f, call) {
+      for (let index = 0; index < 8; index++) await f.put(`gone${call}/${index}`, long(""));
+      return { ...under(`gone${call}/`), prev_kv: true };
+    },
+    bytesMin: 8 * fieldBytes,
+  },
+  {
+    name: "KV/Put of the longest key",
+    request: (_, call) => ({ key: bytes(long(`longest/${call}`)), prev_kv: true }),
+    cleanUp: (f) => f.call("KV/DeleteRange", under("longest/")),
+  },
+];
+
+const manyUsersAdded = once((f) =>
+  f.repeat(manyUsers, (index) =>
+    f.call("Auth/UserAdd", { name: `user-${index}`, options: { no_password: true } }),
+  ),
+);
+const permissionAt = (index: number) => ({ permType: 2, ...under(`granted/${index}/`) });
+const largeRoleAdded = once(async (f) => {
+  await f.call("Auth/RoleAdd", { name: "large" });
+  await f.repeat(manyPermissions, (index) =>
+    f.call("Auth/RoleGrantPermission", { name: "large", perm: permissionAt(index) }),
+  );
+});
+const ofLargeRole = (requestOf: (call: number) => object) => async (f: Fixture, call: number) => {
+  await largeRoleAdded(f, call);
+  return requestOf(call);
+};
+
+const roles: Case[] = [
+  {
+    name: "Auth/RoleGet of 10,000 permissions",
+    request: ofLargeRole(() => ({ role: "large" })),
+    bytesMin: 20 * manyPermissions,
+  },
+  {
+    name: "Auth/RoleRevokePermission of one of 10,000",
+    request: ofLargeRole((call) => ({ role: "large", ...under(`granted/${call}/`) })),
+    cleanUp: (f, call) => f.call("Auth/RoleGrantPermission", { name: "large", perm: permissionAt(call) }),
+  },
+  {
+    name: "Auth/RoleGrantPermission beside 10,000",
+    request: ofLargeRole((call) => ({ name: "large", perm: permissionAt(-1 - call) })),
+  },
+  {
+    name: "Auth/RoleDelete of a role of 10,000 users",
+    async request(f, call) {
+      await manyUsersAdded(f, call);
+      const role = `common-${call}`;
+      await f.call("Auth/RoleAdd", { name: role });
+      await f.repeat(manyUsers, (index) => f.call("Auth/UserGrantRole", { user: `user-${index}`, role }));
+      return { role };
+    },
+  },
 ];
 
 const leaseOfLongKeys = (ID: bigint, count: number) =>
@@ -126,6 +192,11 @@ const leaseOfLongKeys = (ID: bigint, count: number) =>
     },
     { ID, keys: true },
   );
+
+const manyLeasesGranted = once(async (f) => {
+  const { leases } = await f.call<{ leases: unknown[] }>("Lease/LeaseLeases");
+  await f.repeat(manyLeases - leases.length, () => f.call("Lease/LeaseGrant", { TTL: 86_400n }));
+});
 
 /** These come last, because their leases and users stay in memory. */
 const lists: Case[] = [
@@ -151,21 +222,13 @@ const lists: Case[] = [
   },
   {
     name: "Auth/UserList of 10,000 users",
-    request: once((f) =>
-      f.repeat(manyUsers, (index) =>
-        f.call("Auth/UserAdd", { name: `user-${index}`, options: { no_password: true } }),
-      ),
-    ),
+    request: manyUsersAdded,
     bytesMin: 10 * manyUsers,
   },
-  {
-    name: "Lease/LeaseLeases of 100,000 leases",
-    request: once(async (f) => {
-      const { leases } = await f.call<{ leases: unknown[] }>("Lease/LeaseLeases");
-      await f.repeat(manyLeases - leases.length, () => f.call("Lease/LeaseGrant", { TTL: 86_400n }));
-    }),
-    bytesMin: 8 * manyLeases,
-  },
+  ...roles,
+  { name: "Lease/LeaseLeases of 100,000 leases", request: manyLeasesGranted, bytesMin: 8 * manyLeases },
+  { name: "Maintenance/Hash of 100,000 leases", request: manyLeasesGranted },
+  { name: "Maintenance/Snapshot of 100,000 leases", request: manyLeasesGranted, bytesMin: 8 * manyLeases },
 ];
 
 export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
