@@ -8,7 +8,7 @@ import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { binarySearch } from "../../../lib/binary-search.ts";
 import { sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { BinaryKey, Version } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { isEmpty, type ReadView, spanOf } from "../read/read-view.ts";
 import { type Comparable, holdsForMissingKey, leaseOperand, numberOperand, visitRows } from "./compare.ts";
 
@@ -19,6 +19,7 @@ type Field = number | bigint | string;
 interface Boundary {
   readonly key: BinaryKey | undefined;
   readonly compare: Compare;
+  readonly isStart: boolean;
 }
 
 /** Sets the outcome of each of `compares`, which must all have `target`. */
@@ -33,33 +34,46 @@ export function* sweepCompares(
   for (const compare of compares) {
     const span = spanOf(toBinaryKey(compare.key), toBinaryKey(compare.rangeEnd));
     if (isEmpty(span)) outcomes.set(compare, holdsForMissingKey(compare));
-    else boundaries.push({ key: span.from, compare }, { key: span.to, compare });
+    else
+      boundaries.push({ key: span.from, compare, isStart: true }, { key: span.to, compare, isStart: false });
     operands.push(operandOf(compare));
     yield;
   }
 
   const rows = new RowHistory(yield* sortInSteps(operands, orderOf));
+  const sorted = yield* sortInSteps(boundaries, (a, b) => orderOf(a.key, b.key));
+  /** The comparisons whose range has started, with the number of rows before that range. */
+  const started = new Map<Compare, number>();
+  let passed = 0;
+
+  const passBoundariesUpTo = (key: BinaryKey | undefined) => {
+    for (; passed < sorted.length && orderOf(sorted[passed]!.key, key) <= 0; passed++) {
+      const { compare, isStart } = sorted[passed]!;
+      if (isStart) started.set(compare, rows.count);
+      else outcomes.set(compare, rows.satisfy(compare, started.get(compare)!));
+    }
+  };
   const addRow = (row: Version) => {
+    passBoundariesUpTo(row.key);
     rows.add(fieldOf(target, row));
     return true;
   };
-  /** The comparisons whose range contains `position`, with the number of rows before that range. */
-  const open = new Map<Compare, number>();
-  let position: BinaryKey | undefined;
 
-  for (const { key, compare } of yield* sortInSteps(boundaries, (a, b) => orderOf(a.key, b.key))) {
-    const isCovered = open.size > 0 && key !== position;
-    if (isCovered) yield* visitRows(view, { from: position!, to: key }, target, addRow);
-    position = key;
-
-    const firstRow = open.get(compare);
-    if (firstRow === undefined) {
-      open.set(compare, rows.count);
-    } else {
-      open.delete(compare);
-      outcomes.set(compare, rows.satisfy(compare, firstRow));
-    }
+  for (const span of coveredSpans(sorted)) {
+    yield* visitRows(view, span, target, addRow);
+    passBoundariesUpTo(span.to);
     yield;
+  }
+}
+
+/** Yields the union of the ranges, as spans that do not overlap. */
+function* coveredSpans(sorted: readonly Boundary[]): Generator<KeySpan, void, undefined> {
+  let from = "";
+  let open = 0;
+  for (const { key, isStart } of sorted) {
+    if (open === 0) from = key!;
+    open += isStart ? 1 : -1;
+    if (open === 0) yield { from, to: key };
   }
 }
 
