@@ -5,7 +5,7 @@ import { responseHeader, steppedInSlot, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../server-view.ts";
 
-/** A hash holds the changed keys, or all rows of a bucket. No memory budget counts those. */
+/** A hash holds the changed keys and a page of rows. No memory budget counts those. */
 const newSlots = () => new WorkSlots(1, 1_024);
 
 /** Maintenance.Hash. */

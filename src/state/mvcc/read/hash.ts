@@ -15,7 +15,6 @@ import { noBytes } from "../../../lib/bytes.ts";
 import { combineCrc32c, crc32c, crc32cOfView } from "../../../lib/crc32c.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import { noLease } from "../../../lib/ids.ts";
-import { sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { DiskSteps, Steps } from "../../../lib/steps.ts";
 import {
   type BinaryKey,
@@ -29,11 +28,10 @@ import type { RevisionHash, VersionPages } from "../types.ts";
 import type { HashSpans, SpanSource } from "./hash-spans.ts";
 import { memtableHistory } from "./memtable-history.ts";
 import { MergedScan } from "./merged-scan.ts";
-import { readMeta } from "./meta.ts";
+import { visitMeta } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
 import type { ReadView } from "./read-view.ts";
 
-const rowsPerStep = 256;
 const bytesPerStep = 1024 * 1024;
 const pageLimits = { rows: 512, bytes: bytesPerStep };
 const batchBytes = 128 * 1024;
@@ -80,16 +78,9 @@ export function* hashAll(
   let { hash } = yield* versions;
   for (const bucket of buckets) {
     hash = crc32c(fromBinaryKey(bucket), hash);
-    const rows = yield* readMeta(layers, bucket);
-    let hashed = 0;
-    // Sort in steps, because there may be a million leases.
-    for (const key of yield* sortInSteps([...rows.keys()])) {
-      hash = crc32c(fromBinaryKey(key), hash);
-      hash = crc32c(rows.get(key)!, hash);
-      hashed++;
-      if (hashed % rowsPerStep === 0) yield;
-    }
-    yield;
+    yield* visitMeta(layers, bucket, ({ key, value }) => {
+      hash = crc32c(value, crc32c(fromBinaryKey(key), hash));
+    });
   }
   return hash;
 }

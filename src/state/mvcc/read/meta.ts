@@ -1,11 +1,13 @@
 /** Reads the metadata buckets that other modules persist. Overlay rows override backend rows. */
 
+import { sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { BinaryKey, MetaChange } from "../../../storage/backend/backend.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { Memtable } from "../overlay/memtable.ts";
 
 const rowsPerStep = 512;
+const changesPerStep = 256;
 
 interface MetaRow {
   key: BinaryKey;
@@ -22,19 +24,55 @@ type BucketChanges = ReadonlyMap<BinaryKey, MetaChange>;
 export function* readMeta(layers: Layers, bucket: string): Steps<Map<BinaryKey, Uint8Array>> {
   const rows = new Map<BinaryKey, Uint8Array>();
   const { sealed, active } = layers;
-  let after: BinaryKey | undefined;
-  for (;;) {
-    const page = layers.backend.meta(bucket, after, rowsPerStep);
+  for (const page of storedPages(layers, bucket)) {
     for (const { key, value } of page) rows.set(key, value);
-    if (page.length < rowsPerStep) break;
-    after = page[page.length - 1]!.key;
-    yield;
+    if (page.length === rowsPerStep) yield;
   }
 
   if (sealed !== undefined) overlay(rows, sealed, bucket);
   overlay(rows, active, bucket);
   if (layers.active !== active) overlay(rows, layers.active, bucket);
   return rows;
+}
+
+/**
+ * Passes the rows of a bucket to `visit` in key order, without holding all of them. Changes applied between
+ * steps may or may not be included.
+ */
+export function* visitMeta(layers: Layers, bucket: string, visit: (row: MetaRow) => void): Steps<void> {
+  const changes = new Map(
+    [layers.sealed, layers.active].flatMap((each) => [...(each?.meta.get(bucket) ?? [])]),
+  );
+  const changedKeys = yield* sortInSteps([...changes.keys()]);
+  let visited = 0;
+
+  function* visitChangesBefore(end: BinaryKey | undefined): Steps<void> {
+    while (visited < changedKeys.length && (end === undefined || changedKeys[visited]! < end)) {
+      const { key, value } = changes.get(changedKeys[visited]!)!;
+      if (value !== undefined) visit({ key, value });
+      visited++;
+      if (visited % changesPerStep === 0) yield;
+    }
+  }
+
+  for (const page of storedPages(layers, bucket)) {
+    for (const row of page) {
+      yield* visitChangesBefore(row.key);
+      if (!changes.has(row.key)) visit(row);
+    }
+    yield;
+  }
+  yield* visitChangesBefore(undefined);
+}
+
+function* storedPages(layers: Layers, bucket: string): Generator<readonly MetaRow[], void, undefined> {
+  let after: BinaryKey | undefined;
+  for (;;) {
+    const page = layers.backend.meta(bucket, after, rowsPerStep);
+    yield page;
+    if (page.length < rowsPerStep) return;
+    after = page[page.length - 1]!.key;
+  }
 }
 
 function overlay(rows: Map<BinaryKey, Uint8Array>, memtable: Memtable, bucket: string): void {
