@@ -96,6 +96,7 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
   test.source = {
     status: { versions: { server: "3.7.4", storage: "3.7.0" } },
     logger: silentLogger,
+    settings: { heldResponseBytesMax: 48 * 1024 * 1024 },
     auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
     clock: { monotonicMs: () => 0 },
     maintenance: {
@@ -167,6 +168,25 @@ describe("Maintenance.Snapshot", () => {
     call.cancel();
     assert.equal(test.closed, 1);
     assert.equal(test.reader?.isCancelled(), true);
+  });
+
+  it("sends as many at once as fit into memory, and the next when one has ended", async () => {
+    const handler = snapshotMethod.handler(sourceOf(1000).source, noDependencies);
+    const calls = Array.from({ length: 6 }, () => new TestCall(1));
+    const started = async () => {
+      await new Promise((resolve) => setImmediate(resolve));
+      return calls.map(({ messages }) => messages.length > 0);
+    };
+
+    for (const call of calls) handler.onRequest(call as unknown as GrpcCall, new Uint8Array(0));
+    assert.deepEqual(await started(), [true, true, true, false, false, false]);
+
+    calls[3]!.cancel();
+    calls[0]!.cancel();
+    assert.deepEqual(await started(), [true, true, true, false, true, false]);
+
+    calls[1]!.drain(Number.POSITIVE_INFINITY);
+    assert.deepEqual(await started(), [true, true, true, false, true, true]);
   });
 
   it("fails when reading the snapshot fails", async () => {

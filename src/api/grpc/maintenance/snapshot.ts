@@ -9,6 +9,8 @@ import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../../lib/steps.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";
+import { heldResponseBytesMax } from "../../../server/server-options.ts";
+import { WorkSlots } from "../../../server/work-slots.ts";
 import { checkAdmin } from "../../../state/auth/permission.ts";
 import type { DatabaseSnapshot } from "../../../state/snapshot/database-snapshot.ts";
 import { runRead } from "../../../transport/admission/backpressure.ts";
@@ -27,7 +29,15 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
   handler: snapshotHandler,
 };
 
+/** A snapshot holds a few pages of history, and a copy of all leases, users and roles. */
+const bytesPerSnapshot = 16 * 1024 * 1024;
+const snapshotsRunningMin = 2;
+const snapshotsWaitingMax = 1_024;
+
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
+  const fitting = Math.floor(heldResponseBytesMax(server.settings) / bytesPerSnapshot);
+  const slots = new WorkSlots(Math.max(snapshotsRunningMin, fitting), snapshotsWaitingMax);
+
   return serverStreaming((call, message) => {
     parse("SnapshotRequest", message);
     const reader = {
@@ -38,10 +48,14 @@ function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
     withCaller(server, call, (caller) => {
       checkAdmin(state, caller);
       const release = keepAuthorized(server, call, caller, (current) => checkAdmin(state, current));
-      server.maintenance.openSnapshot(reader).then(
-        (snapshot) => new SnapshotCall(server, call, snapshot, release).start(),
-        (error: unknown) => call.fail(statusOf(error)),
-      );
+      const send = async () => {
+        if (call.cancelled) return;
+
+        const snapshot = await server.maintenance.openSnapshot(reader);
+        await new Promise<void>((resolve) => new SnapshotCall(server, call, snapshot, resolve).start());
+        release();
+      };
+      slots.run(send).catch((error: unknown) => call.fail(statusOf(error)));
     });
   });
 }
@@ -54,13 +68,14 @@ class SnapshotCall {
   readonly #hash = createHash("sha256");
   readonly #startMs: number;
   readonly #reservation: ReadReservation;
-  readonly #release: () => void;
+  /** Called when the call has completed, failed or been cancelled. */
+  readonly #onOver: () => void;
   #sentBytes = 0;
   #running = false;
   #ended = false;
 
-  constructor(server: MaintenanceSource, call: GrpcCall, snapshot: DatabaseSnapshot, release: () => void) {
-    this.#release = release;
+  constructor(server: MaintenanceSource, call: GrpcCall, snapshot: DatabaseSnapshot, onOver: () => void) {
+    this.#onOver = onOver;
     this.#server = server;
     this.#call = call;
     this.#reservation = new ReadReservation(call, 0);
@@ -72,7 +87,10 @@ class SnapshotCall {
   start(): void {
     this.#logger.info("sending database snapshot to client", this.#logFields());
     this.#call.onDrain(() => this.#run());
-    this.#call.onCancel(() => this.#snapshot.close());
+    this.#call.onCancel(() => {
+      this.#snapshot.close();
+      this.#onOver();
+    });
     this.#run();
   }
 
@@ -128,7 +146,7 @@ class SnapshotCall {
     });
     this.#send(0, checksum);
     this.#call.end();
-    this.#release();
+    this.#onOver();
     const took = formatGoDuration(this.#server.clock.monotonicMs() - this.#startMs);
     this.#logger.info("successfully sent database snapshot to client", { ...this.#logFields(), took });
   }
