@@ -36,3 +36,29 @@ it("reads and measures ranges whose values are in the value file", async () => {
   }
   await dispose();
 });
+
+it("continues a range after each row that is too large to keep, in both directions", async () => {
+  const { backend, dispose } = await backendsUnderTest.sqlite!();
+  const store = new MvccStore({ backend, leases: { has: () => true } });
+  const next = indexes();
+  const rows = Array.from({ length: 12 }, (_, i) => ({
+    key: `k${100 + i}`.padEnd(i % 3 === 1 ? 300_000 : 0, "k"),
+    value: new Uint8Array(i % 3 === 2 ? 300_000 : 1).fill(i),
+  }));
+  const put = ({ key, value }: (typeof rows)[number]) =>
+    store.applyPut(putRequest(key, "", { value }), next(), term);
+  for (const row of rows) put(row);
+  await backend.write(store.seal()!);
+  store.dropSealed();
+  put(rows[4]!);
+
+  for (const sortOrder of [SortOrder.none, SortOrder.descend]) {
+    const { kvs } = finish(decodedRange(store, rangeRequest("k", "l", { sortOrder })));
+    const expected = sortOrder === SortOrder.none ? rows : rows.toReversed();
+    assert.deepEqual(
+      kvs.map(({ key, value }) => [key.length, value.length, value.at(-1)]),
+      expected.map(({ key, value }) => [key.length, value.length, value.at(-1)]),
+    );
+  }
+  await dispose();
+});

@@ -6,7 +6,13 @@
  * overlay has deleted are read and discarded once, and later scans seek past them (`HiddenSpans`).
  */
 import { Arena } from "../../../lib/arena.ts";
-import type { BinaryKey, KeySpan, ScanPart, Version } from "../../../storage/backend/backend.ts";
+import {
+  type BinaryKey,
+  type KeySpan,
+  type ScanPart,
+  spanAfter,
+  type Version,
+} from "../../../storage/backend/backend.ts";
 import { ChainCursor } from "../overlay/chain-index.ts";
 import type { KeyChain } from "../overlay/memtable.ts";
 import type { ReadView } from "./read-view.ts";
@@ -18,6 +24,8 @@ const backendReadBytes = 512 * 1024;
 const backendVisits = 2048;
 const readsPerStep = 2;
 const longKeyBytes = 64 * 1024;
+/** A paused scan does not keep a row above this size, or the memory that it was read into. */
+export const largeRowBytes = 256 * 1024;
 /** Approximate size of a row in addition to its key and value. */
 export const rowOverheadBytes = 32;
 
@@ -60,6 +68,8 @@ export class MergedScan {
   #sealed: ChainCursor<KeyChain> | undefined;
   #rows: Version[] = [];
   #nextRow = 0;
+  /** The number of rows of the last backend read. */
+  #previousRows = 0;
   #readRows: number;
   readonly #readBytes: number;
   /** With `reusesValues`, the memory of the last two backend reads, the latest first. */
@@ -107,7 +117,21 @@ export class MergedScan {
       into.push(version);
       bytes += this.#sizeOf(version);
     }
+    this.#releaseLargeRow();
     return bytes;
+  }
+
+  /** Any number of scans may wait for their clients, and no budget counts what they have read. */
+  #releaseLargeRow(): void {
+    const isConsumed = this.#nextRow > 0 && this.#nextRow === this.#rows.length;
+    const last = isConsumed ? this.#rows[this.#nextRow - 1] : undefined;
+    if (last === undefined || this.#sizeOf(last) <= largeRowBytes) return;
+
+    // This shares the string of `lastKey`, whereas the backend's bound is another copy.
+    this.#rest &&= spanAfter(this.#rest, last.key, this.#descending);
+    this.#rows = [];
+    this.#nextRow = 0;
+    if (this.#arenas !== undefined) this.#arenas = [new Arena(), new Arena()];
   }
 
   /** Reads the next rows of the backend. Returns the number of reads that this counts as. */
@@ -205,7 +229,7 @@ export class MergedScan {
       atRevision: view.backendRevision,
       limit: this.#readRows,
       bytes: this.#readBytes,
-      expectedRows: this.#rows.length > 0 ? this.#rows.length : undefined,
+      expectedRows: this.#previousRows > 0 ? this.#previousRows : undefined,
       visits: backendVisits,
       descending: this.#descending,
       keysOnly: this.#keysOnly,
@@ -213,6 +237,7 @@ export class MergedScan {
       lengthsOnly: this.#options.lengthsOnly,
     });
     this.#rows = part.rows;
+    this.#previousRows = part.rows.length;
     this.#nextRow = 0;
     this.#rest = part.rest;
     if (view.touchesOverlay) this.#recordHidden(span, part, span !== rest);

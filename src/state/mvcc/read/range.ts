@@ -16,7 +16,7 @@ import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backe
 import { type EncodedRows, RowBlock } from "../overlay/row-block.ts";
 import type { CacheHit } from "../overlay/row-cache.ts";
 import { countLive } from "./count.ts";
-import { MergedScan, rowOverheadBytes } from "./merged-scan.ts";
+import { largeRowBytes, MergedScan, rowOverheadBytes } from "./merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
 /** Receives the size in bytes of rows as they are read and retained. A negative size releases rows. */
@@ -323,7 +323,10 @@ function scanIntoCache(
     const isLarge = hasManyRows || block.bytes.length >= cachedBytesMin;
     const closesGap = scan.done && !endsRange;
     const completesLongRange = scan.done && earlierRows > 0;
-    if (isLarge || closesGap || completesLongRange) view.layers.rows.add({ from, to }, block, view.revision);
+    // The cache would make the scan hold another copy of each bound.
+    const hasShortBounds = Math.max(from.length, to?.length ?? 0) <= largeRowBytes;
+    const isWorthCaching = hasShortBounds && (isLarge || closesGap || completesLongRange);
+    if (isWorthCaching) view.layers.rows.add({ from, to }, block, view.revision);
 
     earlierRows += block.rows;
     from = to!;
@@ -359,8 +362,9 @@ function* scanRows(
         keyBytesMax = keyBytes;
       }
 
-      // Also before encoding, so that a caller that stops here does not pay for it.
-      yield;
+      // Also before encoding, so that a caller that stops here does not pay for it. Without a meter, a large
+      // row counts against no budget until it is sent.
+      if (meter !== undefined || added <= largeRowBytes) yield;
     } while (!scan.done && found.length < wanted && bytes < batchBytes);
 
     const batch = encodeBatch(found);

@@ -11,6 +11,7 @@
  */
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { concatBytes } from "../../../../lib/bytes.ts";
+import { noteGarbage } from "../../../../lib/runtime/memory/memory-pressure.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type KeySpan, plainKeyBytesMax } from "../../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
@@ -30,6 +31,8 @@ const levelBytes = codeBytes + literalBytes;
  * the whole tail, so this bounds that cost by the key's own length.
  */
 const tailFactorMax = 16;
+/** A conversion leaves a tail behind as a row, as a string, and within the key. */
+const copiesPerTail = 3;
 /** Separates the numbers of the tails that one key adds. It is above every seq. */
 const tailNumberStep = 2 ** 48;
 
@@ -172,6 +175,7 @@ export class KeyCodec {
     const { seq, tail, tail_check } = row;
     if (tail === null) throw this.#missing(`row ${seq} of tail`);
     verifyKeyPart({ key: tail, seq, row_check: tail_check }, this.#file, "tail");
+    noteGarbage(copiesPerTail * tail.length);
     return tail;
   }
 

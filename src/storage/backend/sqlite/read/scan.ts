@@ -2,11 +2,9 @@
 
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
-import { noteGarbage } from "../../../../lib/runtime/memory/memory-pressure.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import {
   type KeySpan,
-  plainKeyBytesMax,
   type ScanOptions,
   type ScanPart,
   type ScanPartOptions,
@@ -26,8 +24,6 @@ import { type PastReader, pastVisitsMax, type VersionLocation } from "./past.ts"
 const visitsDefault = 5000;
 /** Rows differ in size, and fetching a few too many costs less than another statement. */
 const estimateMargin = 1.125;
-/** A scan decodes a long key from its tails, and encodes it again to continue after it. */
-const copiesPerLongKey = 6;
 
 /** The keys of one part of a scan, in scan order, and the remainder of the span. */
 interface VisitedPart {
@@ -184,10 +180,7 @@ export class ScanReader {
 
     const mayReturnRow = options.arena !== undefined;
     if (mayReturnRow && row.isSelfContained(needsValues(options))) return row;
-
-    const key = this.#codec.keyOf(row);
-    if (key.length > plainKeyBytesMax) noteGarbage(copiesPerLongKey * key.length);
-    return versionFrom(row, key, this.#valueOf(row, options));
+    return versionFrom(row, this.#codec.keyOf(row), this.#valueOf(row, options));
   }
 
   #valueOf(row: Row, options: ScanPartOptions): Uint8Array {
