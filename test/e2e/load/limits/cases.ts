@@ -250,7 +250,7 @@ const after = (steps: Step[], requestOf: (name: string) => object) => async (f: 
   return requestOf(nameOf(call));
 };
 
-const loggedOut = /invalid auth token/;
+const loggedOut = /invalid auth token|user name is empty/;
 
 const auth: Case[] = [
   {

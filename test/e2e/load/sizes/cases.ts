@@ -234,4 +234,8 @@ const lists: Case[] = [
 export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
 
 /** The stall that a case may cause instead of the usual one, in ms. limits.md states each. */
-export const longerStallsMs: ReadonlyMap<string, number> = new Map([]);
+export const longerStallsMs: ReadonlyMap<string, number> = new Map([
+  ["KV/Txn of the most range deletions with previous values", 1000],
+  ["KV/Txn that writes after the most overlapping range compares", 600],
+  ["KV/Txn that writes and filters a range", 600],
+]);

@@ -26,16 +26,18 @@ const { options, binary, dir } = setUpSuite(
   {
     only: { type: "string" },
     protocols: { type: "string", default: "gRPC" },
+    calls: { type: "string", default: "1,10" },
     limit: { type: "string", default: "128" },
   },
   `  --only REGEX    run only the checks whose names match
   --protocols NAME,...  any of ${protocols.map(({ name }) => name).join()} (default: gRPC)
+  --calls N,...   the numbers of calls at once (default: 1,10)
   --limit N       the memory limit in MiB (default: 128, for which the cases are sized)`,
 );
 
 const limitMiB = Number(options.limit);
 const stallMsMax = 300;
-const callCounts = [1, 10];
+const callCounts = options.calls.split(",").map(Number);
 /** A stall that the request causes occurs in every attempt; one that the host causes does not. */
 const attemptsMax = 3;
 /** What a member that is short of memory may respond to some of several calls. */
@@ -151,6 +153,8 @@ async function measure(testCase: Case, protocol: Protocol, count: number): Promi
 
   await takeStall(running);
   const peakBytes = await peakDuring([server], () => Promise.all(calls.map(send)));
+  // After a call has lost its connection, the exit of the member may not have been reported yet.
+  if (errors.length > 0) await fixture.call("Health/List").catch(() => server.exited);
   const { stallMs, error } = await takeStall(running);
 
   const isClean = ({ message }: Error) =>
