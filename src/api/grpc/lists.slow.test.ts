@@ -121,6 +121,23 @@ describe("large lists", () => {
     assert.equal(grownCount, 10);
   });
 
+  it("of a lease's keys are collected for one peer at a time", async (context) => {
+    const { store } = test.server;
+    const visitKeys = store.visitKeysOfLease.bind(store);
+    const events: string[] = [];
+    context.mock.method(store, "visitKeysOfLease", function* (...args: Parameters<typeof visitKeys>) {
+      events.push("start");
+      yield Promise.resolve() as never;
+      yield* visitKeys(...args);
+      events.push("end");
+    });
+
+    const lists = [1, 2].map(() => test.server.leaseCalls.timesHere(1n as LeaseId, true));
+    await test.pass(200);
+    for (const { keys } of await Promise.all(lists)) assert.equal(keys.length, count);
+    assert.deepEqual(events, ["start", "end", "start", "end"]);
+  });
+
   it("do not wait for those that wait for the log", async () => {
     test.stallLog();
     const waiting = [users, roles, users, roles].map(({ path, request }) => test.start(path, request));

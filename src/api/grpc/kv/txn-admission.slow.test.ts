@@ -169,7 +169,7 @@ describe("transactions that are not small", () => {
     assert.equal(states[7], "ok");
   });
 
-  it("of one connection leave turns for the others", () => {
+  it("of one connection leave turns for the others, up to a limit for all", () => {
     const limits = { maxTxnOps: 128, heldResponseBytesMax: 16 * MiB };
     const admission = new TxnAdmission(limits, { monotonicMs: () => 0 }, recordingLogger());
     const add = (account: { waitingRequests: number }) => {
@@ -182,5 +182,8 @@ describe("transactions that are not small", () => {
     const stuck = { waitingRequests: 0 };
     for (let count = 0; count < 100; count++) add(stuck);
     assert.equal(add({ waitingRequests: 0 }), true);
+
+    for (let count = 0; count < 100; count++) add({ waitingRequests: 0 });
+    assert.equal(add({ waitingRequests: 0 }), false);
   });
 });
