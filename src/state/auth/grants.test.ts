@@ -3,6 +3,7 @@ import { it } from "node:test";
 import { encodeRoleRow, type KeyPermission, PermissionType } from "../../codec/auth-row.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { compareBytes, sameBytes } from "../../lib/bytes.ts";
+import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { Memtable } from "../mvcc/overlay/memtable.ts";
 import { AuthState } from "./auth-state.ts";
@@ -99,7 +100,7 @@ it("indexes a role once for all its users, also if each has a role of its own", 
 
 it("grants a permission of a role in use without visiting all others", () => {
   const { state, reads } = countedRole();
-  const memtable = new Memtable(1);
+  const memtable = new Memtable(1 as Revision);
   const user = userWith(["shared"]);
   for (const name of names(100)) {
     const permission = prefix(`${name}new`);

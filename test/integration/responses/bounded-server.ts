@@ -24,7 +24,7 @@ export const limits = {
   largeReadBytes: 64 * KiB,
   turnTimeoutMs: 1000,
   stallTimeoutMs: 1000,
-} satisfies SendLimits;
+} satisfies Partial<SendLimits>;
 
 const settingInitialWindow = 4;
 export const wideWindow = 2 ** 30;
@@ -42,7 +42,7 @@ export class BoundedServer {
   }
 
   static async start(
-    sendLimits: SendLimits = limits,
+    sendLimits: Record<keyof typeof limits, number> = limits,
     requestBytes = 256 * KiB * KiB,
     limitBytes?: number,
     settings: Pick<EtcdServerSettings, "heldResponseBytesMax"> = {},
