@@ -117,7 +117,7 @@ export function stepped<T>(
   });
 }
 
-/** Like `stepped`, once the call has one of `slots`. Rejects if the call is cancelled, which frees its slot. */
+/** Like `stepped`, once the call has one of `slots`. Rejects if it is cancelled, which frees the slot. */
 export function steppedInSlot<T>(
   server: ServerView,
   call: Pick<GrpcCall, "cancelled" | "onCancel">,
