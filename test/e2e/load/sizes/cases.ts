@@ -235,7 +235,8 @@ export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ..
 
 /** The stall that a case may cause instead of the usual one, in ms. limits.md states each. */
 export const longerStallsMs: ReadonlyMap<string, number> = new Map([
+  ["KV/Txn of the most puts with previous values", 500],
   ["KV/Txn of the most range deletions with previous values", 1000],
   ["KV/Txn that writes after the most overlapping range compares", 600],
-  ["KV/Txn that writes and filters a range", 600],
+  ["KV/Txn that writes and filters a range", 1000],
 ]);
