@@ -96,7 +96,7 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
   test.source = {
     status: { versions: { server: "3.7.4", storage: "3.7.0" } },
     logger: silentLogger,
-    settings: { heldResponseBytesMax: 48 * 1024 * 1024 },
+    settings: { heldResponseBytesMax: 112 * 1024 * 1024 },
     auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
     clock: { monotonicMs: () => 0 },
     maintenance: {

@@ -30,13 +30,12 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
 };
 
 /** A snapshot holds a few pages of history, and a copy of all leases, users and roles. */
-const bytesPerSnapshot = 16 * 1024 * 1024;
-const snapshotsRunningMin = 2;
+const bytesPerSnapshot = 32 * 1024 * 1024;
 const snapshotsWaitingMax = 1_024;
 
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
   const fitting = Math.floor(heldResponseBytesMax(server.settings) / bytesPerSnapshot);
-  const slots = new WorkSlots(Math.max(snapshotsRunningMin, fitting), snapshotsWaitingMax);
+  const slots = new WorkSlots(Math.max(1, fitting), snapshotsWaitingMax);
 
   return serverStreaming((call, message) => {
     parse("SnapshotRequest", message);
