@@ -225,6 +225,8 @@ export interface UnaryRead<T> extends Omit<Read<T>, "reservation" | "steps" | "d
   readonly requestBytes: number;
   /** Set if the read is known not to be small. */
   readonly isLarge?: boolean;
+  /** Set if the response is never sent in batches. */
+  readonly isHeld?: boolean;
   /** May be called more than once; each call restarts the read. */
   readonly steps: (reservation: ReadReservation) => Steps<T>;
   readonly done: (value: T, reservation: ReadReservation) => unknown;
@@ -244,7 +246,7 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
   }
 
   const run = () => {
-    const reservation = new ReadReservation(call, requestBytes);
+    const reservation = new ReadReservation(call, requestBytes, read.isHeld);
     if (sendBudget?.readMustWait === true) reservation.charge();
     const done = (value: T) => read.done(value, reservation);
     runRead(server, { call, reservation, steps: read.steps(reservation), done, failed });

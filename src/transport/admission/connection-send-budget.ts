@@ -160,9 +160,10 @@ export class ConnectionSendBudget {
    * Whether a read of `bytes` may still grow. The limit of a response assumes that little else is in memory.
    * A read that is sent in batches stays far below twice the server limit, and so is never rejected.
    */
-  hasMemoryFor(bytes: number): boolean {
+  hasMemoryFor(bytes: number, isHeld: boolean): boolean {
     const { serverBytes, limits } = this.#server;
-    return bytes <= 2 * serverBytes || !limits.isMemoryExhausted();
+    const mayBeBatch = !isHeld && bytes <= 2 * serverBytes;
+    return mayBeBatch || !limits.isMemoryExhausted();
   }
 
   /** Whether both limits let `producer` add bytes. `read` is its reservation, if it is a charged read. */

@@ -13,7 +13,7 @@ export interface ReadBudget {
   readonly callMustWait: boolean;
   readonly isServerOverLimit: boolean;
   allows(producer: "read", read: ReadReservation): boolean;
-  hasMemoryFor(bytes: number): boolean;
+  hasMemoryFor(bytes: number, isHeld: boolean): boolean;
   changeReserved(bytes: number): void;
   changePausedReads(count: number): void;
 }
@@ -42,12 +42,15 @@ export class ReadReservation {
   /** Set once it has waited too long for that. */
   isRejected = false;
   readonly #call: ReadingCall;
+  readonly #isHeld: boolean;
   /** `budget`, while the bytes count against it. */
   #charged: ReadBudget | undefined;
   #resume: (() => void) | undefined;
   #measureAtBytes = bytesPerMeasurement;
 
-  constructor(call: ReadingCall, requestBytes: number) {
+  /** @param isHeld Whether the response is built whole, so that it may fail at any size. */
+  constructor(call: ReadingCall, requestBytes: number, isHeld = false) {
+    this.#isHeld = isHeld;
     this.#call = call;
     this.budget = call.peer.sendBudget;
     this.bytes = requestBytes;
@@ -67,7 +70,7 @@ export class ReadReservation {
     if (this.bytes < this.#measureAtBytes) return;
 
     this.#measureAtBytes = this.bytes + bytesPerMeasurement;
-    if (this.budget?.hasMemoryFor(this.bytes) === false) throw errors.tooManyRequests();
+    if (this.budget?.hasMemoryFor(this.bytes, this.#isHeld) === false) throw errors.tooManyRequests();
   }
 
   /** Starts counting against the budget, until `end` or the cancellation of the call. Idempotent. */

@@ -403,3 +403,12 @@ it("rejects a read that grows beyond twice the server limit while memory is exha
   read.end();
   assert.equal(server.usedBytes, 0);
 });
+
+it("rejects a response that is built whole from its first MiB on while memory is exhausted", () => {
+  const MiB = 1024 * 1024;
+  const { memory: server } = setUp({ serverBytes: 4 * MiB, isMemoryExhausted: () => true });
+  const call = { peer: { sendBudget: server.open(noConnection) }, cancelled: false, onCancel: () => {} };
+  const read = new ReadReservation(call, 0, true);
+  read.add(MiB - 1);
+  assert.throws(() => read.add(1), { reason: "tooManyRequests" });
+});

@@ -191,6 +191,7 @@ function checkResponseSize(
       return;
     }
     runUnaryRead(server, {
+      isHeld: true,
       call,
       requestBytes: bytes.length,
       steps: (reservation) => server.store.checkTxnResponseSize(request, readOptions(server, reservation)),
@@ -227,6 +228,7 @@ function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
   const { request, caller, startMs, failed, turn } = read;
   checkTxnPermission(server.auth.state, caller, request);
   runUnaryRead(server, {
+    isHeld: true,
     call,
     requestBytes: read.requestBytes,
     steps: (reservation) => readAllowed(server, request, caller, reservation),
