@@ -2,7 +2,6 @@
  * Compares the remedies for a corrupt database: etclite repairs it from its intact rows, and etcd restores a
  * snapshot, which loses the writes since then.
  */
-import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { databaseOf, zeroLeaf } from "../test/framework/corrupt-files.ts";
@@ -11,14 +10,13 @@ import { GrpcClient } from "../test/framework/grpc-client.ts";
 import { ServerProcess } from "../test/framework/server-process.ts";
 import { TestClient } from "../test/framework/test-client.ts";
 import { tool } from "../test/framework/tools.ts";
+import { costOf } from "./command-cost.ts";
 import { compare, describeSettings } from "./comparison.ts";
-import { type Context, type Subject, sleep } from "./context.ts";
+import type { Context, Subject } from "./context.ts";
 import { assertCount, fill, keyOf } from "./growth.ts";
 
 const storedKeys = 300_000;
-const sampleIntervalMs = 10;
 const timeoutMs = 600_000;
-const MiB = 1024 * 1024;
 
 export async function repair(context: Context): Promise<void> {
   const keys = Math.ceil(storedKeys * context.scale);
@@ -92,24 +90,5 @@ async function measure(subject: Subject, dir: string, keys: number) {
     ? await costOf(await tool("etcdutl"), restoreArguments(dir, dataDir), member)
     : await costOf(subject.binary, ["utl", "repair", `--data-dir=${dataDir}`], member);
   await withMember(subject, member, (client) => assertCount(client, keys));
-  return cost;
-}
-
-/** Samples a command until it has succeeded. */
-async function costOf(binary: string, baseFlags: readonly string[], dir: string) {
-  const command = await ServerProcess.start({ binary, baseFlags, dir });
-  const cost = { cpuSeconds: 0, anonymousMiB: 0 };
-
-  while (command.exit === undefined) {
-    try {
-      cost.cpuSeconds = command.cpuSeconds();
-      cost.anonymousMiB = Math.max(cost.anonymousMiB, command.anonymousBytes() / MiB);
-    } catch {
-      // The process has just ended.
-    }
-    await sleep(sampleIntervalMs);
-  }
-
-  assert.equal(command.exit.status, 0, command.logTail());
   return cost;
 }

@@ -13,6 +13,7 @@ import { idle } from "./idle.ts";
 import { kubernetes, kubernetesOnJit } from "./kubernetes.ts";
 import { slowCard, slowNetwork } from "./latency.ts";
 import { million } from "./million.ts";
+import { provisioning } from "./provisioning.ts";
 import { quiet } from "./quiet.ts";
 import { reboot } from "./reboot.ts";
 import { repair } from "./repair.ts";
@@ -44,6 +45,8 @@ export const publishedNames = [
   "startup",
   "reboot",
   "repair",
+  "import-cpu",
+  "import-memory",
   "idle",
   "memory",
   "start",
@@ -69,6 +72,7 @@ export const workloads: readonly Workload[] = [
   { names: ["startup"], run: startup },
   { names: ["reboot"], run: reboot },
   { names: ["repair"], run: repair },
+  { names: ["import-cpu", "import-memory"], run: provisioning },
   { names: ["idle"], run: idle },
   { names: ["quiet"], run: quiet },
   { names: ["aging"], run: aging },

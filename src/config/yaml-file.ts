@@ -50,6 +50,10 @@ import { scalarValue } from "./yaml-scalar.ts";
 export interface FromFile {
   /** Final values (see `finishValue`). */
   readonly values: ReadonlyMap<FieldName, unknown>;
+  /** The same values as flags would give them. */
+  readonly plain: ReadonlyMap<FieldName, Plain>;
+  /** The keys that `only` excludes. */
+  readonly skipped: readonly string[];
   /** Names of the flags whose keys are present. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
@@ -66,6 +70,8 @@ export interface FileVariables {
   readonly variables: Environment;
   /** The settings whose variables must be set. By default, all. */
   readonly uses?: readonly FieldName[] | undefined;
+  /** If set, all other settings are skipped: they are neither expanded nor validated. */
+  readonly only?: readonly FieldName[] | undefined;
 }
 
 const errorsMax = 10;
@@ -128,14 +134,17 @@ class SettingsReader {
   readonly #usedKeys = new Set<string>();
   readonly #expander: SettingExpander;
   readonly #uses: readonly FieldName[] | undefined;
+  readonly #only: readonly FieldName[] | undefined;
+  readonly #skipped: string[] = [];
   readonly #literals = new Map<FieldName, string>();
   #isPartial = false;
   #hasBackup = false;
 
-  constructor(name: string, { variables, uses }: FileVariables) {
+  constructor(name: string, { variables, uses, only }: FileVariables) {
     this.#name = name;
     this.#expander = new SettingExpander(variables);
     this.#uses = uses;
+    this.#only = only;
   }
 
   addWarning(at: Position, message: string): void {
@@ -155,6 +164,8 @@ class SettingsReader {
     }
     return {
       values: this.#values,
+      plain: this.#plain,
+      skipped: this.#skipped,
       given: this.#given,
       notices: this.#notices,
       locations: this.#locations,
@@ -239,6 +250,11 @@ class SettingsReader {
     const { flag, kind: currentKind } = options[field];
     const kind = replacement?.kind ?? currentKind;
     this.#usedKeys.add(this.#location(at));
+    if (this.#only?.includes(field) === false) {
+      this.#skipped.push(key);
+      return;
+    }
+
     const value = this.#expand(field, key, kind, written);
     if (value === undefined) return;
 
@@ -296,7 +312,7 @@ class SettingsReader {
     const flag = intendedFlag(name);
     const suggestion = (flag && options[fieldOfFlag(flag)!].yaml) ?? nearMiss(key, [...sections]);
     const message = `unknown key "${displayedKey(key)}"${suggestion ? `; did you mean "${suggestion}"?` : ""}`;
-    if (losesProtection(setting, (other) => this.#isSet(other)))
+    if (this.#only === undefined && losesProtection(setting, (other) => this.#isSet(other)))
       this.addError(
         at,
         `${message} (it requests protection that no other key provides: correct or remove it)`,

@@ -3,33 +3,17 @@
  * them. They can be sliced and concatenated like strings, and they compare in etcd's key order.
  */
 
-import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
-import { prefixEnd as bytePrefixEnd } from "../lib/bytes.ts";
-import { encodeUtf8, tryDecodeUtf8 } from "../lib/utf8.ts";
+import { fromText, hexOf } from "../lib/binary-text.ts";
 
-export const fromBase64 = (text: string | undefined): string => (text ? atob(text) : "");
-export const toBase64 = (binary: string): string => btoa(binary);
-
-export const fromText = (text: string): string => toBinaryKey(encodeUtf8(text));
-
-/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
-export const textOf = (binary: string): string | undefined => tryDecodeUtf8(fromBinaryKey(binary));
-
-/**
- * Formats a key for display, escaping unprintable bytes as `\xff` and backslashes as `\\`. Inverse of
- * `parseKey`.
- */
-export function displayKey(key: string): string {
-  const text = textOf(key);
-  const plain = (text ?? key).replaceAll("\\", "\\\\");
-  if (text === undefined) return plain.replaceAll(/[\x80-\xff]|\p{Cc}/gu, escaped);
-
-  // A control character above U+007F has two bytes.
-  return plain.replaceAll(/\p{Cc}/gu, (control) => [...fromText(control)].map(escaped).join(""));
-}
-
-const hexOf = (character: string): string => character.charCodeAt(0).toString(16).padStart(2, "0");
-const escaped = (character: string): string => `\\x${hexOf(character)}`;
+export {
+  displayKey,
+  fromBase64,
+  fromText,
+  prefixEnd,
+  rangeStart,
+  textOf,
+  toBase64,
+} from "../lib/binary-text.ts";
 
 /** Parses a key typed by the user: `\xff` is a byte and `\\` is a backslash. */
 export function parseKey(typed: string): string {
@@ -41,12 +25,6 @@ export function parseKey(typed: string): string {
     })
     .join("");
 }
-
-/** Keys cannot be empty, so "\0" denotes the start of the key space. */
-export const rangeStart = (key: string): Uint8Array => fromBinaryKey(key === "" ? "\0" : key);
-
-/** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
-export const prefixEnd = (prefix: string): string => toBinaryKey(bytePrefixEnd(fromBinaryKey(prefix)));
 
 /** Percent-encodes a key for a link. `encodeURIComponent` cannot encode bytes that are not UTF-8. */
 export const toUrl = (key: string): string =>

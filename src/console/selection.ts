@@ -4,10 +4,10 @@ import { ClientError } from "../client/client-error.ts";
 import { range, txn } from "../client/methods/kv.ts";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
+import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { call } from "./api.ts";
 import { prefixEnd, rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
-import type { KeyAndValue } from "./key-file.ts";
 
 /**
  * The server rejects an oversized transaction with the first code, and a transport an oversized message with

@@ -5,8 +5,8 @@
 import { txn } from "../client/methods/kv.ts";
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
+import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { call } from "./api.ts";
-import type { KeyAndValue } from "./key-file.ts";
 import { readLeases } from "./leases.ts";
 import { findExisting, keysPerTxn } from "./selection.ts";
 import { unchanged } from "./store.ts";

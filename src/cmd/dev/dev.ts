@@ -11,7 +11,7 @@ import { unsetCommands } from "./client-variables.ts";
 import { advertise } from "./control-client.ts";
 import { openControlServer } from "./control-server.ts";
 import { exportCommands, unknownControl } from "./controls.ts";
-import { clusterOptions, describeError } from "./settings.ts";
+import { clusterOptions, describeError, skippedSeedNotice } from "./settings.ts";
 import { readCommands } from "./terminal.ts";
 
 /**
@@ -43,11 +43,11 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
   }, startupHintDelayMs);
   try {
     const command = { hasFaults: true, prefersDefaultPorts: true, controlUrl: control.url };
-    const options = clusterOptions(flags, output.err, command);
+    const options = await clusterOptions(flags, output.err, command);
     cluster = await EtcdCluster.start({ ...options, onFatal, signal });
     clearTimeout(hintTimer);
     withdraw = advertise(cluster.endpoints[0]!, control.url);
-    output.out(banner(cluster, options, control.url));
+    output.out(banner(cluster, options, control.url, skippedSeedNotice(flags, cluster.isSeeded)));
     readCommands(cluster, output);
     return await stop.requested;
   } catch (error) {
@@ -63,17 +63,14 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
 
 function banner(
   cluster: EtcdCluster,
-  { dataDir, port, seed, witness }: EtcdClusterOptions,
+  { dataDir, port, witness }: EtcdClusterOptions,
   controlUrl: string,
+  seedNotice: string,
 ): string {
   const { endpoints } = cluster;
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
   const storage =
     dataDir === undefined ? "Data is kept in memory and lost on exit" : `Data is stored in ${dataDir}`;
-  const skipped =
-    seed !== undefined && !cluster.isSeeded
-      ? ` The cluster already has data, so ${seed} was not written.`
-      : "";
   const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
   const contexts = contextPath(processIo());
   const warning =
@@ -84,8 +81,8 @@ function banner(
   const portWarning = isDefaultPortTaken
     ? "Port 2379 is in use. Without the variables below, connect() and etcdctl reach that other server.\n\n"
     : "";
-  return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.${skipped}
-
+  return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.
+${seedNotice}
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 ${portWarning}Console:  ${endpoints[0]}/console
 Clients:  ${[...unsetCommands(process.env), ...exportCommands(Object.fromEntries(shown))].join("\n          ")}${warning}

@@ -3,7 +3,7 @@
 import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { isClientVariable } from "./client-variables.ts";
-import { clusterOptions, describeError } from "./settings.ts";
+import { clusterOptions, describeError, skippedSeedNotice } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
 /**
@@ -28,7 +28,7 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
   let cluster: EtcdCluster;
   try {
     cluster = await EtcdCluster.start({
-      ...clusterOptions(flags, output.err, { hasFaults: false }),
+      ...(await clusterOptions(flags, output.err, { hasFaults: false })),
       onFatal,
     });
   } catch (error) {
@@ -36,6 +36,7 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);
+    output.err(skippedSeedNotice(flags, cluster.isSeeded));
     const inherited = Object.entries(process.env).filter(([name]) => !isClientVariable(name));
     const env = { ...Object.fromEntries(inherited), ...cluster.env };
     const status = await spawnCommand(args, env, signals);

@@ -71,6 +71,11 @@ export class CtlCall {
     }
   }
 
+  checkFormatIsSimpleOrJson(): void {
+    if (this.format === "simple" || this.format === "json") return;
+    throw new Exit(ExitCode.badFeature, `${this.format} not supported as output format`);
+  }
+
   /** The logger name in log lines: "etcd-client" unless the command overrides it. */
   loggerName = "etcd-client";
 

@@ -16,8 +16,8 @@ export interface CtlIo {
    * EOF. It may consume input after the line, unless `isExact` leaves that to the next process.
    */
   readLine(options?: { readonly isExact: boolean }): Promise<InputLine | undefined>;
-  /** Reads the rest of stdin. */
-  readAll(): Promise<Uint8Array>;
+  /** Reads the rest of stdin. It stops once it has more than `bytesMax` bytes. */
+  readAll(bytesMax?: number): Promise<Uint8Array>;
   /** Prompts for input without echoing it. */
   promptSecret(prompt: string): Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -49,7 +49,7 @@ export function processIo(): CtlIo {
     out: (data) => writeAll(1, typeof data === "string" ? bytesOf(data) : data),
     err: (text) => writeAll(2, bytesOf(withoutSecrets(text))),
     readLine: (options) => input.line(options?.isExact ? 1 : lineChunkBytes),
-    readAll: () => input.all(),
+    readAll: (bytesMax) => input.all(bytesMax),
     promptSecret: (prompt) => promptSecret(prompt, input),
     env: process.env,
     isTerminal: isatty(2),
@@ -90,18 +90,19 @@ function enterRawMode(): () => void {
 
 /** The buffer size of Go's bufio, with which etcdctl reads lines. */
 const lineChunkBytes = 4096;
-const chunkBytesMax = 64 * 1024;
+
+function failToRead(error: Error): never {
+  throw new Exit(ExitCode.invalidInput, `read /dev/stdin: ${errnoMessage(error)}`);
+}
 
 class InputReader {
-  #rest = Buffer.alloc(0);
+  #rest: Buffer = Buffer.alloc(0);
   #isOver = false;
 
   async #more(bytesMax: number): Promise<boolean> {
     if (this.#isOver) return false;
 
-    const chunk = await readInput(bytesMax).catch((error: Error) => {
-      throw new Exit(ExitCode.invalidInput, `read /dev/stdin: ${errnoMessage(error)}`);
-    });
+    const chunk = await readInput(bytesMax).catch(failToRead);
     this.#rest = Buffer.concat([this.#rest, chunk]);
     this.#isOver = chunk.length === 0;
     return !this.#isOver;
@@ -123,8 +124,13 @@ class InputReader {
     }
   }
 
-  async all(): Promise<Uint8Array> {
-    while (await this.#more(chunkBytesMax));
+  async all(bytesMax = Number.POSITIVE_INFINITY): Promise<Uint8Array> {
+    if (this.#isOver) return this.#rest;
+
+    const { readStandardInput } = await import("../../lib/runtime/files/read-user-file.ts");
+    const unread = await readStandardInput(bytesMax).catch(failToRead);
+    this.#isOver = true;
+    this.#rest = this.#rest.length === 0 ? unread : Buffer.concat([this.#rest, unread]);
     return this.#rest;
   }
 }

@@ -4,11 +4,12 @@
 
 import { messageOf } from "../../lib/caught.ts";
 import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
+import { parseJson } from "../../provision/file/content.ts";
+import { fileLines, type KeyAndValue } from "../../provision/file/key-list.ts";
 import { displayKey, parseKey } from "../bytes.ts";
 import { findLargestDeletion } from "../deletions.ts";
 import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
-import { fileLines, type KeyAndValue, parseKeyFile } from "../key-file.ts";
 import { keysText, namesText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
 import { countKeys, type Deletion, deleteKeys, readKeys, type Selected } from "../selection.ts";
@@ -171,7 +172,15 @@ export async function importKeys(onChange: () => void): Promise<void> {
   if (!file) return;
 
   checkFileSize(file.name, file.size, fileBytesMax.keys);
-  const keys = parseKeyFile(decodeText(new Uint8Array(await file.arrayBuffer()), file.name));
+  const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
+  const { keys, ...accounts } = parseJson({ name: file.name, text }, text);
+  const skipped = Object.entries(accounts).flatMap(([section, names]) => (names.size > 0 ? section : []));
+  if (skipped.length > 0) {
+    notifyUntilClosed(
+      `The console skips the ${skipped.join(" and ")} of ${file.name}. Use etclite ctl import.`,
+    );
+  }
+
   const isDone = await confirmAndWrite(await preview({ verb: "Import", source: file.name, keys }));
   if (isDone) onChange();
 }

@@ -1,10 +1,10 @@
 /** The dialog that previews an import, a copy or an undo, and then writes the keys. */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
+import type { KeyAndValue } from "../../provision/file/key-list.ts";
 import { displayKey } from "../bytes.ts";
 import { deletionsOf, type PastKeys, type TimedDeletion } from "../deletions.ts";
 import { h, notify, notifyUntilClosed, replace, showDialog } from "../dom.ts";
-import type { KeyAndValue } from "../key-file.ts";
 import { countText, keysText, namesText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
 import { KeyWriter, planWrites, type SkipReason, type Write, type WritePlan } from "../write-keys.ts";

@@ -19,6 +19,27 @@ export interface ClusterUser {
   readonly grants?: readonly Grant[] | undefined;
 }
 
+export interface SeedKey {
+  readonly key: string;
+  readonly value: string;
+  /** Applies to both key and value. */
+  readonly encoding?: "base64";
+}
+
+export interface SeedSections {
+  /** A string is stored as it is, and any other value as JSON. */
+  readonly keys?: Readonly<Record<string, unknown>> | readonly SeedKey[];
+  /** The grants of each role, such as "read:/config/" or `{ access: "read", key: "/one" }`. */
+  readonly roles?: Readonly<Record<string, readonly (string | Readonly<Record<string, string>>)[]>>;
+  /** A password may refer to environment variables, as in a file. */
+  readonly users?: Readonly<
+    Record<
+      string,
+      { readonly password?: string; readonly "no-password"?: boolean; readonly roles?: readonly string[] }
+    >
+  >;
+}
+
 /** The options below, and server settings that apply to every member, such as `quotaBackendBytes`. */
 export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "logLevel" | "witness"> {
   /** 1 to 6. The members are named m1, m2 and so on. Default: 3. */
@@ -36,13 +57,11 @@ export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "log
   /** Creates these users and enables authentication. If "root" is not listed, it gets a random password. */
   readonly users?: readonly ClusterUser[] | undefined;
   /**
-   * The initial keys: the path of a YAML or JSON file in the format of the console's export, or that file's
-   * entries. They are written only if the cluster has never had any keys.
+   * The path of a YAML or JSON file for `etclite ctl import`, several paths, or the content of such a file. Its
+   * keys are written only if the cluster has never had any. Its roles and users are set at every start, and
+   * users enable authentication.
    */
-  readonly seed?:
-    | string
-    | readonly { readonly key: string; readonly value: string; readonly encoding?: "base64" }[]
-    | undefined;
+  readonly seed?: string | readonly string[] | readonly SeedKey[] | SeedSections | undefined;
   /** Receives each server log line as JSON. Without it, nothing is logged. */
   readonly onLog?: ((line: string) => void) | undefined;
   readonly logLevel?: LogLevel | undefined;

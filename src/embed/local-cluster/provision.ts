@@ -3,37 +3,34 @@
  * because a persistent cluster may already have authentication enabled with other passwords.
  */
 
-import { Permission_Type } from "../../codec/gen/services.ts";
+import type { Permission_Type } from "../../codec/gen/authpb/auth_pb.ts";
 import { encode } from "../../codec/messages.ts";
 import { ConfigError } from "../../config/config.ts";
-import { displayKey } from "../../console/bytes.ts";
-import type { KeyAndValue } from "../../console/key-file.ts";
-import { fromBinaryKey } from "../../lib/binary-key.ts";
-import { prefixEnd } from "../../lib/bytes.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { displayKey } from "../../lib/binary-text.ts";
+import { type AccountStore, planAccounts } from "../../provision/cluster/plan-accounts.ts";
+import type { Accounts } from "../../provision/file/content.ts";
+import type { FileKey } from "../../provision/file/key-list.ts";
+import { describePlace, FileError } from "../../provision/file/node.ts";
+import { accessTypes, byRange } from "../../provision/file/permissions.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import { rootName } from "../../state/auth/caller.ts";
 import { authEnable } from "../../state/requests/auth/enable.ts";
 import { authRoleAdd } from "../../state/requests/auth/role-add.ts";
-import { authRoleDelete } from "../../state/requests/auth/role-delete.ts";
 import { authRoleGrantPermission } from "../../state/requests/auth/role-grant-permission.ts";
+import { authRoleRevokePermission } from "../../state/requests/auth/role-revoke-permission.ts";
 import { authUserAdd } from "../../state/requests/auth/user-add.ts";
 import { authUserChangePassword } from "../../state/requests/auth/user-change-password.ts";
 import { authUserGrantRole } from "../../state/requests/auth/user-grant-role.ts";
+import { authUserRevokeRole } from "../../state/requests/auth/user-revoke-role.ts";
 import { put } from "../../state/requests/kv/put.ts";
 import { proposalOf } from "../../state/requests/message-kind.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
-import type { ClusterUser, Grant } from "./options.ts";
+import type { ClusterUser } from "./options.ts";
+import { withUsers } from "./seed.ts";
 
 /** Limits on the puts that are in flight together. */
 const batchKeysMax = 500;
 const batchBytesMax = 1024 * 1024;
-
-const permissionTypes = {
-  read: Permission_Type.READ,
-  write: Permission_Type.WRITE,
-  readwrite: Permission_Type.READWRITE,
-} as const;
-const allKeys: readonly Grant[] = [{ access: "readwrite", prefix: "" }];
 
 function propose<Request, Result>(
   server: EtcdServer,
@@ -52,29 +49,26 @@ export const catchUp = (server: EtcdServer): Promise<void> =>
 
 /**
  * Writes the keys in order, one revision each.
- * @throws ConfigError that names `source` and the entry that the server rejected.
+ * @throws ConfigError that names the file and the key that the server rejected.
  */
-export async function writeSeed(
-  server: EtcdServer,
-  keys: readonly KeyAndValue[],
-  source: string,
-): Promise<void> {
-  const leased = keys.filter(({ lease }) => lease !== undefined).length;
-  if (leased > 0) {
+export async function writeSeed(server: EtcdServer, keys: readonly FileKey[]): Promise<void> {
+  const leased = keys.filter(({ lease }) => lease !== undefined);
+  for (const [{ name }, { length }] of Map.groupBy(leased, ({ source }) => source)) {
     // By default, the commands log only errors, and the library logs nothing.
     process.emitWarning(
-      `etclite: ${source}: a seed has no leases, so its leased keys (${leased}) will not expire`,
+      `etclite: ${name}: a seed has no leases, so its leased keys (${length}) will not expire`,
     );
   }
 
   let batch: Promise<void>[] = [];
   let batchBytes = 0;
-  for (const [at, { key, value }] of keys.entries()) {
+  for (const [index, entry] of keys.entries()) {
+    const { key, value } = entry;
     const bytes = encode("PutRequest", { key: fromBinaryKey(key), value: fromBinaryKey(value) });
     const written = propose(server, { kind: put, request: put.decode(bytes), bytes }).catch(
       (error: Error) => {
         throw new ConfigError(
-          `${source}: cannot write entry ${at + 1} (${displayKey(key)}): ${error.message}`,
+          `${describePlace(entry)}: cannot write entry ${index + 1} (${displayKey(key)}): ${error.message}`,
         );
       },
     );
@@ -87,35 +81,68 @@ export async function writeSeed(
 }
 
 /**
- * Creates the users, which must include root, each with a role of the same name, and enables authentication.
- * An existing user gets the given password and grants.
+ * Validates the roles and users of the seed together with `users`, which include root unless they are empty.
+ * Returns a function that writes them, and enables authentication if there are users.
+ * @throws ConfigError
  */
-export async function writeUsers(server: EtcdServer, users: readonly ClusterUser[]): Promise<void> {
+export async function prepareAccounts(
+  server: EtcdServer,
+  seed: Accounts | undefined,
+  users: readonly ClusterUser[],
+): Promise<() => Promise<void>> {
   const { auth } = server;
-  for (const { name, password, grants = allKeys } of users) {
-    const hashedPassword = btoa(await auth.hasher.hash(password));
-    if (auth.state.user(name))
-      await propose(server, proposalOf(authUserChangePassword, { name, hashedPassword }));
-    else
-      await propose(
-        server,
-        proposalOf(authUserAdd, { name, hashedPassword, options: { noPassword: false } }),
-      );
-    if (name !== rootName) await writeRole(server, name, grants);
-    await propose(server, proposalOf(authUserGrantRole, { user: name, role: name }));
+  try {
+    const accounts = withUsers(seed, users, (name) => auth.state.user(name)?.roles ?? []);
+    const changes = await planAccounts(accountsOf(server), accounts, "");
+    return async () => {
+      for (const change of changes) await change.apply();
+      if (users.length > 0 && !auth.enabled) await propose(server, proposalOf(authEnable, {}));
+    };
+  } catch (error) {
+    throw error instanceof FileError ? new ConfigError(error.message) : error;
   }
-  if (!auth.enabled) await propose(server, proposalOf(authEnable, {}));
 }
 
-async function writeRole(server: EtcdServer, name: string, grants: readonly Grant[]): Promise<void> {
-  if (server.auth.state.role(name)) await propose(server, proposalOf(authRoleDelete, { role: name }));
-  await propose(server, proposalOf(authRoleAdd, { name }));
-  for (const [prefix, group] of Map.groupBy(grants, (grant) => grant.prefix)) {
-    // A second permission for a range would replace the first.
-    const access = group.every((grant) => grant.access === group[0]!.access) ? group[0]!.access : "readwrite";
-    const start = Buffer.from(prefix);
-    const key = prefix === "" ? Uint8Array.of(0) : start;
-    const perm = { permType: permissionTypes[access], key, rangeEnd: prefixEnd(start) };
-    await propose(server, proposalOf(authRoleGrantPermission, { name, perm }));
-  }
+function accountsOf(server: EtcdServer): AccountStore {
+  const { auth } = server;
+  const hashOf = async (password: string): Promise<string> => btoa(await auth.hasher.hash(password));
+  return {
+    async permissionsOf(role) {
+      const permissions = auth.state.role(role)?.permissions.map(({ type, key, rangeEnd }) => ({
+        access: accessTypes[type]!,
+        key: toBinaryKey(key),
+        end: toBinaryKey(rangeEnd),
+      }));
+      return permissions && byRange(permissions);
+    },
+
+    rolesOf: async (name) => auth.state.user(name)?.roles,
+    checkPassword: async (name) => (auth.state.user(name)?.options?.noPassword ? "none" : "differs"),
+    addRole: (name) => propose(server, proposalOf(authRoleAdd, { name })),
+
+    grantPermission(name, { access, key, end }) {
+      const range = { key: fromBinaryKey(key), rangeEnd: fromBinaryKey(end) };
+      const perm = { permType: accessTypes.indexOf(access) as Permission_Type, ...range };
+      return propose(server, proposalOf(authRoleGrantPermission, { name, perm }));
+    },
+
+    revokePermission(role, { key, end }) {
+      const range = { key: fromBinaryKey(key), rangeEnd: fromBinaryKey(end) };
+      return propose(server, proposalOf(authRoleRevokePermission, { role, ...range }));
+    },
+
+    async addUser(name, password) {
+      const hashedPassword = password === false ? "" : await hashOf(password);
+      const options = { noPassword: password === false };
+      await propose(server, proposalOf(authUserAdd, { name, hashedPassword, options }));
+    },
+
+    async setPassword(name, password) {
+      const hashedPassword = await hashOf(password);
+      await propose(server, proposalOf(authUserChangePassword, { name, hashedPassword }));
+    },
+
+    grantRole: (user, role) => propose(server, proposalOf(authUserGrantRole, { user, role })),
+    revokeRole: (name, role) => propose(server, proposalOf(authUserRevokeRole, { name, role })),
+  };
 }

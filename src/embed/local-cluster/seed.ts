@@ -1,67 +1,59 @@
-/** Reads a seed file: the console's export format (console/key-file.ts), written as JSON or YAML. */
-import { isNode } from "yaml";
+/** Reads the seed of a local cluster, and joins its roles and users with those of the option `users`. */
 import { ConfigError } from "../../config/config.ts";
-import { type KeyAndValue, KeyFileError, keysOf, parseKeyFile } from "../../console/key-file.ts";
+import { fromText } from "../../lib/binary-text.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { errnoMessage } from "../../lib/errno-message.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
-import { checkFileSize, fileBytesMax } from "../../lib/user-files.ts";
-import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
-import { parseOneDocument } from "../../lib/yaml/one-document.ts";
+import { printableMessage } from "../../lib/printable.ts";
+import type { Accounts, Content } from "../../provision/file/content.ts";
+import { FileError } from "../../provision/file/node.ts";
+import { byRange, prefixPermission } from "../../provision/file/permissions.ts";
+import { readFiles, readObject } from "../../provision/file/read-files.ts";
+import { rootName } from "../../state/auth/caller.ts";
+import type { ClusterUser, Grant } from "./options.ts";
 
-/** An entry with a key and a value has 17 tokens. Parsing this many takes about 200 MiB. */
-const yamlTokensMax = 600_000;
-const yamlCharactersMax = 16 * 1024 * 1024;
-const tooLargeForYaml = "a seed in YAML is limited to 16 MiB and about 35,000 keys: write it as JSON";
+const allKeys: readonly Grant[] = [{ access: "readwrite", prefix: "" }];
 
 /**
- * Returns the keys of a seed, which is the path of a file or its parsed content.
- * @throws ConfigError that starts with `FILE:LINE:COLUMN` if the file is malformed, or with `FILE` if it is
- * also too large for the YAML parser.
+ * Reads a seed, which is the path of a file, a list of paths, or the parsed content of a file.
+ * @throws ConfigError that starts with `FILE:LINE:COLUMN` if a file is malformed.
  */
-export async function readSeed(seed: unknown): Promise<KeyAndValue[]> {
-  if (typeof seed !== "string") {
-    try {
-      return keysOf(seed);
-    } catch (error) {
-      throw new ConfigError(`seed: ${messageOf(error)}`);
-    }
-  }
-
-  const text = await readText(seed, fileBytesMax.keys).catch((error) => {
-    throw new ConfigError(`cannot read the seed file ${seed}: ${errnoMessage(error)}`);
-  });
+export async function readSeed(seed: unknown): Promise<Content> {
+  const paths = [seed].flat();
+  const isPaths = paths.length > 0 && paths.every((path) => typeof path === "string");
   try {
-    return parseSeed(text, seed);
+    return isPaths ? await readFiles(paths, process.env) : readObject("seed", seed, process.env);
   } catch (error) {
-    throw new ConfigError(messageOf(error));
+    throw new ConfigError(printableMessage(messageOf(error)));
   }
 }
 
-function parseSeed(text: string, path: string): KeyAndValue[] {
-  try {
-    return parseKeyFile(text);
-  } catch (error) {
-    // The YAML parser is much slower. It also reads JSON, and it provides the position of an error.
-    const fitsYaml = text.length <= yamlCharactersMax && !hasMoreTokensThan(text, yamlTokensMax);
-    if (fitsYaml) return parseYaml(text, path);
+/**
+ * Adds `given` to the accounts of a seed. Each gets its password, and a role with its name and grants. A user
+ * without grants may read and write every key, unless it is in the seed.
+ * @param currentRoles Returns the roles that a user has in the cluster, which it keeps.
+ * @throws FileError if the seed has a role with the same name.
+ */
+export function withUsers(
+  seed: Accounts | undefined,
+  given: readonly ClusterUser[],
+  currentRoles: (user: string) => readonly string[],
+): Accounts {
+  const roles = new Map(seed?.roles);
+  const users = new Map(seed?.users);
+  for (const { name, password, grants } of given) {
+    const seeded = users.get(name);
+    const place = seeded ?? { source: { name: "users" }, at: 0 };
+    const hasOwnRole = name === rootName || grants !== undefined || seeded === undefined;
+    const otherRoles = seeded?.roles ?? currentRoles(name);
+    users.set(name, { ...place, password, roles: hasOwnRole ? [...otherRoles, name] : otherRoles });
+    if (name === rootName || !hasOwnRole) continue;
 
-    const isJson = /^\s*[[{]/.test(text);
-    throw new Error(`${path}: ${isJson ? messageOf(error) : tooLargeForYaml}`);
+    const taken = roles.get(name);
+    if (taken) throw new FileError(taken, `the role ${name} is also that of the user ${name}: rename it`);
+
+    const permissions = (grants ?? allKeys).map(({ access, prefix }) =>
+      prefixPermission(access, fromText(prefix)),
+    );
+    roles.set(name, { source: place.source, at: place.at, permissions: byRange(permissions) });
   }
-}
-
-function parseYaml(text: string, path: string): KeyAndValue[] {
-  const parsed = parseOneDocument(text, path, { schema: "core", hasSecrets: false });
-  const { document, repeatedLength, invalid } = parsed;
-  checkFileSize(`${path} with its aliases expanded`, text.length + repeatedLength, fileBytesMax.keys);
-
-  try {
-    return keysOf(document.toJS());
-  } catch (error) {
-    // A missing field is reported at its entry.
-    const steps = error instanceof KeyFileError ? error.path : [];
-    const node = [steps, steps.slice(0, -1), []].map((to) => document.getIn(to, true)).find(isNode);
-    throw invalid(node, messageOf(error));
-  }
+  return { roles, users };
 }

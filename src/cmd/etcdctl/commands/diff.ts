@@ -1,15 +1,13 @@
 /** `diff`: lists the keys that differ between two revisions by merging two paginated range reads. */
 import type { Client } from "../../../client/client.ts";
-import { range } from "../../../client/methods/kv.ts";
 import type { KeyValue } from "../../../codec/gen/plain.ts";
-import { prefixEnd } from "../../../lib/bytes.ts";
 import { goInt64 } from "../../../lib/go-number.ts";
+import { Connection } from "../../../provision/cluster/connection.ts";
+import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 import { storedText } from "../print/stored-text.ts";
 import { bytesOf, parseInteger } from "../words.ts";
-
-const pageKeys = 500n;
 
 export async function diff(call: CtlCall): Promise<undefined> {
   const { args } = call;
@@ -69,16 +67,7 @@ function compareKeys(a: KeyValue | undefined, b: KeyValue | undefined): number {
 }
 
 async function* rows(call: CtlCall, client: Client, prefix: Uint8Array, revision: bigint): Rows {
-  const zero = Uint8Array.of(0);
-  let key = prefix.length === 0 ? zero : prefix;
-  const range_end = prefix.length === 0 ? zero : prefixEnd(prefix);
-  for (;;) {
-    const page = await client.unary(range, { key, range_end, revision, limit: pageKeys }, call.timeout);
-    yield* page.kvs;
-    const last = page.kvs.at(-1);
-    if (!page.more || last === undefined) return undefined;
-    // Pin the revision so that all pages come from the same snapshot.
-    if (revision === 0n) revision = page.header?.revision ?? 0n;
-    key = Buffer.concat([last.key, zero]);
-  }
+  const connection = new Connection(client, call.flags.durationMs("command-timeout"));
+  for await (const { kvs } of readRange(connection, prefixRange(prefix), revision)) yield* kvs;
+  return undefined;
 }

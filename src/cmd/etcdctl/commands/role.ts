@@ -45,7 +45,7 @@ export async function list(call: CtlCall): Promise<undefined> {
 
 const none = new Uint8Array(0);
 const zero = Uint8Array.of(0);
-export const permissions: Readonly<Record<string, number>> = { READ: 0, WRITE: 1, READWRITE: 2 };
+const permissions: Readonly<Record<string, number>> = { READ: 0, WRITE: 1, READWRITE: 2 };
 
 export async function grantPermission(call: CtlCall): Promise<undefined> {
   const [role, kind, ...keys] = call.args;

@@ -53,6 +53,8 @@ interface MemberSummary {
   readonly id: string;
   readonly role: "leader" | "follower" | "learner" | "no leader" | "no response";
   readonly clientURLs: readonly string[];
+  /** Of etclite, or as in "etcd 3.7.5". Absent without a response. */
+  readonly version?: string;
   readonly revision?: number;
   /** In bytes. */
   readonly dbSize?: number;
@@ -216,6 +218,7 @@ function summarizeMember(
   // In a partition, the member responds in one view and not in another, and each reports different problems.
   const own = reports.filter(({ member }) => member!.ID === ID);
   const status = own.find((report) => report.status)?.status;
+  const etcliteVersion = own.find((report) => report.etclite_version)?.etclite_version;
   const problems = mergeProblems(own);
 
   const leader = status?.header ? status.leader : clusterLeader;
@@ -224,6 +227,7 @@ function summarizeMember(
     id: ID.toString(16),
     role: status ? roleOf(seen, leader) : "no response",
     clientURLs,
+    ...(status && { version: etcliteVersion ?? `etcd ${status.version}` }),
     ...(status?.header && { revision: Number(status.header.revision), dbSize: Number(status.dbSize) }),
     problems: problems.map(({ kind, text, remedy, is_critical, age_ms }) => ({
       kind,
@@ -307,13 +311,14 @@ function describe(summary: Summary, width: number): string {
 function tableOf(members: Summary["members"]): string[] {
   if (members.length === 0) return [];
 
-  const header = ["MEMBER", "ROLE", "REVISION", "DB SIZE", "ENDPOINT"];
-  const body = members.map(({ name, role, revision, dbSize, clientURLs }) => [
+  const header = ["MEMBER", "ROLE", "REVISION", "DB SIZE", "ENDPOINT", "VERSION"];
+  const body = members.map(({ name, role, revision, dbSize, clientURLs, version }) => [
     name,
     role,
     String(revision ?? "-"),
     dbSize === undefined ? "-" : humanBytes(dbSize),
     clientURLs[0] ?? "-",
+    version ?? "-",
   ]);
   const rows = [header, ...body].map((row) => row.map(printable));
 

@@ -1,10 +1,12 @@
 /** `user add`, `delete`, `get`, `list`, `passwd`, `grant-role` and `revoke-role`. */
 import * as methods from "../../../client/methods/auth.ts";
-import { prefixEnd } from "../../../lib/bytes.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { Connection } from "../../../provision/cluster/connection.ts";
+import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
+import { type Permission, prefixPermission, splitGrant } from "../../../provision/file/permissions.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { bytesOf, textOf } from "../words.ts";
-import { permissions } from "./role.ts";
 
 function onlyName({ args }: CtlCall, command: string): string {
   const [name] = args.map(textOf);
@@ -40,27 +42,39 @@ async function newUser(call: CtlCall, arg: string): Promise<{ name: string; pass
   return { name: arg.slice(0, colon), password: arg.slice(colon + 1) };
 }
 
+/** Returns what `--grant` or `--grant-key` requests. Without a type of access, that is "readwrite". */
+function permissionFromFlags({ flags }: CtlCall): Permission | undefined {
+  const prefix = flags.string("grant");
+  const singleKey = flags.string("grant-key");
+  if (prefix !== "" && singleKey !== "") badArguments("--grant and --grant-key are mutually exclusive");
+
+  const grant = toBinaryKey(bytesOf(prefix || singleKey));
+  if (grant === "") return undefined;
+
+  // An empty prefix would grant every key, and may be a variable that is unset.
+  const { access, target } = splitGrant(grant) ?? { access: "readwrite", target: grant };
+  if (target === "") badArguments(`expected a ${prefix ? "prefix" : "key"} after "${grant}"`);
+  return prefix ? prefixPermission(access, target) : { access, key: target, end: "" };
+}
+
 export async function add(call: CtlCall): Promise<undefined> {
   const { name, password } = await newUser(call, onlyName(call, "add"));
   // Throws if the password is not UTF-8.
   textOf(password);
 
-  const prefix = bytesOf(call.flags.string("grant"));
-  const singleKey = bytesOf(call.flags.string("grant-key"));
-  if (prefix.length > 0 && singleKey.length > 0)
-    badArguments("--grant and --grant-key are mutually exclusive");
+  const permission = permissionFromFlags(call);
 
   const client = await call.client();
   const options = { no_password: call.flags.bool("no-password") };
   const response = await orExit(client.unary(methods.userAdd, { name, password, options }));
   await call.display("userAdd", { user: name, response });
 
-  const range = prefix.length > 0 ? { key: prefix, range_end: prefixEnd(prefix) } : { key: singleKey };
-  if (range.key.length === 0) return;
+  if (permission === undefined) return;
+
   // An existing role could have other permissions and other users, so it is an error.
-  await orExit(client.unary(methods.roleAdd, { name }));
-  const perm = { permType: permissions["READWRITE"]!, ...range };
-  await orExit(client.unary(methods.roleGrantPermission, { name, perm }));
+  const store = remoteAccounts(new Connection(client, call.flags.durationMs("command-timeout")));
+  await orExit(store.addRole(name));
+  await orExit(store.grantPermission(name, permission));
   const granted = await orExit(client.unary(methods.userGrantRole, { user: name, role: name }));
   await call.display("userGrant", { user: name, role: name, response: granted });
 }

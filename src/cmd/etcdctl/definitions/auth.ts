@@ -90,7 +90,7 @@ function user(run: Runner): Command {
           {
             ...text(
               "grant",
-              "Also create a role with the user's name that may read and write this key prefix",
+              "Also create a role with the user's name that may read and write this key prefix, or only read:PREFIX or write:PREFIX",
             ),
             isHidden: true,
           },

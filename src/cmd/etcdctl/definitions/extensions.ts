@@ -70,6 +70,39 @@ const witnessCommand = (run: Runner): Command => ({
   ],
 });
 
+const importHelp = `Validates the files, and writes the keys, roles and users that differ. Keys that fit into one transaction
+are written atomically. After a failure, run it again. A file is the output of export, or YAML or JSON like this:
+
+  keys:
+    /config/color: blue
+    /config/limits: {connections: 10}
+  roles:
+    reader: ["read:/config/"]
+  users:
+    app: {password: "\${APP_PASSWORD}", roles: [reader]}
+
+Several files are merged, and - is standard input. Only passwords may refer to environment variables.
+`;
+
+const importCommand = (run: Runner): Command => ({
+  use: "import [options] <file>...",
+  short: "Writes the keys, roles and users in files, where they differ",
+  long: importHelp,
+  example: "  etclite ctl import site.yml --prune /config/ --dry-run",
+  group,
+  flags: [
+    bool("dry-run", "show the changes, and write nothing"),
+    {
+      name: "prune",
+      kind: "strings",
+      default: [],
+      keepsCommas: true,
+      usage: "delete the keys below this prefix that the files lack, unless they have a lease (repeatable)",
+    },
+  ],
+  run: run(async () => (await import("../commands/import.ts")).importFiles),
+});
+
 export function extensionCommands(run: Runner): readonly Command[] {
   return [
     certCommand(run),
@@ -94,6 +127,19 @@ export function extensionCommands(run: Runner): readonly Command[] {
       run: run(async () => (await import("../commands/edit.ts")).edit),
     },
     {
+      use: "export [options] [prefix]",
+      short: "Writes the keys of one revision as JSON, which import reads",
+      long: "Writes the keys of one revision as JSON: sorted, one key per line, and in base64 if it is not UTF-8.\n",
+      example: "  etclite ctl export /config/ > config.json",
+      group,
+      flags: [
+        bool("auth", "also write the current roles and users, without their passwords"),
+        bool("leased", "also write the keys that have a lease"),
+        int("rev", "the revision to read (0 for the latest)"),
+      ],
+      run: run(async () => (await import("../commands/export.ts")).exportKeys),
+    },
+    {
       use: "history [options] <key>",
       short: "Shows the uncompacted versions of a key, oldest first",
       long:
@@ -114,6 +160,7 @@ export function extensionCommands(run: Runner): readonly Command[] {
       ],
       run: run(async () => (await import("../commands/history.ts")).history),
     },
+    importCommand(run),
     {
       use: "ls [options] [prefix]",
       short: "Lists one level of the key hierarchy",

@@ -1,6 +1,7 @@
 /** Keys and values in the output of etclite's own commands. */
-import { displayKey } from "../../../console/bytes.ts";
+
 import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { displayKey } from "../../../lib/binary-text.ts";
 import type { CtlIo } from "../io.ts";
 
 /** A terminal gets control characters as escapes, and a script gets the exact bytes. */

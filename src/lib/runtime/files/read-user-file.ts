@@ -6,6 +6,7 @@
 import { type FileHandle, open } from "node:fs/promises";
 import { withPath } from "../../system-error.ts";
 import { checkFileSize, decodeText, fileBytesMax } from "../../user-files.ts";
+import { readInput } from "../process/stdio.ts";
 
 const chunkBytes = 64 * 1024;
 
@@ -24,15 +25,29 @@ export async function readBytes(path: string, bytesMax: number = fileBytesMax.pe
 }
 
 async function readStream(file: FileHandle, path: string, bytesMax: number): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  for (let total = 0; ;) {
+  const bytes = await readChunks(async () => {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(chunkBytes), 0, chunkBytes, null);
-    if (bytesRead === 0) return Buffer.concat(chunks);
+    return buffer.subarray(0, bytesRead);
+  }, bytesMax);
+  checkFileSize(path, bytes.length, bytesMax);
+  return bytes;
+}
 
-    total += bytesRead;
-    checkFileSize(path, total, bytesMax);
-    chunks.push(Buffer.from(buffer.subarray(0, bytesRead)));
+/** Reads to the end, or until it has more than `bytesMax` bytes. The caller checks the size. */
+export const readStandardInput = (bytesMax: number): Promise<Buffer> =>
+  readChunks(() => readInput(chunkBytes), bytesMax);
+
+async function readChunks(read: () => Promise<Buffer>, bytesMax: number): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  for (let total = 0; total <= bytesMax;) {
+    const chunk = await read();
+    if (chunk.length === 0) break;
+
+    total += chunk.length;
+    // A short chunk would keep its entire buffer.
+    chunks.push(Buffer.from(chunk));
   }
+  return Buffer.concat(chunks);
 }
 
 export async function readText(path: string, bytesMax: number = fileBytesMax.settings): Promise<string> {

@@ -1,0 +1,156 @@
+/** `import`: validates files of keys, roles and users, and writes what differs. See provision/DESIGN.md. */
+import type { ClientOptions } from "../../../client/client.ts";
+import { ClientError } from "../../../client/client-error.ts";
+import { GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
+import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { displayKey } from "../../../lib/binary-text.ts";
+import { messageOf } from "../../../lib/caught.ts";
+import { printableMessage } from "../../../lib/printable.ts";
+import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
+import { divide, findDenied } from "../../../provision/cluster/batches.ts";
+import { Connection } from "../../../provision/cluster/connection.ts";
+import { type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
+import { type KeyChange, type KeyPlan, planKeys } from "../../../provision/cluster/plan-keys.ts";
+import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
+import { ConflictError, writeBatch } from "../../../provision/cluster/transactions.ts";
+import type { Content } from "../../../provision/file/content.ts";
+import { readFiles } from "../../../provision/file/read-files.ts";
+import type { CtlCall } from "../call.ts";
+import { callerName } from "../caller-name.ts";
+import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
+import { ImportReport } from "../print/import-report.ts";
+import { untilSignal } from "../signals.ts";
+import { bytesOf } from "../words.ts";
+
+/** The largest message of gRPC. The server's limit is probed, and may exceed the client's default. */
+const messageBytesMax = 2 ** 31 - 1;
+
+/** Changes that are applied together or not at all. */
+interface Step {
+  readonly changes: readonly Change[];
+  apply(): Promise<unknown>;
+}
+
+interface Plan {
+  readonly keys: KeyPlan;
+  readonly transactionCount: number;
+  readonly steps: readonly Step[];
+  /** Set if the user may read the keys, which is enough to show the plan, but may not write them. */
+  readonly denied: Error | undefined;
+}
+
+export async function importFiles(call: CtlCall): Promise<undefined> {
+  const { args, flags, io } = call;
+  if (args.length === 0) badArguments("import needs a file, or - for standard input");
+
+  const prefixes = flags.strings("prune").map((prefix) => toBinaryKey(bytesOf(prefix)));
+  if (prefixes.includes("")) badArguments("--prune needs a prefix that is not empty");
+
+  const options = await call.clientOptions();
+  call.checkFormatIsSimpleOrJson();
+  const content = await orExit(readFiles(args, io.env, io.readAll), ExitCode.invalidInput, printableMessage);
+  checkPrefixes(content, prefixes);
+
+  const client = await call.connect({ maxSendBytes: messageBytesMax, ...options });
+  const bar = progressBar(io, "Importing:");
+  try {
+    const connection = new Connection(client, flags.durationMs("command-timeout"));
+    const plan = await orExit(makePlan(connection, content, prefixes, options, bar));
+    await carryOut(call, plan, bar, client.closed);
+  } finally {
+    bar.end();
+    client.close();
+  }
+}
+
+/** A mistyped prefix or an empty export would delete everything below the prefix. */
+function checkPrefixes({ keys }: Content, prefixes: readonly string[]): void {
+  const unused = prefixes.find((prefix) => !keys.some(({ key }) => key.startsWith(prefix)));
+  if (unused === undefined) return;
+
+  const problem = `--prune ${displayKey(unused)}: the files have no key below this prefix`;
+  throw new Exit(ExitCode.invalidInput, `${problem}. To delete all of its keys, use del --prefix`);
+}
+
+async function makePlan(
+  connection: Connection,
+  content: Content,
+  prefixes: readonly string[],
+  options: ClientOptions,
+  bar: ProgressBar,
+): Promise<Plan> {
+  const caller = content.users.size > 0 ? callerName(options) : "";
+  const accounts = await planAccounts(remoteAccounts(connection), content, caller).catch((error: unknown) => {
+    if (!hasReason(error, "permissionDenied")) throw error;
+    throw new Error(`${messageOf(error)}: importing roles and users requires the role root`);
+  });
+
+  const onProgress = (count: number): void => bar.at(count, content.keys.length, "comparing");
+  const keys = await planKeys(connection, content.keys, prefixes, onProgress);
+  const batches = await divide(connection, keys.changes);
+
+  const steps = [
+    ...batches.map((batch) => ({ changes: batch.map(changeOf), apply: () => writeBatch(connection, batch) })),
+    ...accounts.map((change) => ({ changes: [change], apply: change.apply })),
+  ];
+  return {
+    keys,
+    transactionCount: batches.length,
+    steps,
+    denied: await findDenied(connection, keys.changes),
+  };
+}
+
+function changeOf({ key, wanted, modRevision }: KeyChange): Change {
+  const write = modRevision === 0n ? "create" : "update";
+  return { action: wanted === undefined ? "delete" : write, kind: "key", name: key };
+}
+
+async function carryOut(call: CtlCall, plan: Plan, bar: ProgressBar, done: AbortSignal): Promise<void> {
+  const { steps, denied } = plan;
+  const isDryRun = call.flags.bool("dry-run");
+  if (denied && !isDryRun) throw new Exit(ExitCode.error, denied.message);
+
+  const report = new ImportReport(call.io, { ...plan, isDryRun, isJson: call.format === "json" });
+  const total = steps.reduce((sum, { changes }) => sum + changes.length, 0);
+  let applied = 0;
+  const stop = (status: number, cause: string, uncertain: readonly Change[] = []): never => {
+    bar.end();
+    report.endEarly(uncertain);
+    const further = uncertain.length > 0 ? `, and possibly the next ${uncertain.length}` : "";
+    const state = `Applied ${applied} of ${total} changes${further}`;
+    throw new Exit(status, `${cause}. ${state}. Run the command again to complete the import`);
+  };
+
+  // A step that has been sent is awaited, so that its outcome is known.
+  const interrupted = untilSignal(done);
+  for (const { changes, apply } of steps) {
+    if (interrupted.aborted) stop(ExitCode.interrupted, "interrupted");
+    try {
+      if (!isDryRun) await apply();
+    } catch (error) {
+      stop(ExitCode.error, messageOf(error), isRejection(error) ? [] : changes);
+    }
+
+    applied += changes.length;
+    if (call.io.screen) bar.end();
+    report.add(changes);
+    bar.at(applied, total, "writing");
+  }
+
+  bar.end();
+  report.end();
+  if (denied) throw new Exit(ExitCode.error, denied.message);
+}
+
+const rejectionCodes: readonly GrpcCode[] = [
+  GrpcCode.invalidArgument,
+  GrpcCode.notFound,
+  GrpcCode.permissionDenied,
+  GrpcCode.resourceExhausted,
+  GrpcCode.failedPrecondition,
+];
+
+/** Whether the server has answered that it did not apply the step. */
+const isRejection = (error: unknown): boolean =>
+  error instanceof ConflictError || (error instanceof ClientError && rejectionCodes.includes(error.code));

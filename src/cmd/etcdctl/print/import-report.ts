@@ -1,0 +1,102 @@
+/** The output of `import`: a line for each change once it is applied, and the counts. Or both as JSON. */
+import { displayKey, textOf, toBase64 } from "../../../lib/binary-text.ts";
+import { printable, printableJson, printableLines } from "../../../lib/printable.ts";
+import type { Change } from "../../../provision/cluster/plan-accounts.ts";
+import type { KeyPlan } from "../../../provision/cluster/plan-keys.ts";
+import type { CtlIo } from "../io.ts";
+
+interface Import {
+  readonly keys: KeyPlan;
+  readonly transactionCount: number;
+  readonly isDryRun: boolean;
+  readonly isJson: boolean;
+}
+
+const marks = { create: "+", update: "~", delete: "-" } as const;
+
+export class ImportReport {
+  readonly #io: CtlIo;
+  readonly #import: Import;
+  /** Only for JSON. */
+  readonly #changes: unknown[] = [];
+  readonly #keyCounts = { create: 0, update: 0, delete: 0 };
+  #accountCount = 0;
+
+  constructor(io: CtlIo, details: Import) {
+    this.#io = io;
+    this.#import = details;
+  }
+
+  add(changes: readonly Change[]): void {
+    for (const change of changes) {
+      if (change.kind === "key") this.#keyCounts[change.action]++;
+      else this.#accountCount++;
+
+      if (this.#import.isJson) this.#changes.push(jsonOf(change));
+    }
+    if (!this.#import.isJson) this.#io.out(changes.map(lineOf).join(""));
+  }
+
+  end(): void {
+    const { keys, isJson, isDryRun } = this.#import;
+    if (isJson) this.#writeJson(true, []);
+    else this.#io.out(this.#summary());
+
+    const skipped = keys.leaseEnded.map((key) => `Skipped the key ${displayKey(key)}: its lease has ended.`);
+    const notes = isDryRun ? [...skipped, "This was a dry run: nothing was written."] : skipped;
+    if (notes.length > 0) this.#io.err(printableLines(notes));
+  }
+
+  /** The `uncertain` changes were sent, but got no response. */
+  endEarly(uncertain: readonly Change[]): void {
+    if (this.#import.isJson) this.#writeJson(false, uncertain);
+  }
+
+  #summary(): string {
+    const { keys, transactionCount } = this.#import;
+    const counts = this.#keyCounts;
+    const parts = [
+      `${counts.create} created, ${counts.update} updated, ${counts.delete} deleted`,
+      `${keys.unchangedCount} unchanged`,
+      ...(keys.leaseEnded.length > 0 ? [`${keys.leaseEnded.length} skipped`] : []),
+      ...(keys.sparedCount > 0 ? [`${keys.sparedCount} kept for a lease`] : []),
+      ...(transactionCount === 1 ? ["in one transaction"] : []),
+      ...(transactionCount > 1 ? [`in ${transactionCount} batches, not atomically`] : []),
+    ];
+
+    const changes = this.#accountCount === 1 ? "1 change" : `${this.#accountCount} changes`;
+    return `Keys: ${parts.join(", ")}.${this.#accountCount > 0 ? ` Roles and users: ${changes}.` : ""}\n`;
+  }
+
+  #writeJson(isComplete: boolean, uncertain: readonly Change[]): void {
+    const { keys, transactionCount, isDryRun } = this.#import;
+    const report = {
+      dryRun: isDryRun,
+      complete: isComplete,
+      transactions: transactionCount,
+      keys: {
+        created: this.#keyCounts.create,
+        updated: this.#keyCounts.update,
+        deleted: this.#keyCounts.delete,
+        unchanged: keys.unchangedCount,
+        skipped: keys.leaseEnded.length,
+        keptForLease: keys.sparedCount,
+      },
+      changes: this.#changes,
+      uncertain: uncertain.map(jsonOf),
+    };
+    this.#io.out(`${printableJson(JSON.stringify(report))}\n`);
+  }
+}
+
+function lineOf({ action, kind, name, detail }: Change): string {
+  const shown = kind === "key" ? displayKey(name) : printable(name);
+  return `${marks[action]} ${kind} ${shown}${detail === undefined ? "" : `: ${detail}`}\n`;
+}
+
+function jsonOf({ action, kind, name, detail }: Change): unknown {
+  const text = kind === "key" ? textOf(name) : name;
+  return text === undefined
+    ? { action, kind, name: toBase64(name), encoding: "base64" }
+    : { action, kind, name: text, detail };
+}

@@ -1,0 +1,121 @@
+/**
+ * Divides changes into transactions that the server accepts. etcd reports neither its limits nor a user's own
+ * permissions, so they are probed with transactions whose compare is always false.
+ */
+import { hasReason } from "../../codec/errors/etcd-error.ts";
+import type { TxnRequest } from "../../codec/gen/plain.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import { fromBinaryKey } from "../../lib/binary-key.ts";
+import { type Connection, isTooLarge } from "./connection.ts";
+import { deniedError, type KeyChange, keyError } from "./plan-keys.ts";
+import { type Batch, guardedTxn, transactionOf } from "./transactions.ts";
+
+/** etcd's default for `--max-txn-ops`, which is tried first. */
+const usualOpsMax = 128;
+/** Larger batches are no faster, and delay the writes of other clients. */
+const batchBytesMax = 1024 * 1024;
+/** An upper bound for the tags, lengths and numbers of one change. */
+const changeOverheadBytes = 64;
+const less = 2;
+
+/** No version is negative. The compare is also at least as long as that of a revision. */
+const never = (key: Uint8Array) => ({ key, result: less, version: -1n });
+
+const bytesOfChange = ({ key, wanted }: KeyChange): number =>
+  2 * key.length + (wanted?.value.length ?? 0) + changeOverheadBytes;
+const bytesOf = (batch: Batch): number => batch.reduce((sum, change) => sum + bytesOfChange(change), 0);
+
+/**
+ * Returns one batch if all changes fit into a transaction.
+ * @throws Error that names a key which is too large by itself.
+ */
+export async function divide(connection: Connection, changes: Batch): Promise<Batch[]> {
+  if (changes.length === 0) return [];
+
+  const key = fromBinaryKey(changes.reduce((a, b) => (b.key.length < a.key.length ? b : a)).key);
+  const opsMax = await findOpsMax(connection, key, changes.length);
+  if (changes.length <= opsMax && (await batchFits(connection, changes))) return [changes];
+
+  const largest = changes.reduce((a, b) => (bytesOfChange(b) > bytesOfChange(a) ? b : a));
+  if (!(await batchFits(connection, [largest]))) {
+    const size = `with its value of ${largest.wanted?.value.length ?? 0} bytes`;
+    const describe = (shown: string) => `the key ${shown} ${size} exceeds the limit of --max-request-bytes`;
+    throw keyError(largest.key, largest.wanted, describe);
+  }
+
+  for (let bytesMax = batchBytesMax; ;) {
+    const batches = split(changes, opsMax, bytesMax);
+    const bytes = batches.reduce((max, batch) => (batch.length > 1 ? Math.max(max, bytesOf(batch)) : max), 0);
+    const success = [{ request_put: { key, value: new Uint8Array(bytes) } }];
+    if (bytes === 0 || (await fits(connection, { compare: [never(key)], success }))) return batches;
+    bytesMax = bytes / 2;
+  }
+}
+
+function split(changes: Batch, opsMax: number, bytesMax: number): Batch[] {
+  const batches: KeyChange[][] = [];
+  let bytes = Number.POSITIVE_INFINITY;
+  for (const change of changes) {
+    bytes += bytesOfChange(change);
+    if (bytes > bytesMax || batches.at(-1)!.length === opsMax) {
+      batches.push([]);
+      bytes = bytesOfChange(change);
+    }
+    batches.at(-1)!.push(change);
+  }
+  return batches;
+}
+
+/** Returns `--max-txn-ops`, or `needed` if that is less. A transaction of compares alone is only a read. */
+async function findOpsMax(connection: Connection, key: Uint8Array, needed: number): Promise<number> {
+  let accepted = 1;
+  let rejected = needed + 1;
+  for (let count = Math.min(needed, usualOpsMax); accepted + 1 < rejected;) {
+    if (await fits(connection, { compare: new Array(count).fill({ key }) })) accepted = count;
+    else rejected = count;
+
+    const step = accepted === usualOpsMax ? 1 : accepted;
+    count = rejected > needed ? Math.min(needed, accepted + step) : (accepted + rejected) >> 1;
+  }
+  return accepted;
+}
+
+function batchFits(connection: Connection, batch: Batch): Promise<boolean> {
+  const { compare, success } = transactionOf(batch);
+  return fits(connection, { compare: [never(compare[0]!.key), ...compare.slice(1)], success });
+}
+
+/** The server checks the size before the permissions. */
+async function fits(connection: Connection, request: PlainInit<TxnRequest>): Promise<boolean> {
+  try {
+    await connection.call(guardedTxn, request);
+    return true;
+  } catch (error) {
+    if (isTooLarge(error)) return false;
+    if (hasReason(error, "permissionDenied")) return true;
+    throw error;
+  }
+}
+
+/** Returns the error for the first key that the user may not write, or undefined if there is none. */
+export async function findDenied(connection: Connection, changes: Batch): Promise<Error | undefined> {
+  if (changes.length === 0) return undefined;
+
+  const first = changes.reduce((a, b) => (b.key < a.key ? b : a));
+  const last = changes.reduce((a, b) => (b.key > a.key ? b : a));
+  const key = fromBinaryKey(first.key);
+  const span = first === last ? { key } : { key, range_end: fromBinaryKey(`${last.key}\0`) };
+  try {
+    await connection.call(guardedTxn, { compare: [never(key)], success: [{ request_delete_range: span }] });
+    return undefined;
+  } catch (error) {
+    if (first === last && hasReason(error, "permissionDenied"))
+      return deniedError("write", first.key, first.wanted);
+    if (first === last || !(hasReason(error, "permissionDenied") || isTooLarge(error))) throw error;
+  }
+
+  const half = changes.length >> 1;
+  return (
+    (await findDenied(connection, changes.slice(0, half))) ?? findDenied(connection, changes.slice(half))
+  );
+}

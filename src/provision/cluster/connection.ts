@@ -1,0 +1,31 @@
+/** Calls to a cluster, each with its own timeout, which continue at another member after a failure. */
+import { ClientError } from "../../client/client-error.ts";
+import type { Method } from "../../client/methods/method.ts";
+import type { RpcClient } from "../../client/rpc-client.ts";
+import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
+import type { PlainInit } from "../../codec/services.ts";
+
+export class Connection {
+  readonly client: RpcClient;
+  readonly timeoutMs: number;
+
+  constructor(client: RpcClient, timeoutMs: number) {
+    this.client = client;
+    this.timeoutMs = timeoutMs;
+  }
+
+  call<Request, Response>(
+    method: Method<"unary", Request, Response>,
+    request: PlainInit<Request>,
+  ): Promise<Response> {
+    return this.client.unary(method, request, { timeoutMs: this.timeoutMs, failsOver: true });
+  }
+}
+
+/** The server has its own reasons for an oversized request. The transport has only a code. */
+export function isTooLarge(error: unknown): boolean {
+  if (!(error instanceof ClientError)) return false;
+
+  const exceedsTransport = error.code === GrpcCode.resourceExhausted && error.reason === undefined;
+  return exceedsTransport || hasReason(error, "requestTooLarge", "tooManyOps");
+}

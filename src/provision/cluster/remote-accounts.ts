@@ -1,0 +1,65 @@
+/** The roles and users of a cluster, through etcd's API. */
+import * as auth from "../../client/methods/auth.ts";
+import { hasReason } from "../../codec/errors/etcd-error.ts";
+import type { ErrorReason } from "../../codec/errors/reasons.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { accessTypes, byRange } from "../file/permissions.ts";
+import type { Connection } from "./connection.ts";
+import type { AccountStore } from "./plan-accounts.ts";
+
+export function remoteAccounts(connection: Connection): AccountStore {
+  return {
+    async permissionsOf(role) {
+      const found = await connection.call(auth.roleGet, { role }).catch(undefinedIf("roleNotFound"));
+      const permissions = found?.perm.map(({ permType, key, range_end }) => ({
+        access: accessTypes[permType]!,
+        key: toBinaryKey(key),
+        end: toBinaryKey(range_end),
+      }));
+      return permissions && byRange(permissions);
+    },
+
+    async rolesOf(name) {
+      return (await connection.call(auth.userGet, { name }).catch(undefinedIf("userNotFound")))?.roles;
+    },
+
+    async checkPassword(name, password) {
+      try {
+        await connection.call(auth.authenticate, { name, password });
+        return "works";
+      } catch (error) {
+        if (hasReason(error, "noPasswordUser")) return "none";
+        if (hasReason(error, "authFailed", "authNotEnabled")) return "differs";
+        throw error;
+      }
+    },
+
+    addRole: (name) => connection.call(auth.roleAdd, { name }),
+
+    grantPermission(name, { access, key, end }) {
+      const range = { key: fromBinaryKey(key), range_end: fromBinaryKey(end) };
+      const perm = { permType: accessTypes.indexOf(access), ...range };
+      return connection.call(auth.roleGrantPermission, { name, perm });
+    },
+
+    revokePermission(role, { key, end }) {
+      const range = { key: fromBinaryKey(key), range_end: fromBinaryKey(end) };
+      return connection.call(auth.roleRevokePermission, { role, ...range });
+    },
+
+    addUser(name, password) {
+      const options = { no_password: password === false };
+      return connection.call(auth.userAdd, { name, password: password || "", options });
+    },
+
+    setPassword: (name, password) => connection.call(auth.userChangePassword, { name, password }),
+    grantRole: (user, role) => connection.call(auth.userGrantRole, { user, role }),
+    revokeRole: (name, role) => connection.call(auth.userRevokeRole, { name, role }),
+  };
+}
+
+const undefinedIf =
+  (reason: ErrorReason) =>
+  (error: unknown): undefined => {
+    if (!hasReason(error, reason)) throw error;
+  };

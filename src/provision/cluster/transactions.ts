@@ -1,0 +1,61 @@
+/** Writes the changes of keys in transactions that compare the revisions of the plan. */
+import { range, txn } from "../../client/methods/kv.ts";
+import { withRepeatable } from "../../client/methods/method.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { displayKey } from "../../lib/binary-text.ts";
+import type { Connection } from "./connection.ts";
+import { type KeyChange, newLeaseOf } from "./plan-keys.ts";
+
+export type Batch = readonly KeyChange[];
+
+/** The compares keep a transaction from being applied twice. */
+export const guardedTxn = withRepeatable(txn, true);
+
+const modRevisionTarget = 2;
+
+export function transactionOf(batch: Batch) {
+  const keys = batch.map(({ key }) => fromBinaryKey(key));
+  return {
+    compare: batch.map(({ modRevision }, at) => ({
+      key: keys[at]!,
+      target: modRevisionTarget,
+      mod_revision: modRevision,
+    })),
+    success: batch.map((change, at) => operationOf(change, keys[at]!)),
+  };
+}
+
+function operationOf(change: KeyChange, key: Uint8Array) {
+  const { wanted, isLeased } = change;
+  if (wanted === undefined) return { request_delete_range: { key } };
+
+  // Naming a key's own lease would require permission to write all keys of that lease.
+  const value = fromBinaryKey(wanted.value);
+  return { request_put: { key, value, lease: newLeaseOf(change) ?? 0n, ignore_lease: isLeased } };
+}
+
+/** Another client has changed a key, so its transaction has not been applied. */
+export class ConflictError extends Error {}
+
+/** @throws ConflictError, or the error of a call. */
+export async function writeBatch(connection: Connection, batch: Batch): Promise<void> {
+  const { succeeded } = await connection.call(guardedTxn, transactionOf(batch));
+  if (succeeded) return;
+
+  // The change may be this transaction itself, from an attempt whose response was lost.
+  let changed: string | undefined;
+  let isApplied = true;
+  for (const { key, wanted, modRevision } of batch) {
+    const [now] = (await connection.call(range, { key: fromBinaryKey(key) })).kvs;
+    const isAsWanted = wanted?.value === (now && toBinaryKey(now.value));
+    const hasChanged = (now?.mod_revision ?? 0n) !== modRevision;
+    if (hasChanged && !isAsWanted) throw conflictAt(key);
+
+    if (hasChanged) changed ??= key;
+    isApplied &&= isAsWanted;
+  }
+  if (!isApplied) throw conflictAt(changed ?? batch[0]!.key);
+}
+
+const conflictAt = (key: string): Error =>
+  new ConflictError(`another client has changed the key ${displayKey(key)} since it was compared`);

@@ -1,0 +1,150 @@
+/** The rules for a file of keys, roles and users, whatever its syntax. See ../DESIGN.md. */
+import { fromText } from "../../lib/binary-text.ts";
+import { rootName } from "../../state/auth/caller.ts";
+import { JsonNode } from "./json-node.ts";
+import { type FileKey, keysOfDump, keysOfList } from "./key-list.ts";
+import {
+  describeKind,
+  FileError,
+  type FileNode,
+  isScalar,
+  itemsOf,
+  membersOf,
+  type Place,
+  type Source,
+  unknownMember,
+} from "./node.ts";
+import { byRange, type Permissions, permissionIn } from "./permissions.ts";
+
+export interface Role extends Place {
+  readonly permissions: Permissions;
+}
+
+export interface User extends Place {
+  /** False for `no-password: true`. Undefined keeps the current password. */
+  readonly password: string | false | undefined;
+  /** Undefined keeps the current roles. */
+  readonly roles: readonly string[] | undefined;
+}
+
+export interface Accounts {
+  readonly roles: ReadonlyMap<string, Role>;
+  readonly users: ReadonlyMap<string, User>;
+}
+
+export interface Content extends Accounts {
+  /** In the order of the file. */
+  readonly keys: readonly FileKey[];
+}
+
+/** Turns a password as it was written into the real one. */
+export type PasswordReader = (node: FileNode) => string;
+
+const sections = ["keys", "roles", "users"];
+const expected =
+  'expected the sections keys, roles or users, a list like [{"key": "/a", "value": "b"}], ' +
+  "or the output of etcdctl get -w json";
+
+/**
+ * Parses JSON. Without `readPassword`, passwords stay as they were written.
+ * @throws FileError
+ */
+export function parseJson(source: Source, json: string, readPassword?: PasswordReader): Content {
+  const root = new JsonNode(source, json);
+  try {
+    return contentOf(root, readPassword);
+  } finally {
+    // A mistake in the syntax takes precedence, since it may be the cause of any other.
+    root.checkIsWholeText();
+  }
+}
+
+/** @throws FileError */
+export function contentOf(root: FileNode, readPassword: PasswordReader = (node) => node.text()): Content {
+  const noAccounts = { roles: new Map(), users: new Map() };
+  if (root.kind === "list") return { keys: keysOfList(root.items()), ...noAccounts };
+
+  const members = root.kind === "map" ? root.members() : new Map<string, FileNode>();
+  if (members.size === 0) {
+    throw new FileError(root, root.kind === "null" ? `the file is empty: ${expected}` : expected);
+  }
+
+  const hasSection = sections.some((section) => members.has(section));
+  const dumped = hasSection ? undefined : keysOfDump(members);
+  if (dumped !== undefined) return { keys: dumped, ...noAccounts };
+
+  const unknown = unknownMember(members, sections);
+  if (unknown) throw new FileError(unknown[1], `unknown section ${JSON.stringify(unknown[0])}: ${expected}`);
+
+  return {
+    keys: keysIn(members.get("keys")),
+    roles: named(members.get("roles"), "role", roleIn),
+    users: named(members.get("users"), "user", (node) => userIn(node, readPassword)),
+  };
+}
+
+function keysIn(section: FileNode | undefined): FileKey[] {
+  if (section?.kind === "list") return keysOfList(section.items());
+
+  return Array.from(membersOf(section, "a map of keys to values, or a list"), ([name, node]) => {
+    if (name === "") throw new FileError(node, "expected a key that is not empty");
+    return { key: fromText(name), value: fromText(node.text()), source: node.source, at: node.at };
+  });
+}
+
+function named<T>(
+  section: FileNode | undefined,
+  kind: string,
+  read: (node: FileNode, name: string) => T,
+): Map<string, T> {
+  const found = new Map<string, T>();
+  for (const [name, node] of membersOf(section, `a map with the name of each ${kind}`)) {
+    if (name === "") throw new FileError(node, `expected a ${kind} whose name is not empty`);
+    found.set(name, read(node, name));
+  }
+  return found;
+}
+
+function roleIn(node: FileNode, name: string): Role {
+  const permissions = byRange(Array.from(itemsOf(node, 'a list like ["read:/config/"]'), permissionIn));
+  if (name === rootName && permissions.size > 0) {
+    throw new FileError(node, "the role root has every permission, expected an empty list");
+  }
+  return { permissions, source: node.source, at: node.at };
+}
+
+function userIn(node: FileNode, readPassword: PasswordReader): User {
+  const fields = membersOf(node, "a map with password and roles");
+
+  // An unknown name is not quoted. After a comma or without a space, it is a part of the password.
+  const unknown = unknownMember(fields, ["password", "no-password", "roles"]);
+  if (unknown) throw new FileError(unknown[1], "unknown field, expected only password, no-password, roles");
+
+  const roles = fields.get("roles");
+  return {
+    password: passwordIn(fields, readPassword),
+    roles: roles && [...new Set(Array.from(itemsOf(roles, "a list of roles"), roleNameIn))].sort(),
+    source: node.source,
+    at: node.at,
+  };
+}
+
+function passwordIn(fields: ReadonlyMap<string, FileNode>, readPassword: PasswordReader): User["password"] {
+  const flag = fields.get("no-password");
+  if (flag !== undefined && flag.kind !== "boolean") throw new FileError(flag, "expected true or false");
+
+  const hasNone = flag?.text().toLowerCase() === "true";
+  const password = fields.get("password");
+  if (password === undefined) return hasNone ? false : undefined;
+
+  if (hasNone) throw new FileError(password, "expected either password or no-password, not both");
+  if (!isScalar(password) || password.kind === "null") {
+    throw new FileError(password, `expected a password, but it is ${describeKind(password)}`);
+  }
+  return readPassword(password);
+}
+
+function roleNameIn(node: FileNode): string {
+  if (isScalar(node) && node.text() !== "") return node.text();
+  throw new FileError(node, `expected the name of a role, but it is ${describeKind(node)}`);
+}

@@ -1,0 +1,154 @@
+/**
+ * Reads JSON on demand, without building a tree. `JSON.parse` would lose the positions, the digits of numbers,
+ * the order of numeric names, and the first of two members with the same name.
+ */
+import {
+  checkDepth,
+  collectionJson,
+  duplicateName,
+  FileError,
+  type FileNode,
+  isScalar,
+  type Source,
+} from "./node.ts";
+
+export class JsonSyntaxError extends FileError {}
+
+const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+const backslash = 0x5c;
+
+const kinds: Readonly<Record<string, FileNode["kind"]>> = {
+  "{": "map",
+  "[": "list",
+  '"': "string",
+  t: "boolean",
+  f: "boolean",
+  n: "null",
+};
+
+/** Its methods throw `JsonSyntaxError` when they reach a mistake. */
+export class JsonNode implements FileNode {
+  readonly source: Source;
+  readonly at: number;
+  readonly kind: FileNode["kind"];
+  readonly #json: string;
+  readonly #depth: number;
+  /** The offset after the value, once it is known. */
+  #end: number | undefined;
+
+  constructor(source: Source, json: string, from = 0, depth = 0) {
+    this.source = source;
+    this.at = skipSpace(json, from);
+    this.kind = kinds[json.charAt(this.at)] ?? "number";
+    this.#json = json;
+    this.#depth = depth;
+    checkDepth(this, depth);
+  }
+
+  text(): string {
+    if (this.kind === "string") return this.#decodeString();
+    return isScalar(this) ? this.#json.slice(this.at, this.#findEnd()) : collectionJson(this);
+  }
+
+  *items(): Generator<JsonNode, void, undefined> {
+    for (let at = this.#first("]"); at !== undefined;) {
+      const item = this.#child(at);
+      yield item;
+      at = this.#next(item, "]");
+    }
+  }
+
+  members(): Map<string, JsonNode> {
+    const members = new Map<string, JsonNode>();
+    for (let at = this.#first("}"); at !== undefined;) {
+      const name = this.#child(at);
+      if (name.kind !== "string") throw this.#invalid(name.at, "a name in double quotes");
+
+      const text = name.text();
+      if (members.has(text)) throw duplicateName(name);
+
+      const colon = skipSpace(this.#json, name.#findEnd());
+      if (this.#json[colon] !== ":") throw this.#invalid(colon, '":"');
+
+      const value = this.#child(colon + 1);
+      members.set(text, value);
+      at = this.#next(value, "}");
+    }
+    return members;
+  }
+
+  /** Checks that the value is complete, and that nothing follows it. */
+  checkIsWholeText(): void {
+    const end = skipSpace(this.#json, this.#findEnd());
+    if (end < this.#json.length) throw this.#invalid(end, "the end of the file");
+  }
+
+  #child(from: number): JsonNode {
+    return new JsonNode(this.source, this.#json, from, this.#depth + 1);
+  }
+
+  /** Returns the offset of the first element, or undefined if there is none. */
+  #first(closer: string): number | undefined {
+    const at = skipSpace(this.#json, this.at + 1);
+    if (this.#json[at] !== closer) return at;
+
+    this.#end = at + 1;
+    return undefined;
+  }
+
+  /** Returns the offset of the element after `previous`, or undefined if there is none. */
+  #next(previous: JsonNode, closer: string): number | undefined {
+    const at = skipSpace(this.#json, previous.#findEnd());
+    if (this.#json[at] === ",") return at + 1;
+    if (this.#json[at] !== closer) throw this.#invalid(at, `"," or "${closer}"`);
+
+    this.#end = at + 1;
+    return undefined;
+  }
+
+  #findEnd(): number {
+    if (this.#end !== undefined) return this.#end;
+
+    if (this.kind === "map") this.members();
+    else if (this.kind === "list") for (const _ of this.items());
+    else this.#end = this.kind === "string" ? this.#stringEnd() : this.#literalEnd();
+    return this.#end!;
+  }
+
+  #stringEnd(): number {
+    const json = this.#json;
+    for (let quote = json.indexOf('"', this.at + 1); quote >= 0; quote = json.indexOf('"', quote + 1)) {
+      let escapes = 0;
+      while (json.charCodeAt(quote - escapes - 1) === backslash) escapes++;
+      if (escapes % 2 === 0) return quote + 1;
+    }
+    throw this.#invalid(json.length, "a closing quote");
+  }
+
+  #literalEnd(): number {
+    literal.lastIndex = this.at;
+    if (!literal.test(this.#json)) throw this.#invalid(this.at, "a value");
+    return literal.lastIndex;
+  }
+
+  #decodeString(): string {
+    const quoted = this.#json.slice(this.at, this.#findEnd());
+    try {
+      return JSON.parse(quoted);
+    } catch {
+      throw this.#invalid(this.at, "a string with valid escapes, and without line breaks or tabs");
+    }
+  }
+
+  #invalid(at: number, expected: string): Error {
+    const cause = at >= this.#json.length ? ", but the file ends here: it may be truncated" : "";
+    return new JsonSyntaxError({ source: this.source, at }, `invalid JSON: expected ${expected}${cause}`);
+  }
+}
+
+function skipSpace(json: string, from: number): number {
+  for (let at = from; ; at++) {
+    const code = json.charCodeAt(at);
+    if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return at;
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * Keys as a list: the format of an export, with base64 for data that is not UTF-8, and the output of
+ * `etcdctl get -w json`.
+ */
+import { leaseIdOf, rule } from "../../client/api/arguments.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { fromBase64, fromText, toBase64 } from "../../lib/binary-text.ts";
+import { tryDecodeUtf8 } from "../../lib/utf8.ts";
+import {
+  describeKind,
+  FileError,
+  type FileNode,
+  isScalar,
+  itemsOf,
+  type Place,
+  unknownMember,
+} from "./node.ts";
+
+/** Both are binary strings: see lib/binary-key.ts. */
+export interface KeyAndValue {
+  readonly key: string;
+  readonly value: string;
+  /** Absent for a key without a lease. */
+  readonly lease?: bigint | undefined;
+}
+
+export interface FileKey extends KeyAndValue, Place {}
+
+type Fields = ReadonlyMap<string, FileNode>;
+
+/** The encoding applies to both key and value. The lease ID is hexadecimal, as etcdctl shows it. */
+const lineFields = ["key", "value", "encoding", "lease"];
+/** The fields of etcd's `KeyValue`. Only the key, the value and the lease are imported. */
+const dumpFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
+
+/** Returns the element of an export's JSON array for one key. A `lease` of 0 is none. */
+export function fileLine(key: Uint8Array, value: Uint8Array, lease: bigint): string {
+  const keyText = tryDecodeUtf8(key);
+  const valueText = tryDecodeUtf8(value);
+  const leaseText = lease === 0n ? undefined : lease.toString(16);
+  if (keyText !== undefined && valueText !== undefined) {
+    return JSON.stringify({ key: keyText, value: valueText, lease: leaseText });
+  }
+
+  const base64 = (bytes: Uint8Array): string => toBase64(toBinaryKey(bytes));
+  return JSON.stringify({ key: base64(key), value: base64(value), encoding: "base64", lease: leaseText });
+}
+
+export const fileLines = (keys: readonly KeyAndValue[]): string[] =>
+  keys.map(({ key, value, lease = 0n }) => fileLine(fromBinaryKey(key), fromBinaryKey(value), lease));
+
+/** @throws FileError */
+export function keysOfList(entries: Iterable<FileNode>, isDump = false): FileKey[] {
+  const keys: FileKey[] = [];
+  const seen = new Set<string>();
+  for (const node of entries) {
+    const entry = new Entry(node, keys.length + 1, isDump);
+    const key = entry.bytes("key");
+    if (seen.has(key)) throw entry.invalid("key", "has a duplicate key, expected each key once");
+    seen.add(key);
+
+    keys.push({ key, value: entry.bytes("value"), lease: entry.lease(), source: node.source, at: node.at });
+  }
+  return keys;
+}
+
+/**
+ * Returns the keys of a `RangeResponse` in JSON, as etcdctl and the gateway print it, or undefined if `fields`
+ * are those of something else.
+ * @throws FileError, also if the dump is incomplete.
+ */
+export function keysOfDump(fields: Fields): FileKey[] | undefined {
+  const [kvs, more, count, header] = ["kvs", "more", "count", "header"].map((name) => fields.get(name));
+  const isResponse = header?.kind === "map" && header.members().has("revision");
+  const isEmptyDump = isResponse && unknownMember(fields, ["header", "count"]) === undefined;
+  if (kvs === undefined && !isEmptyDump) return undefined;
+
+  if (more?.text() === "true") throw new FileError(more, "the dump is incomplete: repeat it without --limit");
+
+  const entries = (): Iterable<FileNode> => (kvs ? itemsOf(kvs, "a list of keys") : []);
+  const keys = keysOfList(entries(), true);
+  if (keys.length === 0 && Number(count?.text()) > 0) {
+    throw new FileError(count!, "the dump has only a count: repeat it without --count-only");
+  }
+
+  for (const entry of entries()) if (entry.members().has("value")) return keys;
+  if (keys.length > 0)
+    throw new FileError(kvs!, "no key of the dump has a value: repeat it without --keys-only");
+  return keys;
+}
+
+class Entry {
+  readonly #node: FileNode;
+  readonly #number: number;
+  readonly #isDump: boolean;
+  readonly #fields: Fields;
+
+  constructor(node: FileNode, number: number, isDump: boolean) {
+    this.#node = node;
+    this.#number = number;
+    this.#isDump = isDump;
+    this.#fields = node.kind === "map" ? node.members() : new Map();
+
+    const known = isDump ? dumpFields : lineFields;
+    const unknown = unknownMember(this.#fields, known)?.[0];
+    if (unknown !== undefined) {
+      const expected = `expected only ${known.join(", ")}`;
+      throw this.invalid(unknown, `has the unknown field ${JSON.stringify(unknown)}, ${expected}`);
+    }
+
+    const encoding = this.#fields.get("encoding");
+    if (encoding !== undefined && quoted(encoding) !== '"base64"') {
+      throw this.invalid("encoding", `has the encoding ${quoted(encoding)}, expected "base64" or none`);
+    }
+  }
+
+  /** A missing field is reported at its entry. */
+  invalid(field: string, problem: string): Error {
+    return new FileError(this.#fields.get(field) ?? this.#node, `entry ${this.#number} ${problem}`);
+  }
+
+  bytes(field: "key" | "value"): string {
+    const node = this.#fields.get(field);
+    if (node === undefined && field === "value" && this.#isDump) return "";
+
+    const text = node?.kind === "string" ? node.text() : undefined;
+    if (text === undefined || (field === "key" && text === "")) {
+      const hint = node?.kind === "number" || node?.kind === "boolean" ? " (put it in quotes)" : "";
+      const found = `"${field}" is ${describeKind(node)}${hint}`;
+      throw this.invalid(field, `needs a "key" and a "value", both strings, but ${found}`);
+    }
+    return this.#isDump || this.#fields.has("encoding") ? this.#fromBase64(field, text) : fromText(text);
+  }
+
+  #fromBase64(field: "key" | "value", text: string): string {
+    const decoded = tryFromBase64(text);
+    // Plain text often fits the alphabet, but rarely has the padding that a program writes.
+    const isValid = decoded !== undefined && (!this.#isDump || toBase64(decoded) === text);
+    if (isValid && (decoded !== "" || field === "value")) return decoded;
+
+    const hint = this.#isDump ? ": a dump must not be decoded, as ?keys=utf8 does" : "";
+    throw this.invalid(field, `is not valid base64 in its "${field}"${hint}`);
+  }
+
+  lease(): bigint | undefined {
+    const node = this.#fields.get("lease");
+    if (node === undefined) return undefined;
+
+    const [, isLeaseId] = rule.id;
+    const id = isScalar(node) ? node.text() : "";
+    if (this.#isDump && /^-?\d{1,19}$/.test(id) && isLeaseId(BigInt(id))) return BigInt(id) || undefined;
+    if (!this.#isDump && node.kind === "string" && isLeaseId(id)) return leaseIdOf(id) || undefined;
+
+    const expected = this.#isDump ? "a 64-bit decimal number" : "up to 16 hexadecimal digits in quotes";
+    throw this.invalid("lease", `has the lease ${quoted(node)}, expected ${expected}`);
+  }
+}
+
+export function tryFromBase64(text: string): string | undefined {
+  try {
+    return fromBase64(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Nested aliases of YAML can make a list of any size. */
+function quoted(node: FileNode): string {
+  if (!isScalar(node)) return describeKind(node);
+  return node.kind === "string" ? JSON.stringify(node.text()) : node.text();
+}

@@ -1,0 +1,114 @@
+/** Reads YAML, with every scalar as it was typed. */
+import { type Document, isAlias, isMap, isNode, isScalar, isSeq, type Node, type Scalar } from "yaml";
+import { checkFileSize, fileBytesMax } from "../../lib/user-files.ts";
+import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
+import { parseOneDocument } from "../../lib/yaml/one-document.ts";
+import { checkDepth, collectionJson, duplicateName, FileError, type FileNode, type Source } from "./node.ts";
+
+/** An entry of a list with a key and a value has 17 tokens. Parsing this many takes about 200 MiB. */
+const tokensMax = 600_000;
+const charactersMax = 16 * 1024 * 1024;
+
+export const tooLargeForYaml = "a file in YAML is limited to 16 MiB and about 35,000 keys: write it as JSON";
+
+export const fitsYaml = (text: string): boolean =>
+  text.length <= charactersMax && !hasMoreTokensThan(text, tokensMax);
+
+/** @throws Error that starts with `NAME:LINE:COLUMN`. */
+export function yamlRoot(name: string, text: string): FileNode {
+  const hasSecrets = text.includes("password");
+  const { document, repeatedLength } = parseOneDocument(text, name, { schema: "failsafe", hasSecrets });
+
+  const file = new YamlFile({ name, text }, document);
+  file.grow(text.length + repeatedLength);
+  return new YamlNode(file, document.contents, 0, 0);
+}
+
+class YamlFile {
+  readonly source: Source;
+  readonly document: Document;
+  /** The JSON of each map and list that has been converted. Aliases can repeat one without bounds. */
+  readonly json = new Map<Node, string>();
+  #expandedLength = 0;
+
+  constructor(source: Source, document: Document) {
+    this.source = source;
+    this.document = document;
+  }
+
+  /** @throws UnusableFileError */
+  grow(length: number): void {
+    this.#expandedLength += length;
+    checkFileSize(`${this.source.name} with its aliases expanded`, this.#expandedLength, fileBytesMax.keys);
+  }
+}
+
+/** Other numbers of YAML, such as 004711 or 0x1f, could not keep their digits in JSON. They are strings. */
+const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+
+function kindOf(node: Node | undefined): FileNode["kind"] {
+  if (isMap(node)) return "map";
+  if (isSeq(node)) return "list";
+  if (node === undefined) return "null";
+
+  const { type, tag, source = "" } = node as Scalar;
+  if (type !== "PLAIN" || tag !== undefined) return "string";
+  if (/^(?:|~|null|Null|NULL)$/.test(source)) return "null";
+  if (/^(?:true|True|TRUE|false|False|FALSE)$/.test(source)) return "boolean";
+  return jsonNumber.test(source) ? "number" : "string";
+}
+
+class YamlNode implements FileNode {
+  readonly source: Source;
+  readonly at: number;
+  readonly kind: FileNode["kind"];
+  readonly #file: YamlFile;
+  readonly #node: Node | undefined;
+  readonly #depth: number;
+
+  /** `nearby` is the position of a value that is absent. */
+  constructor(file: YamlFile, written: unknown, nearby: number, depth: number) {
+    const node = isNode(written) ? written : undefined;
+    this.source = file.source;
+    this.at = node?.range?.[0] ?? nearby;
+    this.#file = file;
+    this.#node = isAlias(node) ? node.resolve(file.document) : node;
+    this.#depth = depth;
+    this.kind = kindOf(this.#node);
+    checkDepth(this, depth);
+  }
+
+  text(): string {
+    const node = this.#node;
+    if (node === undefined || isScalar(node)) return node?.source ?? "";
+
+    const json = this.#file.json.get(node) ?? collectionJson(this);
+    this.#file.json.set(node, json);
+    this.#file.grow(json.length);
+    return json;
+  }
+
+  items(): YamlNode[] {
+    return isSeq(this.#node) ? this.#node.items.map((item) => this.#child(item, this.at)) : [];
+  }
+
+  members(): Map<string, YamlNode> {
+    const members = new Map<string, YamlNode>();
+    for (const { key, value } of isMap(this.#node) ? this.#node.items : []) {
+      const name = this.#child(key, this.at);
+      if (!isScalar(name.#node)) throw new FileError(name, "expected a scalar before the colon");
+
+      const text = name.text();
+      if (text === "<<" && name.#node.type === "PLAIN") {
+        throw new FileError(name, "maps cannot be merged with <<: use several files, or quote the name");
+      }
+      if (members.has(text)) throw duplicateName(name);
+      members.set(text, this.#child(value, name.at));
+    }
+    return members;
+  }
+
+  #child(node: unknown, nearby: number): YamlNode {
+    return new YamlNode(this.#file, node, nearby, this.#depth + 1);
+  }
+}
