@@ -34,8 +34,16 @@ function operationOf(change: KeyChange, key: Uint8Array) {
   return { request_put: { key, value, lease: newLeaseOf(change) ?? 0n, ignore_lease: isLeased } };
 }
 
-/** Another client has changed a key, so its transaction has not been applied. */
-export class ConflictError extends Error {}
+/** Another client has changed a key of a transaction. */
+export class ConflictError extends Error {
+  /** Whether an earlier attempt may have applied the transaction before that change. */
+  readonly mayBeApplied: boolean;
+
+  constructor(key: string, mayBeApplied: boolean) {
+    super(`another client has changed the key ${displayKey(key)} since it was compared`);
+    this.mayBeApplied = mayBeApplied;
+  }
+}
 
 /** @throws ConflictError, or the error of a call. */
 export async function writeBatch(connection: Connection, batch: Batch): Promise<void> {
@@ -43,19 +51,16 @@ export async function writeBatch(connection: Connection, batch: Batch): Promise<
   if (succeeded) return;
 
   // The change may be this transaction itself, from an attempt whose response was lost.
-  let changed: string | undefined;
-  let isApplied = true;
+  const states = [];
   for (const { key, wanted, modRevision } of batch) {
     const [now] = (await connection.call(range, { key: fromBinaryKey(key) })).kvs;
     const isAsWanted = wanted?.value === (now && toBinaryKey(now.value));
-    const hasChanged = (now?.mod_revision ?? 0n) !== modRevision;
-    if (hasChanged && !isAsWanted) throw conflictAt(key);
-
-    if (hasChanged) changed ??= key;
-    isApplied &&= isAsWanted;
+    states.push({ key, isAsWanted, hasChanged: (now?.mod_revision ?? 0n) !== modRevision });
   }
-  if (!isApplied) throw conflictAt(changed ?? batch[0]!.key);
-}
+  if (states.every(({ isAsWanted }) => isAsWanted)) return;
 
-const conflictAt = (key: string): Error =>
-  new ConflictError(`another client has changed the key ${displayKey(key)} since it was compared`);
+  const changed = states.filter(({ hasChanged }) => hasChanged);
+  const culprit = changed.find(({ isAsWanted }) => !isAsWanted) ?? changed[0] ?? states[0]!;
+  const mayBeApplied = changed.length === batch.length && changed.some(({ isAsWanted }) => isAsWanted);
+  throw new ConflictError(culprit.key, mayBeApplied);
+}

@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { fromText, toBase64 } from "./bytes.ts";
-import { fileLines, parseKeyFile } from "./key-file.ts";
+import { fromText, toBase64 } from "../../lib/binary-text.ts";
+import { parseJson } from "./content.ts";
+import { fileLines, type KeyAndValue } from "./key-list.ts";
+
+const parseKeyFile = (text: string): KeyAndValue[] =>
+  parseJson({ name: "file" }, text).keys.map(({ key, value, lease }) => ({
+    key,
+    value,
+    ...(lease !== undefined && { lease }),
+  }));
 
 describe("keys in an export file", () => {
   const keys = [
@@ -33,15 +41,15 @@ describe("keys in an export file", () => {
 
   it("are rejected with the reason and the entry number", () => {
     for (const [text, problem] of [
-      ["{", /^invalid JSON: /],
-      ['{"a": 1}', /^expected a list/],
-      ['[{"key": "/a", "value": "b"}, {"key": "/c"}]', /^entry 2 needs a "key" and a "value"/],
-      ["[null]", /^entry 1 needs/],
-      ['[{"key": "", "value": "b"}]', /^entry 1 needs/],
-      ['[{"key": "/a", "value": "b"}, {"key": "/a", "value": "c"}]', /^entry 2 has a duplicate key/],
-      ['[{"key": "?", "value": "b", "encoding": "base64"}]', /^entry 1 is not valid base64/],
-      ['[{"key": "a", "value": "b", "encoding": "hex"}]', /^entry 1 has the encoding "hex"/],
-      ['[{"key": "a", "value": "b", "lease": 10}]', /^entry 1 has the lease 10, expected up to 16 hex/],
+      ["{", /^file: invalid JSON: /],
+      ['{"a": 1}', /^file: unknown section "a": expected/],
+      ['[{"key": "/a", "value": "b"}, {"key": "/c"}]', /^file: entry 2 needs a "key" and a "value"/],
+      ["[null]", /^file: entry 1 needs/],
+      ['[{"key": "", "value": "b"}]', /^file: entry 1 needs/],
+      ['[{"key": "/a", "value": "b"}, {"key": "/a", "value": "c"}]', /^file: entry 2 has a duplicate key/],
+      ['[{"key": "?", "value": "b", "encoding": "base64"}]', /^file: entry 1 is not valid base64/],
+      ['[{"key": "a", "value": "b", "encoding": "hex"}]', /^file: entry 1 has the encoding "hex"/],
+      ['[{"key": "a", "value": "b", "lease": 10}]', /^file: entry 1 has the lease 10, expected up to 16 hex/],
       ['{"kvs": [{"key": "YQ==", "lease": 9999999999999999999}]}', /expected a 64-bit decimal number/],
     ] as const) {
       assert.throws(() => parseKeyFile(text), { message: problem }, text);
@@ -57,7 +65,7 @@ describe("a dump", () => {
   it("may have no keys, or some without a value", () => {
     assert.deepEqual(parse({}), []);
     assert.equal(parse({ kvs: [kv, { key: "Yg==" }], count: 2 }).length, 2);
-    assert.throws(() => parse({ members: [] }), /expected a list/);
+    assert.throws(() => parse({ members: [] }), /unknown section/);
   });
 
   it("is rejected if it is incomplete", () => {

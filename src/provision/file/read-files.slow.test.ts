@@ -3,20 +3,21 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { fromText } from "../../console/bytes.ts";
-import { fileLines } from "../../console/key-file.ts";
-import { readSeed } from "./seed.ts";
+import { fromText } from "../../lib/binary-text.ts";
+import { fileLines } from "./key-list.ts";
+import { readFiles } from "./read-files.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-seed-"));
 after(() => rmSync(dir, { recursive: true }));
 const path = join(dir, "seed");
 
-function read(content: string | Uint8Array) {
+async function read(content: string | Uint8Array) {
   writeFileSync(path, content);
-  return readSeed(path);
+  const { keys } = await readFiles([path], {});
+  return keys.map(({ key, value }) => ({ key, value }));
 }
 
-describe("a seed file", () => {
+describe("a file of keys", () => {
   const keys = [
     { key: "/a", value: fromText("grüße\n") },
     { key: "\xff", value: "\x00" },
@@ -32,8 +33,8 @@ describe("a seed file", () => {
 
   it("is rejected with the position and what was expected", async () => {
     for (const [content, problem] of [
-      ["", ":1:1: expected a list"],
-      ["# keys\n/a: b\n", ":2:1: expected a list"],
+      ["", ":1:1: the file is empty"],
+      ["# keys\n/a: b\n", ':2:5: unknown section "/a"'],
       [
         "- key: /a\n  value: 8080\n",
         ':2:10: entry 1 needs a "key" and a "value", both strings, but "value" is a number',
@@ -55,7 +56,7 @@ describe("a seed file", () => {
         return true;
       });
     }
-    await assert.rejects(readSeed(join(dir, "absent")), /absent: no such file or directory/);
+    await assert.rejects(readFiles([join(dir, "absent")], {}), /absent: no such file or directory/);
   });
 
   it("may be UTF-16, but not another encoding", async () => {
@@ -78,6 +79,14 @@ describe("a seed file", () => {
     await assert.rejects(read(text), /aliases expanded: the file is larger than the limit of 500 MiB/);
   });
 
+  it("is rejected if nested aliases make a value beyond the limit", async () => {
+    const levels = Array.from({ length: 40 }, (_, i) => `  k${i + 1}: &a${i + 1} [*a${i}, *a${i}]\n`);
+    await assert.rejects(
+      read(`keys:\n  k0: &a0 [x]\n${levels.join("")}`),
+      /aliases expanded: the file is larger/,
+    );
+  });
+
   it("does not print a list of aliases in an error", async () => {
     const text = "- { key: a, value: b, lease: [&a [x, x], &b [*a, *a], [*b, *b]] }\n";
     await assert.rejects(read(text), /has the lease a list, expected/);
@@ -86,9 +95,10 @@ describe("a seed file", () => {
   it("is not parsed as YAML above the limit", async () => {
     const entries = Array.from({ length: 40_000 }, (_, i) => ({ key: `k${i}`, value: "v" }));
     const yaml = entries.map(({ key, value }) => `- key: ${key}\n  value: ${value}\n`).join("");
-    await assert.rejects(read(yaml), /seed: a seed in YAML is limited .*: write it as JSON/);
+    await assert.rejects(read(yaml), /seed: a file in YAML is limited .*: write it as JSON/);
 
     const json = JSON.stringify([...entries, { key: "last", value: 1 }], undefined, 2);
-    await assert.rejects(read(json), /seed: entry 40001 needs a "key" and a "value"/);
+    await assert.rejects(read(json), /seed:160004:14: entry 40001 needs a "key" and a "value"/);
+    await assert.rejects(read(json.slice(0, -30)), /seed:160003:\d+: invalid JSON: .* truncated/);
   });
 });

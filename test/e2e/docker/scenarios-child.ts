@@ -9,6 +9,7 @@ import { Engine } from "./engine.ts";
 import { guideScenarios } from "./guide.ts";
 import { launcherScenarios } from "./launchers.ts";
 import { limitScenarios } from "./limits.ts";
+import { provisioningScenarios } from "./provisioning.ts";
 import { repairScenarios } from "./repair.ts";
 import { type Scenario, ScenarioContainers, type Setup } from "./scenario.ts";
 import { signalScenarios } from "./signals.ts";
@@ -21,6 +22,7 @@ const report = new Report({ filter: new RegExp(setup.filter) });
 
 const scenarios = [
   ...guideScenarios,
+  ...provisioningScenarios,
   ...repairScenarios,
   ...downgradeScenarios,
   ...storageScenarios,

@@ -1,6 +1,7 @@
 /** `import`: validates files of keys, roles and users, and writes what differs. See provision/DESIGN.md. */
 import type { ClientOptions } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
+import { roleList } from "../../../client/methods/auth.ts";
 import { GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { displayKey } from "../../../lib/binary-text.ts";
@@ -9,7 +10,7 @@ import { printableMessage } from "../../../lib/printable.ts";
 import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
 import { divide, findDenied } from "../../../provision/cluster/batches.ts";
 import { Connection } from "../../../provision/cluster/connection.ts";
-import { type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
+import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
 import { type KeyChange, type KeyPlan, planKeys } from "../../../provision/cluster/plan-keys.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
 import { ConflictError, writeBatch } from "../../../provision/cluster/transactions.ts";
@@ -79,11 +80,7 @@ async function makePlan(
   options: ClientOptions,
   bar: ProgressBar,
 ): Promise<Plan> {
-  const caller = content.users.size > 0 ? callerName(options) : "";
-  const accounts = await planAccounts(remoteAccounts(connection), content, caller).catch((error: unknown) => {
-    if (!hasReason(error, "permissionDenied")) throw error;
-    throw new Error(`${messageOf(error)}: importing roles and users requires the role root`);
-  });
+  const accounts = await accountChanges(connection, content, options);
 
   const onProgress = (count: number): void => bar.at(count, content.keys.length, "comparing");
   const keys = await planKeys(connection, content.keys, prefixes, onProgress);
@@ -99,6 +96,24 @@ async function makePlan(
     steps,
     denied: await findDenied(connection, keys.changes),
   };
+}
+
+async function accountChanges(
+  connection: Connection,
+  content: Content,
+  options: ClientOptions,
+): Promise<AccountChange[]> {
+  try {
+    const caller = content.users.size > 0 ? callerName(options) : "";
+    const changes = await planAccounts(remoteAccounts(connection), content, caller);
+
+    // Any user may read its own roles. Only those who may also change them get this list.
+    if (changes.length > 0) await connection.call(roleList, {});
+    return changes;
+  } catch (error) {
+    if (!hasReason(error, "permissionDenied")) throw error;
+    throw new Error(`${messageOf(error)}: importing roles and users requires the role root`);
+  }
 }
 
 function changeOf({ key, wanted, modRevision }: KeyChange): Change {
@@ -152,5 +167,7 @@ const rejectionCodes: readonly GrpcCode[] = [
 ];
 
 /** Whether the server has answered that it did not apply the step. */
-const isRejection = (error: unknown): boolean =>
-  error instanceof ConflictError || (error instanceof ClientError && rejectionCodes.includes(error.code));
+function isRejection(error: unknown): boolean {
+  if (error instanceof ConflictError) return !error.mayBeApplied;
+  return error instanceof ClientError && rejectionCodes.includes(error.code);
+}

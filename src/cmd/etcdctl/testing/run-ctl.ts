@@ -11,6 +11,8 @@ export interface CtlRunOptions extends Pick<CtlOptions, "connectStore"> {
   readonly keepsWaitHints?: boolean;
   /** Behave as if stdout were a terminal. */
   readonly hasScreen?: boolean;
+  /** Called after the first write to stdout. */
+  readonly onOut?: () => void;
 }
 
 export interface CtlResult {
@@ -34,13 +36,16 @@ export async function ctl(
     keepsWaitHints = false,
     hasScreen = false,
     connectStore,
+    onOut,
   }: CtlRunOptions = {},
 ): Promise<CtlResult> {
   const out: Buffer[] = [];
   let err = "";
   const lines = input.split("\n");
   const io: CtlIo = {
-    out: (data) => void out.push(Buffer.from(data as string)),
+    out: (data) => {
+      if (out.push(Buffer.from(data as string)) === 1) onOut?.();
+    },
     err: (text) => {
       err += text;
     },

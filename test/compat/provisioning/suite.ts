@@ -1,0 +1,8 @@
+/** `npm run suite -- provisioning`: runs the tests of `ctl export` and `ctl import` against etcd itself. */
+import { tool } from "../../framework/tools.ts";
+
+process.env["ETCD_PROGRAM"] = await tool("etcd");
+
+await import("../../integration/provisioning/accounts.test.ts");
+await import("../../integration/provisioning/faults.test.ts");
+await import("../../integration/provisioning/keys.test.ts");
