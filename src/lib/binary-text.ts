@@ -6,7 +6,9 @@ import { encodeUtf8, tryDecodeUtf8 } from "./utf8.ts";
 export const fromBase64 = (text: string | undefined): string => (text ? atob(text) : "");
 export const toBase64 = (binary: string): string => btoa(binary);
 
-export const fromText = (text: string): string => toBinaryKey(encodeUtf8(text));
+/** ASCII is its own binary string, and needs no copy. */
+export const fromText = (text: string): string =>
+  /[\u0080-\uffff]/.test(text) ? toBinaryKey(encodeUtf8(text)) : text;
 
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 export const textOf = (binary: string): string | undefined => tryDecodeUtf8(fromBinaryKey(binary));

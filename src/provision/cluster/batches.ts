@@ -4,6 +4,7 @@
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { TxnRequest } from "../../codec/gen/plain.ts";
+import { encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { type Connection, isTooLarge } from "./connection.ts";
@@ -18,12 +19,13 @@ const batchBytesMax = 1024 * 1024;
 const changeOverheadBytes = 64;
 const less = 2;
 
-/** No version is negative. The compare is also at least as long as that of a revision. */
+/** No version is negative. */
 const never = (key: Uint8Array) => ({ key, result: less, version: -1n });
 
 const bytesOfChange = ({ key, wanted }: KeyChange): number =>
   2 * key.length + (wanted?.value.length ?? 0) + changeOverheadBytes;
 const bytesOf = (batch: Batch): number => batch.reduce((sum, change) => sum + bytesOfChange(change), 0);
+const encodedBytesOf = (batch: Batch): number => encode("TxnRequest", transactionOf(batch)).length;
 
 /**
  * Returns one batch if all changes fit into a transaction.
@@ -34,10 +36,11 @@ export async function divide(connection: Connection, changes: Batch): Promise<Ba
 
   const key = fromBinaryKey(changes.reduce((a, b) => (b.key.length < a.key.length ? b : a)).key);
   const opsMax = await findOpsMax(connection, key, changes.length);
-  if (changes.length <= opsMax && (await batchFits(connection, changes))) return [changes];
+  if (changes.length <= opsMax && (await bytesFit(connection, key, encodedBytesOf(changes))))
+    return [changes];
 
   const largest = changes.reduce((a, b) => (bytesOfChange(b) > bytesOfChange(a) ? b : a));
-  if (!(await batchFits(connection, [largest]))) {
+  if (!(await bytesFit(connection, key, encodedBytesOf([largest])))) {
     const size = `with its value of ${largest.wanted?.value.length ?? 0} bytes`;
     const describe = (shown: string) => `the key ${shown} ${size} exceeds the limit of --max-request-bytes`;
     throw keyError(largest.key, largest.wanted, describe);
@@ -46,8 +49,7 @@ export async function divide(connection: Connection, changes: Batch): Promise<Ba
   for (let bytesMax = batchBytesMax; ;) {
     const batches = split(changes, opsMax, bytesMax);
     const bytes = batches.reduce((max, batch) => (batch.length > 1 ? Math.max(max, bytesOf(batch)) : max), 0);
-    const success = [{ request_put: { key, value: new Uint8Array(bytes) } }];
-    if (bytes === 0 || (await fits(connection, { compare: [never(key)], success }))) return batches;
+    if (bytes === 0 || (await bytesFit(connection, key, bytes))) return batches;
     bytesMax = bytes / 2;
   }
 }
@@ -80,9 +82,17 @@ async function findOpsMax(connection: Connection, key: Uint8Array, needed: numbe
   return accepted;
 }
 
-function batchFits(connection: Connection, batch: Batch): Promise<boolean> {
-  const { compare, success } = transactionOf(batch);
-  return fits(connection, { compare: [never(compare[0]!.key), ...compare.slice(1)], success });
+/**
+ * Only a write is checked for its size. The probe deletes an empty range, whose end is the padding. A put would
+ * count against the quota, and could raise the NOSPACE alarm in a dry run.
+ */
+function bytesFit(connection: Connection, key: Uint8Array, bytes: number): Promise<boolean> {
+  const padded = (length: number) => ({
+    compare: [never(key)],
+    success: [{ request_delete_range: { key, range_end: new Uint8Array(Math.max(2, length)) } }],
+  });
+  const overhead = encode("TxnRequest", padded(bytes)).length - bytes;
+  return fits(connection, padded(bytes - overhead));
 }
 
 /** The server checks the size before the permissions. */

@@ -10,7 +10,7 @@ import { readFiles } from "./read-files.ts";
 const read = (text: string): Promise<Content> =>
   readFiles(["-"], { SET: "secret" }, async () => Buffer.from(text));
 
-async function valueOf(written: string): Promise<string | undefined> {
+async function storedAs(written: string): Promise<string | undefined> {
   return textOf((await read(`keys:\n  k: ${written}\n`)).keys[0]!.value);
 }
 
@@ -29,15 +29,15 @@ describe("a value in a map of keys", () => {
       "2027-01-08",
       "${SET}",
     ]) {
-      assert.equal(await valueOf(typed), typed);
+      assert.equal(await storedAs(typed), typed);
     }
-    assert.equal(await valueOf('"a\\tü"'), "a\tü");
-    assert.equal(await valueOf("|\n    a\n    b"), "a\nb\n");
+    assert.equal(await storedAs('"a\\tü"'), "a\tü");
+    assert.equal(await storedAs("|\n    a\n    b"), "a\nb\n");
   });
 
   it("is stored as JSON if it is a map or a list, with every digit and in its order", async () => {
     assert.equal(
-      await valueOf("{b: 12345678901234567890, 2: 1.10, 1: [007, '1', True, ~, no], __proto__: {}}"),
+      await storedAs("{b: 12345678901234567890, 2: 1.10, 1: [007, '1', True, ~, no], __proto__: {}}"),
       '{"b":12345678901234567890,"2":1.10,"1":["007","1",true,null,"no"],"__proto__":{}}',
     );
     const { keys } = await read('{"keys": {"a": {"b": 12345678901234567890, "2": [ 1.10 ]}, "b": 1.0}}');

@@ -15,6 +15,8 @@ import {
 export class JsonSyntaxError extends FileError {}
 
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+/** Without escapes or control characters. */
+const plainString = /"[ !#-[\]-\uffff]*"/y;
 const backslash = 0x5c;
 
 const kinds: Readonly<Record<string, FileNode["kind"]>> = {
@@ -132,9 +134,14 @@ export class JsonNode implements FileNode {
   }
 
   #decodeString(): string {
-    const quoted = this.#json.slice(this.at, this.#findEnd());
+    const end = this.#findEnd();
+
+    // A slice shares the memory of the file's text, which is kept for the positions anyway.
+    plainString.lastIndex = this.at;
+    if (plainString.test(this.#json)) return this.#json.slice(this.at + 1, end - 1);
+
     try {
-      return JSON.parse(quoted);
+      return JSON.parse(this.#json.slice(this.at, end));
     } catch {
       throw this.#invalid(this.at, "a string with valid escapes, and without line breaks or tabs");
     }

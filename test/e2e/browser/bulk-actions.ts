@@ -66,6 +66,20 @@ export async function checkBulkActions(suite: ConsoleSuite, server: ServerProces
     await close();
   });
 
+  await report.check("imports the keys of a file with sections, and names those that it skips", async () => {
+    const { page, close } = await openConsole(suite, server.url);
+    const chooser = page.waitForEvent("filechooser");
+    await page.getByRole("button", { name: "Import" }).click();
+    const buffer = Buffer.from('{"keys": {"/site/a": 1.10}, "roles": {"r": []}, "users": {"u": {}}}');
+    await (await chooser).setFiles({ name: "site.json", mimeType: "application/json", buffer });
+    await page.getByText("The console skips the roles and users of site.json.").waitFor();
+    await page.getByRole("dialog").getByRole("button", { name: "Import" }).click();
+    await page.getByText("Imported 1 key.").waitFor();
+    assert.deepEqual(await below("/site"), [[base64("/site/a"), base64("1.10")]]);
+    await postJson(server.clientPort, "/v3/kv/deleterange", { key: base64("/site/a") });
+    await close();
+  });
+
   await report.check("finds keys by substring and selects them by keyboard", async () => {
     const { page, close } = await openConsole(suite, server.url);
     await page.getByRole("searchbox").fill("M/24");

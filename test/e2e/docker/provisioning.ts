@@ -15,7 +15,7 @@ const write = (site: ScenarioContainers, name: string, text: string): void =>
 
 /** Runs a block with the guide's variables. The command `etclite` is that of the image, in the host's network. */
 function run(site: ScenarioContainers, excerpt: string): Promise<string> {
-  const options = `--rm --network=host -v ${site.dir}:/site -w /site -e APP_PASSWORD -e ETCDCTL_CONFIG=ctl.yaml`;
+  const options = `--rm --network=host -v ${site.dir}:/site -w /site -e APP_PASSWORD -e XDG_CONFIG_HOME=/site`;
   const preamble = `export ROOT_PASSWORD=top APP_PASSWORD=horse DEVICES="one offline"
 etclite() { docker run ${options} ${site.setup.images.etclite.name} etclite "$@"; }
 `;
@@ -32,12 +32,12 @@ export const provisioningScenarios: readonly Scenario[] = [
       write(site, "site.yml", blockWith("# site.yml"));
       assert.equal(await run(site, "--dry-run"), blockWith("in one transaction").repeat(2));
 
-      mkdirSync(join(site.dir, "devices"));
+      for (const dir of ["devices", "etclite"]) mkdirSync(join(site.dir, dir));
       for (const device of ["one", "offline"])
         write(site, `devices/${device}.yml`, `keys: {/config/id: ${device}}`);
       write(
         site,
-        "ctl.yaml",
+        "etclite/ctl.yaml",
         "contexts: {one: {endpoints: [127.0.0.1:2379]}, offline: {endpoints: [127.0.0.1:2381]}}",
       );
       await run(site, "$DEVICES");

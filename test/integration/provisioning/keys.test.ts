@@ -193,6 +193,12 @@ describe("an import", { timeout }, () => {
       await ctl.refuses(entries("/e/", 1, "x".repeat(4096)), "", /--max-request-bytes/);
     }));
 
+  it("raises no alarm in a dry run that exceeds the quota", () =>
+    withCluster(1, ["--quota-backend-bytes=1000000"], async (ctl) => {
+      assert.match(await ctl.import(entries("/a/", 3, "x".repeat(1_200_000)), "--dry-run"), /3 created/);
+      assert.equal(await ctl.run("alarm list"), "");
+    }));
+
   it("uses high limits of the server for one transaction", () =>
     withCluster(1, ["--max-txn-ops=1000", "--max-request-bytes=8000000"], async (ctl) => {
       const start = await ctl.revision();
