@@ -1,4 +1,4 @@
-/** `--config-file` of `dev` and `run`. A team's production file must not lead a local cluster to production. */
+/** `--config-file` of `dev` and `run`. A production file must not lead a local cluster to production. */
 import { ConfigError, type FieldName } from "../../config/config.ts";
 import type { Plain } from "../../config/parse-value.ts";
 import { readYamlSettings } from "../../config/yaml-file.ts";

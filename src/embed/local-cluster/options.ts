@@ -57,9 +57,9 @@ export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "log
   /** Creates these users and enables authentication. If "root" is not listed, it gets a random password. */
   readonly users?: readonly ClusterUser[] | undefined;
   /**
-   * The path of a YAML or JSON file for `etclite ctl import`, several paths, or the content of such a file. Its
-   * keys are written only if the cluster has never had any. Its roles and users are set at every start, and
-   * users enable authentication.
+   * The path of a YAML or JSON file for `etclite ctl import`, several paths, or the content of such a file.
+   * Its keys are written only if the cluster has never had any. Its roles and users are set at every start,
+   * and users enable authentication.
    */
   readonly seed?: string | readonly string[] | readonly SeedKey[] | SeedSections | undefined;
   /** Receives each server log line as JSON. Without it, nothing is logged. */

@@ -7,7 +7,7 @@ import type { TxnRequest } from "../../codec/gen/plain.ts";
 import { encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
-import { type Connection, isTooLarge } from "./connection.ts";
+import { type ClusterConnection, isTooLarge } from "./connection.ts";
 import { deniedError, type KeyChange, keyError } from "./plan-keys.ts";
 import { type Batch, guardedTxn, transactionOf } from "./transactions.ts";
 
@@ -31,7 +31,7 @@ const encodedBytesOf = (batch: Batch): number => encode("TxnRequest", transactio
  * Returns one batch if all changes fit into a transaction.
  * @throws Error that names a key which is too large by itself.
  */
-export async function divide(connection: Connection, changes: Batch): Promise<Batch[]> {
+export async function divide(connection: ClusterConnection, changes: Batch): Promise<Batch[]> {
   if (changes.length === 0) return [];
 
   const key = fromBinaryKey(changes.reduce((a, b) => (b.key.length < a.key.length ? b : a)).key);
@@ -69,7 +69,7 @@ function split(changes: Batch, opsMax: number, bytesMax: number): Batch[] {
 }
 
 /** Returns `--max-txn-ops`, or `needed` if that is less. A transaction of compares alone is only a read. */
-async function findOpsMax(connection: Connection, key: Uint8Array, needed: number): Promise<number> {
+async function findOpsMax(connection: ClusterConnection, key: Uint8Array, needed: number): Promise<number> {
   let accepted = 1;
   let rejected = needed + 1;
   for (let count = Math.min(needed, usualOpsMax); accepted + 1 < rejected;) {
@@ -83,10 +83,10 @@ async function findOpsMax(connection: Connection, key: Uint8Array, needed: numbe
 }
 
 /**
- * Only a write is checked for its size. The probe deletes an empty range, whose end is the padding. A put would
- * count against the quota, and could raise the NOSPACE alarm in a dry run.
+ * Only a write is checked for its size. The probe deletes an empty range, whose end is the padding. A put
+ * would count against the quota, and could raise the NOSPACE alarm in a dry run.
  */
-function bytesFit(connection: Connection, key: Uint8Array, bytes: number): Promise<boolean> {
+function bytesFit(connection: ClusterConnection, key: Uint8Array, bytes: number): Promise<boolean> {
   const padded = (length: number) => ({
     compare: [never(key)],
     success: [{ request_delete_range: { key, range_end: new Uint8Array(Math.max(2, length)) } }],
@@ -96,7 +96,7 @@ function bytesFit(connection: Connection, key: Uint8Array, bytes: number): Promi
 }
 
 /** The server checks the size before the permissions. */
-async function fits(connection: Connection, request: PlainInit<TxnRequest>): Promise<boolean> {
+async function fits(connection: ClusterConnection, request: PlainInit<TxnRequest>): Promise<boolean> {
   try {
     await connection.call(guardedTxn, request);
     return true;
@@ -108,7 +108,7 @@ async function fits(connection: Connection, request: PlainInit<TxnRequest>): Pro
 }
 
 /** Returns the error for the first key that the user may not write, or undefined if there is none. */
-export async function findDenied(connection: Connection, changes: Batch): Promise<Error | undefined> {
+export async function findDenied(connection: ClusterConnection, changes: Batch): Promise<Error | undefined> {
   if (changes.length === 0) return undefined;
 
   const first = changes.reduce((a, b) => (b.key < a.key ? b : a));

@@ -5,7 +5,7 @@ import type { RpcClient } from "../../client/rpc-client.ts";
 import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
 import type { PlainInit } from "../../codec/services.ts";
 
-export class Connection {
+export class ClusterConnection {
   readonly client: RpcClient;
   readonly timeoutMs: number;
 

@@ -166,8 +166,8 @@ const invalid = (user: User, name: string, problem: string): Error =>
   new FileError(user, printable(`the user ${name} ${problem}`));
 
 /**
- * A grant replaces the type of access, but etcd looks for it only in the first permission with the same start.
- * Otherwise it adds a second one, and the wider access remains. A revocation removes both.
+ * A grant replaces the type of access, but etcd looks for it only in the first permission with the same
+ * start. Otherwise it adds a second one, and the wider access remains. A revocation removes both.
  */
 async function changeAccess(store: AccountStore, role: string, permission: Permission): Promise<void> {
   await store.grantPermission(role, permission);

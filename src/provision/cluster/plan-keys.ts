@@ -7,7 +7,7 @@ import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
 import type { FileKey } from "../file/key-list.ts";
 import { FileError } from "../file/node.ts";
-import type { Connection } from "./connection.ts";
+import type { ClusterConnection } from "./connection.ts";
 import { type KeyRange, prefixRange, readRange } from "./read-range.ts";
 
 export interface KeyChange {
@@ -35,11 +35,11 @@ export interface KeyPlan {
 const callsMax = 16;
 
 /**
- * Reads the file's keys, and all keys below `prunePrefixes` (binary strings). `onProgress` receives the number
- * of the file's keys that have been found.
+ * Reads the file's keys, and all keys below `prunePrefixes` (binary strings). `onProgress` receives the
+ * number of the file's keys that have been found.
  */
 export async function planKeys(
-  connection: Connection,
+  connection: ClusterConnection,
   keys: readonly FileKey[],
   prunePrefixes: readonly string[],
   onProgress: (count: number) => void,
@@ -76,7 +76,7 @@ function outermost(prefixes: readonly string[]): string[] {
 class Comparison {
   readonly deletions: KeyChange[] = [];
   sparedCount = 0;
-  readonly #connection: Connection;
+  readonly #connection: ClusterConnection;
   readonly #onProgress: (count: number) => void;
   /** The keys of the file that the cluster has not shown yet. */
   readonly #absent = new Map<string, FileKey>();
@@ -85,7 +85,7 @@ class Comparison {
   /** 0 until the first read. */
   #revision = 0n;
 
-  constructor(connection: Connection, keys: readonly FileKey[], onProgress: (count: number) => void) {
+  constructor(connection: ClusterConnection, keys: readonly FileKey[], onProgress: (count: number) => void) {
     this.#connection = connection;
     this.#onProgress = onProgress;
     for (const wanted of keys) this.#absent.set(wanted.key, wanted);
@@ -193,7 +193,7 @@ export function keyError(key: string, wanted: FileKey | undefined, describe: (ke
 export const deniedError = (verb: string, key: string, wanted: FileKey | undefined): Error =>
   keyError(key, wanted, (shown) => `permission denied: the user may not ${verb} the key ${shown}`);
 
-async function endedLeases(connection: Connection, leases: ReadonlySet<bigint>): Promise<Set<bigint>> {
+async function endedLeases(connection: ClusterConnection, leases: ReadonlySet<bigint>): Promise<Set<bigint>> {
   const ended = new Set<bigint>();
   const unread = leases.values();
   const readRemaining = async (): Promise<void> => {

@@ -3,7 +3,7 @@ import { ClientError } from "../../client/client-error.ts";
 import { range, rangeStream } from "../../client/methods/kv.ts";
 import type { KeyValue } from "../../codec/gen/plain.ts";
 import { concatBytes, prefixEnd } from "../../lib/bytes.ts";
-import { type Connection, isTooLarge } from "./connection.ts";
+import { type ClusterConnection, isTooLarge } from "./connection.ts";
 
 export interface KeyRange {
   readonly key: Uint8Array;
@@ -35,7 +35,7 @@ export const prefixRange = (prefix: Uint8Array): KeyRange => ({
  * Single calls read whatever the stream has left, because the server is older than etcd 3.7 or has failed.
  */
 export async function* readRange(
-  connection: Connection,
+  connection: ClusterConnection,
   keys: KeyRange,
   at: bigint,
 ): AsyncGenerator<Page, void, undefined> {
@@ -68,7 +68,7 @@ export async function* readRange(
 type Request = KeyRange & { readonly revision: bigint };
 
 /** Reads fewer keys than `keysMax` if the response would be too large. */
-async function readPage(connection: Connection, request: Request, keysMax: number) {
+async function readPage(connection: ClusterConnection, request: Request, keysMax: number) {
   for (let limit = keysMax; ; limit = Math.ceil(limit / 4)) {
     try {
       return await connection.call(range, { ...request, limit: BigInt(limit) });
@@ -79,7 +79,7 @@ async function readPage(connection: Connection, request: Request, keysMax: numbe
 }
 
 /** Ends without a last chunk if the stream fails, or is silent for the connection's timeout. */
-async function* streamed({ client, timeoutMs }: Connection, request: Request) {
+async function* streamed({ client, timeoutMs }: ClusterConnection, request: Request) {
   const ended = new AbortController();
   const unlessSilent = <T>(work: Promise<T>): Promise<T> => {
     const timer = setTimeout(() => ended.abort(), timeoutMs);

@@ -4,10 +4,10 @@ import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { ErrorReason } from "../../codec/errors/reasons.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { accessTypes, byRange } from "../file/permissions.ts";
-import type { Connection } from "./connection.ts";
+import type { ClusterConnection } from "./connection.ts";
 import type { AccountStore } from "./plan-accounts.ts";
 
-export function remoteAccounts(connection: Connection): AccountStore {
+export function remoteAccounts(connection: ClusterConnection): AccountStore {
   return {
     async permissionsOf(role) {
       const found = await connection.call(auth.roleGet, { role }).catch(undefinedIf("roleNotFound"));

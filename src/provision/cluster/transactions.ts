@@ -3,7 +3,7 @@ import { range, txn } from "../../client/methods/kv.ts";
 import { withRepeatable } from "../../client/methods/method.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
-import type { Connection } from "./connection.ts";
+import type { ClusterConnection } from "./connection.ts";
 import { type KeyChange, newLeaseOf } from "./plan-keys.ts";
 
 export type Batch = readonly KeyChange[];
@@ -46,7 +46,7 @@ export class ConflictError extends Error {
 }
 
 /** @throws ConflictError, or the error of a call. */
-export async function writeBatch(connection: Connection, batch: Batch): Promise<void> {
+export async function writeBatch(connection: ClusterConnection, batch: Batch): Promise<void> {
   const { succeeded } = await connection.call(guardedTxn, transactionOf(batch));
   if (succeeded) return;
 

@@ -1,6 +1,6 @@
 /**
- * Reads JSON on demand, without building a tree. `JSON.parse` would lose the positions, the digits of numbers,
- * the order of numeric names, and the first of two members with the same name.
+ * Reads JSON on demand, without building a tree. `JSON.parse` would lose the positions, the digits of
+ * numbers, the order of numeric names, and the first of two members with the same name.
  */
 import {
   checkDepth,

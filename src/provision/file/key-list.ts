@@ -65,8 +65,8 @@ export function keysOfList(entries: Iterable<FileNode>, isDump = false): FileKey
 }
 
 /**
- * Returns the keys of a `RangeResponse` in JSON, as etcdctl and the gateway print it, or undefined if `fields`
- * are those of something else.
+ * Returns the keys of a `RangeResponse` in JSON, as etcdctl and the gateway print it, or undefined if
+ * `fields` are those of something else.
  * @throws FileError, also if the dump is incomplete.
  */
 export function keysOfDump(fields: Fields): FileKey[] | undefined {

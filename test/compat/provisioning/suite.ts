@@ -1,6 +1,8 @@
 /** `npm run suite -- provisioning`: runs the tests of `ctl export` and `ctl import` against etcd itself. */
+import { binary } from "../../framework/suite-environment.ts";
 import { tool } from "../../framework/tools.ts";
 
+process.env["ETCLITE_PROGRAM"] = binary;
 process.env["ETCD_PROGRAM"] = await tool("etcd");
 
 await import("../../integration/provisioning/accounts.test.ts");

@@ -13,7 +13,7 @@ const blockWith = (excerpt: string): string => new CodeBlocks(guide).take(excerp
 const write = (site: ScenarioContainers, name: string, text: string): void =>
   writeFileSync(join(site.dir, name), text);
 
-/** Runs a block with the guide's variables. The command `etclite` is that of the image, in the host's network. */
+/** Runs a block with the guide's variables. `etclite` is that of the image, in the host's network. */
 function run(site: ScenarioContainers, excerpt: string): Promise<string> {
   const options = `--rm --network=host -v ${site.dir}:/site -w /site -e APP_PASSWORD -e XDG_CONFIG_HOME=/site`;
   const preamble = `export ROOT_PASSWORD=top APP_PASSWORD=horse DEVICES="one offline"

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { Client } from "../../../src/client/client.ts";
-import { Connection } from "../../../src/provision/cluster/connection.ts";
+import { ClusterConnection } from "../../../src/provision/cluster/connection.ts";
 import { planKeys } from "../../../src/provision/cluster/plan-keys.ts";
 import { prefixRange, readRange } from "../../../src/provision/cluster/read-range.ts";
 import { writeBatch } from "../../../src/provision/cluster/transactions.ts";
@@ -19,11 +19,11 @@ class ClientOfOldServer extends Client {
 describe("a connection", { timeout }, () => {
   let cluster: Cluster;
   let client: Client;
-  let connection: Connection;
+  let connection: ClusterConnection;
   before(async () => {
     cluster = await startCluster(1);
     client = new ClientOfOldServer({ endpoints: cluster.urls, maxReceiveBytes: 100_000 });
-    connection = new Connection(client, 20_000);
+    connection = new ClusterConnection(client, 20_000);
   });
   after(() => {
     client.close();

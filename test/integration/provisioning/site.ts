@@ -1,4 +1,4 @@
-/** The servers of these tests. They are etclite, or the etcd in ETCD_PROGRAM, which the `provisioning` suite sets. */
+/** The servers of these tests: etclite, or the etcd in ETCD_PROGRAM, which the `provisioning` suite sets. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { type CtlResult, type CtlRunOptions, ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";

@@ -2,7 +2,7 @@
 import type { Client } from "../../../client/client.ts";
 import type { KeyValue } from "../../../codec/gen/plain.ts";
 import { goInt64 } from "../../../lib/go-number.ts";
-import { Connection } from "../../../provision/cluster/connection.ts";
+import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
@@ -67,7 +67,7 @@ function compareKeys(a: KeyValue | undefined, b: KeyValue | undefined): number {
 }
 
 async function* rows(call: CtlCall, client: Client, prefix: Uint8Array, revision: bigint): Rows {
-  const connection = new Connection(client, call.flags.durationMs("command-timeout"));
+  const connection = new ClusterConnection(client, call.flags.durationMs("command-timeout"));
   for await (const { kvs } of readRange(connection, prefixRange(prefix), revision)) yield* kvs;
   return undefined;
 }

@@ -3,7 +3,7 @@ import { roleList, userList } from "../../../client/methods/auth.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { printableJson } from "../../../lib/printable.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
-import { Connection } from "../../../provision/cluster/connection.ts";
+import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
 import { fileLine } from "../../../provision/file/key-list.ts";
@@ -22,7 +22,7 @@ export async function exportKeys(call: CtlCall): Promise<undefined> {
   const client = await call.client();
   try {
     call.checkFormatIsSimpleOrJson();
-    const connection = new Connection(client, flags.durationMs("command-timeout"));
+    const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));
     const accounts = flags.bool("auth") ? await orExit(accountSections(connection)) : undefined;
 
     const omittedCount = await writeKeys(call, connection, accounts === undefined ? "[\n" : '{"keys":[\n');
@@ -45,7 +45,7 @@ function write(io: CtlIo, json: string): void {
 /** Writes `opening` and a line for each key. Returns the number of leased keys that it has omitted. */
 async function writeKeys(
   { args, flags, io }: CtlCall,
-  connection: Connection,
+  connection: ClusterConnection,
   opening: string,
 ): Promise<number> {
   const includesLeased = flags.bool("leased");
@@ -76,7 +76,7 @@ async function writeKeys(
 }
 
 /** Returns the sections `roles` and `users`, sorted, with a line for each name. */
-async function accountSections(connection: Connection): Promise<string> {
+async function accountSections(connection: ClusterConnection): Promise<string> {
   const store = remoteAccounts(connection);
 
   const roles = await section((await connection.call(roleList, {})).roles, async (name) => {

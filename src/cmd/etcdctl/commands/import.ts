@@ -9,7 +9,7 @@ import { messageOf } from "../../../lib/caught.ts";
 import { printableMessage } from "../../../lib/printable.ts";
 import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
 import { divide, findDenied } from "../../../provision/cluster/batches.ts";
-import { Connection } from "../../../provision/cluster/connection.ts";
+import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
 import { type KeyChange, type KeyPlan, planKeys } from "../../../provision/cluster/plan-keys.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
@@ -55,7 +55,7 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const client = await call.connect({ maxSendBytes: messageBytesMax, ...options });
   const bar = progressBar(io, "Importing:");
   try {
-    const connection = new Connection(client, flags.durationMs("command-timeout"));
+    const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));
     const plan = await orExit(makePlan(connection, content, prefixes, options, bar));
     await carryOut(call, plan, bar, client.closed);
   } finally {
@@ -74,7 +74,7 @@ function checkPrefixes({ keys }: Content, prefixes: readonly string[]): void {
 }
 
 async function makePlan(
-  connection: Connection,
+  connection: ClusterConnection,
   content: Content,
   prefixes: readonly string[],
   options: ClientOptions,
@@ -99,7 +99,7 @@ async function makePlan(
 }
 
 async function accountChanges(
-  connection: Connection,
+  connection: ClusterConnection,
   content: Content,
   options: ClientOptions,
 ): Promise<AccountChange[]> {

@@ -1,7 +1,7 @@
 /** `user add`, `delete`, `get`, `list`, `passwd`, `grant-role` and `revoke-role`. */
 import * as methods from "../../../client/methods/auth.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { Connection } from "../../../provision/cluster/connection.ts";
+import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
 import { type Permission, prefixPermission, splitGrant } from "../../../provision/file/permissions.ts";
 import type { CtlCall } from "../call.ts";
@@ -72,7 +72,7 @@ export async function add(call: CtlCall): Promise<undefined> {
   if (permission === undefined) return;
 
   // An existing role could have other permissions and other users, so it is an error.
-  const store = remoteAccounts(new Connection(client, call.flags.durationMs("command-timeout")));
+  const store = remoteAccounts(new ClusterConnection(client, call.flags.durationMs("command-timeout")));
   await orExit(store.addRole(name));
   await orExit(store.grantPermission(name, permission));
   const granted = await orExit(client.unary(methods.userGrantRole, { user: name, role: name }));
