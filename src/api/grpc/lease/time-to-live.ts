@@ -68,29 +68,41 @@ async function respondWithTimes(
   // A follower reads the keys itself, because no budget could pace the leader's responses.
   await linearized(server);
   await respondWithReadable(server, call, function* (check, meter) {
-    const keys = yield* encodeKeys(server, id, check, meter);
+    const encodeUpTo = (keptBytesMax: number) => encodeKeys(server, id, check, meter, keptBytesMax);
+    const keys = (yield* encodeUpTo(uncountedBytesMax)) ?? (yield* encodeUpTo(Number.POSITIVE_INFINITY))!;
     if (!server.lessor.has(id)) throw errors.leaseNotFound();
     return [encodeTimes(), ...keys];
   });
 }
 
 const batchMax = { keys: 1024, bytes: 64 * 1024 };
+/** A longer list is counted to its end first, so that one above the limit takes no memory. */
+const uncountedBytesMax = 8 * 1024 * 1024;
 
-/** Encodes the keys as they are read, because an array for each takes far more memory than a short key. */
+/**
+ * Encodes the keys as they are read, because an array for each takes far more memory than a short key. Above
+ * `keptBytesMax`, it only checks them, and returns undefined.
+ */
 function* encodeKeys(
   server: LeaseSource,
   id: LeaseId,
   check: KeyCheck | undefined,
   meter: Meter,
-): Steps<Uint8Array[]> {
+  keptBytesMax: number,
+): Steps<Uint8Array[] | undefined> {
   const countTowardsLimit = leaseKeysLimit(server.settings);
+  let totalBytes = 0;
   const parts: Uint8Array[] = [];
   let batch = { keys: [] as Uint8Array[], bytes: 0 };
   const encodeBatch = () => {
     const part = toBinary("LeaseTimeToLiveResponse", { keys: batch.keys });
     countTowardsLimit(part.length);
-    meter(part.length);
-    parts.push(part);
+    totalBytes += part.length;
+    if (totalBytes > keptBytesMax) parts.length = 0;
+    else {
+      meter(part.length);
+      parts.push(part);
+    }
     batch = { keys: [], bytes: 0 };
   };
 
@@ -101,7 +113,7 @@ function* encodeKeys(
     if (batch.keys.length >= batchMax.keys || batch.bytes >= batchMax.bytes) encodeBatch();
   });
   if (batch.keys.length > 0) encodeBatch();
-  return parts;
+  return totalBytes > keptBytesMax ? undefined : parts;
 }
 
 /** Lease.LeaseLeases. */
