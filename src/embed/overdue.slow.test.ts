@@ -60,6 +60,18 @@ describe("overdue work", () => {
     BackupWriter.prototype.catchUp = catchUp;
   });
 
+  it("does not revive an expired key for a put with its lease", slow, async () => {
+    await using etcd = await Etcd.start({ dataDir: newDataDir() });
+    const { kv } = etcd.client;
+    await Promise.all(Array.from({ length: 1000 }, (_, at) => kv.put(`k${at}`, "1", { ttlSeconds: 600 })));
+    await kv.put("token", "secret", { ttlSeconds: 1200 });
+    const { lease } = (await kv.get("token"))!;
+
+    advanceClock(hourMs);
+    await assert.rejects(kv.put("other", "1", { lease }), /lease not found/);
+    assert.equal(await kv.get("token"), undefined);
+  });
+
   it("deletes expired keys before the calls after a pause, and keeps their order", slow, async () => {
     await using etcd = await Etcd.start({ dataDir: newDataDir() });
     const { kv } = etcd.client;

@@ -1,6 +1,6 @@
 /** Finds the keys that a call would see, so that those which have expired can be deleted first. */
 import { decodeDeleteRangeRequest } from "../../codec/delete-range.ts";
-import type { TxnRequest } from "../../codec/kv.ts";
+import type { PutRequest, TxnRequest } from "../../codec/kv.ts";
 import { decodeLeaseId } from "../../codec/lease.ts";
 import { decodePutRequest } from "../../codec/put.ts";
 import { decodeRangeRequest } from "../../codec/range.ts";
@@ -13,7 +13,12 @@ interface MethodTargets {
   readonly decode: (message: Uint8Array, opsMax: number) => Target[];
 }
 
-const keyOf = ({ key }: { readonly key: Uint8Array }): Target => ({ key, rangeEnd: new Uint8Array() });
+/** A second key would make an overdue lease an ordinary one, and so keep its first key. */
+function targetsOfPut({ key, lease }: PutRequest): Target[] {
+  const ofKey = { key, rangeEnd: new Uint8Array() };
+  return lease === 0n ? [ofKey] : [ofKey, lease];
+}
+
 const allKeys: MethodTargets = {
   isRead: true,
   decode: () => [{ key: new Uint8Array(), rangeEnd: Uint8Array.of(0) }],
@@ -32,7 +37,7 @@ function* targetsOfTxn({ compare, success, failure }: TxnRequest): Generator<Tar
   yield* compare;
   for (const op of [...success, ...failure]) {
     if (op.kind === "range") yield op.range;
-    else if (op.kind === "put") yield keyOf(op.put);
+    else if (op.kind === "put") yield* targetsOfPut(op.put);
     else if (op.kind === "deleteRange") yield op.deleteRange;
     else if (op.kind === "txn") yield* targetsOfTxn(op.txn);
   }
@@ -41,7 +46,7 @@ function* targetsOfTxn({ compare, success, failure }: TxnRequest): Generator<Tar
 const methods: Readonly<Record<string, MethodTargets>> = {
   "/etcdserverpb.KV/Range": range,
   "/etcdserverpb.KV/RangeStream": range,
-  "/etcdserverpb.KV/Put": { isRead: false, decode: (message) => [keyOf(decodePutRequest(message))] },
+  "/etcdserverpb.KV/Put": { isRead: false, decode: (message) => targetsOfPut(decodePutRequest(message)) },
   "/etcdserverpb.KV/DeleteRange": { isRead: false, decode: (message) => [decodeDeleteRangeRequest(message)] },
   "/etcdserverpb.KV/Txn": {
     isRead: false,
