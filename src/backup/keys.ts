@@ -52,7 +52,7 @@ async function parseKeys(text: string, path: string): Promise<BackupKeys> {
   const age = await import("age-encryption");
   const expected = "expected AGE-SECRET-KEY-..., as written by `etclite utl keygen`";
   const keys = { ids: [] as string[], encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
-  for (const [at, line] of text.split("\n").entries()) {
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
     const identity = line.trim();
     if (identity === "" || identity.startsWith("#")) continue;
     const recipient = await age.identityToRecipient(identity).catch(() => {

@@ -3,9 +3,12 @@
  * server.
  */
 
-import { entries, type Notice } from "../config/config.ts";
+import { targetKindOf } from "../backup/open-target.ts";
+import { type Config, entries, type Notice } from "../config/config.ts";
 import { hostSources } from "../config/host-sources.ts";
 import { type ConfigSources, loadConfig } from "../config/load.ts";
+import { messageOf } from "../lib/caught.ts";
+import { literalSecretOf, variableIn } from "../server/auth/preshared-token.ts";
 import type { CommandOutput } from "./flags/command.ts";
 
 const help = `Check a server configuration without starting a server.
@@ -37,7 +40,7 @@ export async function checkConfig(
     return 2;
   }
 
-  const problems = new Set<string>();
+  const problems = new Set(loaded.kind === "config" ? problemsAtStart(loaded.config, env) : []);
   for (const notice of loaded.notices) {
     const problem = problemOf(notice);
     if (problem !== undefined) problems.add(problem);
@@ -49,6 +52,26 @@ export async function checkConfig(
 
   out("The configuration is valid.\n");
   return 0;
+}
+
+/** Repeats the checks of a start that open nothing, and that the loader leaves to the user of a setting. */
+function problemsAtStart({ authToken, backupTo }: Config, env: ConfigSources["env"]): string[] {
+  const variable = variableIn(authToken);
+  const isLiteral = !/^$|^(simple|jwt)(,|$)|^file:./.test(authToken);
+  const isKnown = variable === undefined || Boolean(env[variable]);
+  const checks = [
+    () => isLiteral && isKnown && literalSecretOf(authToken, env),
+    () => backupTo !== "" && targetKindOf(backupTo),
+  ];
+
+  return checks.flatMap((check) => {
+    try {
+      check();
+      return [];
+    } catch (error) {
+      return [messageOf(error)];
+    }
+  });
 }
 
 /** Returns the text of a notice about an ignored or invalid setting. */

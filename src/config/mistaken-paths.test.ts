@@ -21,6 +21,14 @@ describe("a path of etclite's own", () => {
     "s3://bucket/${NODE}",
     "file:///backup",
     ":memory:",
+    "/backup/site-$NODE",
+    "/backup/$node",
+    "s3://bucket/$HOSTNAME-etcd",
+    "s3://bucket/%H",
+    "/backup/{{ node }}",
+    '/backup/"n1"',
+    "/backup\r",
+    "s3//bucket/site",
   ];
 
   it("is not used as a backup if it looks mistaken, and stops a member without data", async () => {
@@ -32,6 +40,11 @@ describe("a path of etclite's own", () => {
         ({ message }: Error) => message.includes(JSON.stringify(value)),
       );
     }
+  });
+
+  it("is not shown if it may have a password", async () => {
+    const config = await configWith("backup-to", "user@nas:/backup");
+    assert.throws(() => checkIgnoredSettings(config), /--backup-to is "\.\.\.", and it is on another host/);
   });
 
   it("stays in use as an audit log, but stops a member without data", async () => {

@@ -18,7 +18,7 @@ import {
   parseAllDocuments,
   type YAMLError,
 } from "yaml";
-import { hasMoreTokensThan, linkAliases } from "../lib/yaml/linear-parsing.ts";
+import { hasMoreTokensThan, linkAliases, withLineFeeds } from "../lib/yaml/linear-parsing.ts";
 
 export interface Position {
   /** Line and column are 1-based. */
@@ -110,11 +110,12 @@ export interface FirstDocument {
 
 /** @throws YamlError if it is malformed or far too large. */
 export function parseFirstDocument(original: string): FirstDocument {
-  if (hasMoreTokensThan(original, tokensMax)) {
+  const source = withLineFeeds(original).replaceAll("\u0085", "\n");
+  if (hasMoreTokensThan(source, tokensMax)) {
     throw new YamlError({ at: { line: 1, column: 1 }, message: `more than ${nodesMax} values` });
   }
 
-  const { text, documents, lines, error } = parseLeniently(original.replace(/\r(?!\n)|\u0085/g, "\n"));
+  const { text, documents, lines, error } = parseLeniently(source);
   const position = (offset: number): Position => {
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(line, 1), column: Math.max(col, 1) };

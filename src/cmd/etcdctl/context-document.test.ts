@@ -71,6 +71,11 @@ describe("the file of contexts", () => {
     }
   });
 
+  it("never loses its current context", async () => {
+    assert.equal((await read("# Mine.\rcurrent-context: a\rcontexts:\r  a: {}\r")).current, "a");
+    assert.equal((await read("current-context:\ncontexts:\n  a: {}\n")).current, "");
+  });
+
   it("stays a link", { skip: process.platform === "win32" && "needs symbolic links" }, async () => {
     const link = join(dir, "link.yaml");
     const { document } = await read(withPassword("a"));

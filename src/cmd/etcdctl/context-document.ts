@@ -32,7 +32,7 @@ export async function readContextFile(path: string): Promise<ContextFile> {
   let current: string | undefined;
   const contexts = new Map<string, ReadonlyMap<string, string>>();
   for (const [key, value] of pairsOf(parsed, document.contents, "the file")) {
-    if (key.value === "current-context") current = textOf(parsed, key.value, value) || undefined;
+    if (key.value === "current-context") current = textOf(parsed, key.value, value);
     else if (key.value === "contexts") {
       for (const [name, settings] of pairsOf(parsed, value, "contexts")) {
         contexts.set(name.value, flagsOf(parsed, settings, `context ${name.value}`));
@@ -41,6 +41,9 @@ export async function readContextFile(path: string): Promise<ContextFile> {
       throw parsed.invalid(key, `unknown key "${key.value}", expected current-context or contexts`);
     }
   }
+
+  // Beside contexts, an empty name is an unknown one. It must not select the default endpoint.
+  if (current === "" && contexts.size === 0) current = undefined;
 
   // An edit cannot add to an empty scalar.
   if (isEmpty(document.contents)) document.contents = null;

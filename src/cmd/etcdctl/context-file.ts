@@ -57,7 +57,7 @@ export async function applyContext(
   const settings = file.contexts.get(name);
   if (settings === undefined) {
     const available = [...file.contexts.keys()].join(", ");
-    return badArguments(`unknown context ${name} in ${path}; available: ${available}`);
+    return badArguments(`unknown context ${name || '""'} in ${path}; available: ${available}`);
   }
 
   // This must precede `setFlags`, because the flags that it sets also count as given.

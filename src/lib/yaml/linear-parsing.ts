@@ -1,13 +1,16 @@
 /** Keeps the time and memory of the `yaml` package in proportion to its input, and within a limit. */
 import { type Alias, type Document, isAlias, Lexer, type Node, visit } from "yaml";
 
+/** A lone carriage return is a line break in YAML, but not to the package. Every offset stays. */
+export const withLineFeeds = (text: string): string => text.replace(/\r(?!\n)/g, "\n");
+
 /**
  * The parser takes about 400 bytes for each token, however short. Counting them takes no memory. A scalar is
  * two tokens, and each indicator, comment, space and line break is one.
  */
 export function hasMoreTokensThan(text: string, tokensMax: number): boolean {
   let count = 0;
-  for (const _ of new Lexer().lex(text)) if (++count > tokensMax) return true;
+  for (const _ of new Lexer().lex(withLineFeeds(text))) if (++count > tokensMax) return true;
   return false;
 }
 

@@ -1,6 +1,6 @@
 /** Parses a file with one YAML 1.2 document. The server's configuration follows etcd's rules instead. */
 import { type Document, isScalar, LineCounter, type Node, parseDocument, visit } from "yaml";
-import { linkAliases } from "./linear-parsing.ts";
+import { linkAliases, withLineFeeds } from "./linear-parsing.ts";
 
 export interface OneDocumentOptions {
   /** With `failsafe`, every scalar is the text that was typed. */
@@ -33,7 +33,7 @@ export function parseOneDocument(text: string, name: string, options: OneDocumen
 
   // With `uniqueKeys`, the parser would compare each key of a map with all earlier ones.
   const parserOptions = { schema, lineCounter, uniqueKeys: false, prettyErrors: false } as const;
-  const document = parseDocument(text, { ...parserOptions, logLevel: "error" });
+  const document = parseDocument(withLineFeeds(text), { ...parserOptions, logLevel: "error" });
 
   // A value that starts with "!" would lose its first word as an unknown tag.
   const error = document.errors[0] ?? document.warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");

@@ -79,5 +79,7 @@ describe("a dump", () => {
       () => parse({ kvs: [{ key: "/app/debug", value: "true" }] }),
       /not valid base64.*keys=utf8/,
     );
+    assert.throws(() => parse({ kvs: [{ key: "/app/log", value: "info" }] }), /paths instead of base64/);
+    assert.equal(parse({ kvs: [{ key: "/w==", value: "info" }] }).length, 1);
   });
 });

@@ -64,6 +64,8 @@ export function keysOfList(entries: Iterable<FileNode>, isDump = false): FileKey
   return keys;
 }
 
+const notDecoded = ": a dump must not be decoded, as ?keys=utf8 does";
+
 /**
  * Returns the keys of a `RangeResponse` in JSON, as etcdctl and the gateway print it, or undefined if
  * `fields` are those of something else.
@@ -83,10 +85,17 @@ export function keysOfDump(fields: Fields): FileKey[] | undefined {
     throw new FileError(count!, "the dump has only a count: repeat it without --count-only");
   }
 
+  if (keys.length === 0) return keys;
+
+  // Paths such as /app/log happen to be base64. They would be binary keys that all start with 0xfc or more.
+  if (keys.every(({ key }) => key >= "\xfc" && key.length % 3 === 0))
+    throw new FileError(kvs!, `the keys are paths instead of base64${notDecoded}`);
+
   for (const entry of entries()) if (entry.members().has("value")) return keys;
-  if (keys.length > 0)
-    throw new FileError(kvs!, "no key of the dump has a value: repeat it without --keys-only");
-  return keys;
+  throw new FileError(
+    kvs!,
+    "no key of the dump has a value: repeat it without --keys-only or, if all values are empty, use `etclite ctl export`",
+  );
 }
 
 class Entry {
@@ -138,7 +147,7 @@ class Entry {
     const isValid = decoded !== undefined && (!this.#isDump || toBase64(decoded) === text);
     if (isValid && (decoded !== "" || field === "value")) return decoded;
 
-    const hint = this.#isDump ? ": a dump must not be decoded, as ?keys=utf8 does" : "";
+    const hint = this.#isDump ? notDecoded : "";
     throw this.invalid(field, `is not valid base64 in its "${field}"${hint}`);
   }
 

@@ -76,7 +76,15 @@ describe("a pre-shared token", () => {
       `\${A:-${secret}}`,
     ];
 
-    for (const text of [...paths, ...references, `"${secret}"`]) {
+    for (const text of [
+      ...paths,
+      ...references,
+      "/not-mounted/etclite/token",
+      "secrets/etcd-token.txt",
+      "{{.Values.authToken}}",
+      "env:ETCLITE_ROOT_TOKEN",
+      `"${secret}"`,
+    ]) {
       const reason = /is a path|nothing has expanded|in quotes/;
       await assert.rejects(openProvider(text), reason);
       await assert.rejects(openProvider(`\${TOKEN}`, undefined, { TOKEN: text }), reason);

@@ -38,13 +38,10 @@ export class PresharedSecret {
     const { text, environment, logger } = options;
     const path = /^file:(.+)$/s.exec(text)?.[1];
     if (path !== undefined) return PresharedSecret.#fromFile(options, path);
-    const variable = /^\$\{(\w+)\}$/.exec(text)?.[1];
-    if (variable !== undefined) {
-      const value = environment[variable];
-      if (!value) throw new TokenOptionsError(`--auth-token: the variable ${variable} is not set`);
-      return new PresharedSecret(checkLiteral(value, `the variable ${variable}`));
-    }
-    const secret = checkLiteral(text, "--auth-token");
+
+    const secret = literalSecretOf(text, environment);
+    if (variableIn(text) !== undefined) return new PresharedSecret(secret);
+
     logger.warn(
       "the token in --auth-token acts as root and is in plain text: anyone who can read the command line, environment or " +
         "configuration file of this process has full access; use file:PATH or $" +
@@ -151,23 +148,40 @@ async function readSecret(files: KeyFiles, path: string): Promise<string> {
 }
 
 /**
- * Like `checkSecret`, for a secret that is not in a file. A path or a reference would be easy to guess. A
- * random token in base64 may start with a slash, but no directory is named like it.
+ * Returns the token of a setting that is not `file:PATH`.
+ * @throws TokenOptionsError if it is invalid, or its variable is unset.
  */
+export function literalSecretOf(text: string, environment: PresharedSecretOptions["environment"]): string {
+  const variable = variableIn(text);
+  if (variable === undefined) return checkLiteral(text, "--auth-token");
+
+  const value = environment[variable];
+  if (!value) throw new TokenOptionsError(`--auth-token: the variable ${variable} is not set`);
+  return checkLiteral(value, `the variable ${variable}`);
+}
+
+export const variableIn = (text: string): string | undefined => /^\$\{(\w+)\}$/.exec(text)?.[1];
+
+/** Like `checkSecret`, for a secret that is not in a file. A path or a reference would be easy to guess. */
 function checkLiteral(secret: string, source: string): string {
   const mistaken = (reason: string): Error =>
     new TokenOptionsError(`${tokenErrorMessages.invalidOptions}: ${source} ${reason}`);
 
   if (/^["'].*["']$/s.test(secret)) throw mistaken("is in quotes: remove them");
-  if (/^\$\w+$|\$\{|\$\(\w+\)|^%\w+%$/.test(secret))
+  if (/^\$\w+$|\$\{|^\$\(.*\)$|^%\w+%$|^\{\{.*\}\}$|^env:/i.test(secret))
     throw mistaken(`has a variable that nothing has expanded: write \${VARIABLE} as the whole value`);
-
-  const [, topDir] = /^(\/[^/]+)\//.exec(secret) ?? [];
-  const startsAsPath = /^(~|\.\.?)[/\\]|^[a-z]:\\|^file[:=]/i.test(secret);
-  const isPath = startsAsPath || existsSync(secret) || (topDir !== undefined && existsSync(topDir));
-  if (isPath) throw mistaken("is a path: to read the token from a file, write file:PATH");
+  if (isPath(secret)) throw mistaken("is a path: to read the token from a file, write file:PATH");
 
   return checkSecret(secret, source);
+}
+
+/** A random token in base64 may have slashes, but it has capitals too, and no directory is named like it. */
+function isPath(secret: string): boolean {
+  const [, topDir] = /^(\/[^/]+)\//.exec(secret) ?? [];
+  if (existsSync(secret) || (topDir !== undefined && existsSync(topDir))) return true;
+
+  const startsAsPath = /^(~|\.\.?)[/\\]|^[a-z]:\\|^file[:=]/i.test(secret);
+  return startsAsPath || (secret.includes("/") && /^[a-z0-9/._-]+$/.test(secret));
 }
 
 /** @throws TokenOptionsError if the secret is invalid. The message never includes it. */

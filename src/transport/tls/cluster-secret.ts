@@ -109,7 +109,7 @@ export function parseSecretFile(text: string, source: string): SecretFile {
   const secrets: Uint8Array[] = [];
   let history = noHistory;
 
-  for (const [at, line] of text.split("\n").entries()) {
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
 
     for (const prefix of [secretPrefix, historyPrefix]) rejectOtherFormat(prefix, line.trim(), source);

@@ -34,6 +34,7 @@ export async function readRevocationLists(file: Buffer, name: string): Promise<R
     for (const der of file.includes("-----BEGIN") ? pemLists(file) : derLists(file)) {
       lists.push(await readList(der));
     }
+    if (file.includes("-\0B\0E\0G\0I\0N")) throw new Error("it is UTF-16; save it as UTF-8");
     if (lists.length === 0) throw new Error("expected a certificate revocation list in DER or PEM format");
   } catch (cause) {
     throw new Error(`x509: malformed crl (${name}): ${(cause as Error).message}`, { cause });

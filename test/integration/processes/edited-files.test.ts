@@ -103,6 +103,18 @@ describe("a mistaken path", () => {
     assert.ok(!existsSync('"s3:') && !existsSync(join(dir, '"s3:')));
   });
 
+  it("is found by check-config, as is a mistaken token", slow, async () => {
+    for (const [flag, reason] of [
+      ["--backup-to=~/b", /only a shell expands/],
+      ["--backup-to=s3:/bucket", /invalid backup target/],
+      ["--auth-token=/not-mounted/etclite/token", /is a path/],
+    ] as const) {
+      const { status, stderr } = await etclite(newDir(), ["check-config", flag]);
+      assert.equal(status, 1);
+      assert.match(stderr, reason);
+    }
+  });
+
   it("is created by no command", slow, async () => {
     const dir = newDir();
     for (const args of [
