@@ -145,3 +145,13 @@ describe("several files", () => {
     }
   });
 });
+
+it("rejects what would silently mean something else than its author intended", async () => {
+  await assert.rejects(
+    read("keys:\n  color: #ff0000\n"),
+    /:2:\d+: a value that starts with "#" needs quotes/,
+  );
+  await assert.rejects(read("roles:\n  r: [read:/config/*]\n"), /a prefix, not a pattern/);
+  await assert.rejects(read("users:\n  u: { password: $SET }\n"), /put braces around/);
+  assert.equal(await storedAs("# Empty."), "");
+});

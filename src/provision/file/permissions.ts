@@ -56,6 +56,12 @@ export function permissionIn(node: FileNode): Permission {
 
   const grant = isScalar(node) ? splitGrant(node.text()) : undefined;
   if (grant === undefined) throw new FileError(node, expected);
+  if (grant.target.endsWith("*")) {
+    throw new FileError(
+      node,
+      'a grant is a prefix, not a pattern: remove the "*", or give key and range-end',
+    );
+  }
   return prefixPermission(grant.access, fromText(grant.target));
 }
 
@@ -96,7 +102,7 @@ export function writtenPermission(permission: Permission): unknown {
   const { access, key, end } = permission;
   const prefix = prefixOf(permission);
   const prefixText = prefix && textOf(prefix);
-  if (prefixText !== undefined) return `${access}:${prefixText}`;
+  if (prefixText !== undefined && !prefixText.endsWith("*")) return `${access}:${prefixText}`;
 
   const [keyText, endText] = [textOf(key), textOf(end)];
   return keyText === undefined || endText === undefined

@@ -71,6 +71,9 @@ async function parse(name: string, text: string, readPassword: PasswordReader): 
 function passwordReader(variables: Environment): PasswordReader {
   return (node) => {
     const written = node.text();
+    if (/^\$[A-Z_][A-Z0-9_]*$/.test(written))
+      throw new FileError(node, "this would be the password itself: put braces around a variable's name");
+
     let password: string;
     try {
       password = expand(written, variables).text;

@@ -76,6 +76,13 @@ class YamlNode implements FileNode {
     this.#depth = depth;
     this.kind = kindOf(this.#node);
     checkDepth(this, depth);
+
+    // As in `color: #ff0000`.
+    const isOnlyComment =
+      this.kind === "null" && /^[ \t]*#[^\s#]/.test(file.source.text.slice(this.at, this.at + 80));
+    if (node !== undefined && isOnlyComment && this.text() === "") {
+      throw new FileError(this, 'a value that starts with "#" needs quotes, and a comment a space after it');
+    }
   }
 
   text(): string {
