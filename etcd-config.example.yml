@@ -9,6 +9,7 @@
 # A value can refer to environment variables, so that one file serves many devices:
 #
 #   name: ${NODE}
+#   initial-cluster-token: ${NODE}
 #   backup-to: s3://fleet-backups/${NODE}
 #   memory-limit: ${MEMORY:-128MiB}
 #

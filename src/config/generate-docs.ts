@@ -114,6 +114,7 @@ const exampleHead = `# Example etclite configuration file, listing every key wit
 # A value can refer to environment variables, so that one file serves many devices:
 #
 #   name: \${NODE}
+#   initial-cluster-token: \${NODE}
 #   backup-to: s3://fleet-backups/\${NODE}
 #   memory-limit: \${MEMORY:-128MiB}
 #

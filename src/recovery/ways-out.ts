@@ -13,13 +13,14 @@ export function waysOutOfEmpty(config: Config): WaysOut {
   const command = restoreCommand(config, ownCluster(config));
   const action =
     `a restart retries at once; to restore by hand, run \`${command}\` with any flag that the error names; ` +
-    "to start empty, set --recovery=off once";
+    "to start empty, set recovery to off for one start";
   return { action };
 }
 
 /** For a restore that has not fitted. A restore by hand would need the same space. */
 export const waysOutOfShortage: WaysOut = {
-  action: "free disk space; the member then continues by itself. To start empty, set --recovery=off once",
+  action:
+    "free disk space; the member then continues by itself. To start empty, set recovery to off for one start",
 };
 
 /**

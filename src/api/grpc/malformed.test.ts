@@ -11,7 +11,7 @@ import type { MaintenanceSource } from "./server-view.ts";
 
 /** A field whose length prefix is truncated. */
 const malformed = Uint8Array.of(0x0a, 0xff);
-const server = {} as MaintenanceSource;
+const server = { settings: {} } as MaintenanceSource;
 
 function rejectionOf(method: RpcMethod<MaintenanceSource>): EtcdError {
   const errors: EtcdError[] = [];

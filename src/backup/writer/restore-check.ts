@@ -68,5 +68,5 @@ function actionFor({ timelines, duplicates }: Catalog, own: History | undefined)
 
   const ids = others.slice(0, namedTimelinesMax).map(({ id }) => id);
   const more = others.length > ids.length ? ` and ${others.length - ids.length} more` : "";
-  return `give each cluster its own --backup-to, and move the directories of other histories out of the target: ${ids.join(" ")}${more}`;
+  return `if this cluster has lost its data, stop it and restore the backup; otherwise give each cluster its own --backup-to, and move the directories of other histories out of the target: ${ids.join(" ")}${more}`;
 }

@@ -163,8 +163,7 @@ export async function readCaBundle(path: string): Promise<string[]> {
 }
 
 function missingBlock(wanted: "certificate" | "key", path: string, bytes: Buffer): Error {
-  const what = bytes.includes("-----BEGIN") ? `the PEM block of a ${wanted}` : "any PEM data";
-  return new Error(`tls: failed to find ${what} in ${wanted} input (${path})${describeContents(bytes)}`);
+  return new Error(`tls: failed to find any PEM data in ${wanted} input (${path})${describeContents(bytes)}`);
 }
 
 /** Names what a file has in place of the expected PEM block, as the end of a message. */

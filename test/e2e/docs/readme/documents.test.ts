@@ -10,6 +10,7 @@ import { documents } from "./documents.ts";
 /** Pages whose commands this suite does not run, each with the reason. */
 const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/docker.md": "the docker suite runs it",
+  "docs/operations/provisioning.md": "the docker suite runs it",
   "docs/operations/production-deployment.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",
   "docs/operations/k0s.md": "the k0s suite runs it",
