@@ -32,12 +32,21 @@ export class Turns {
    * senders.
    */
   readonly #waiting = new Map<TurnRequest, number>();
+  readonly #reserveBytesMax: ByteLimit;
+  /** The number of running requests of each connection that has any. */
+  readonly #runningCounts = new Map<object | undefined, number>();
   #runningBytes = 0;
+  #reserveBytes = 0;
   #lastProgressMs = Number.NEGATIVE_INFINITY;
   #isAdmitting = false;
 
-  /** A request of any size starts while the running ones have less than `runningBytesMax`. */
-  constructor(clock: Pick<Clock, "monotonicMs">, runningBytesMax: ByteLimit) {
+  /**
+   * A request of any size starts while the running ones have less than `runningBytesMax`. Those may never
+   * end, if their clients do not read. So a connection without a running request may overtake the queue with
+   * one that fits into `reserveBytesMax`.
+   */
+  constructor(clock: Pick<Clock, "monotonicMs">, runningBytesMax: ByteLimit, reserveBytesMax: ByteLimit = 0) {
+    this.#reserveBytesMax = reserveBytesMax;
     this.#runningBytesMax = runningBytesMax;
     this.#clock = clock;
   }
@@ -48,7 +57,7 @@ export class Turns {
   }
 
   get isIdle(): boolean {
-    return this.#runningBytes === 0 && this.#waiting.size === 0;
+    return this.#runningCounts.size === 0 && this.#waiting.size === 0;
   }
 
   add(request: TurnRequest): void {
@@ -56,6 +65,11 @@ export class Turns {
       this.#start(request);
       return;
     }
+    if (this.#fitsReserve(request)) {
+      this.#start(request, true);
+      return;
+    }
+
     const { sender } = request;
     if (sender.peer.account) sender.peer.account.waitingRequests++;
     this.#waiting.set(request, this.#clock.monotonicMs());
@@ -67,6 +81,8 @@ export class Turns {
 
   /** Fails the requests that have waited for `timeoutMs`, unless another has made progress in that time. */
   tick(timeoutMs: number): void {
+    this.#admitToReserve();
+
     const beforeMs = this.#clock.monotonicMs() - timeoutMs;
     if (this.#lastProgressMs > beforeMs) return;
     let count = 0;
@@ -83,6 +99,19 @@ export class Turns {
     return this.#runningBytes < currentBytes(this.#runningBytesMax);
   }
 
+  #fitsReserve({ bytes, sender }: TurnRequest): boolean {
+    const fits = this.#reserveBytes + bytes <= currentBytes(this.#reserveBytesMax);
+    return fits && !this.#runningCounts.has(sender.peer.account);
+  }
+
+  #admitToReserve(): void {
+    if (this.#reserveBytesMax === 0) return;
+
+    for (const request of this.#waiting.keys()) {
+      if (this.#fitsReserve(request) && this.#remove(request)) this.#start(request, true);
+    }
+  }
+
   #remove(request: TurnRequest): boolean {
     const wasWaiting = this.#waiting.delete(request);
     if (!wasWaiting) return false;
@@ -92,11 +121,22 @@ export class Turns {
     return true;
   }
 
-  #start(request: TurnRequest): void {
-    this.#runningBytes += request.bytes;
+  #start(request: TurnRequest, isInReserve = false): void {
+    const { account } = request.sender.peer;
+    const count = (change: 1 | -1): void => {
+      if (isInReserve) this.#reserveBytes += change * request.bytes;
+      else this.#runningBytes += change * request.bytes;
+
+      const running = (this.#runningCounts.get(account) ?? 0) + change;
+      if (running === 0) this.#runningCounts.delete(account);
+      else this.#runningCounts.set(account, running);
+    };
+
+    count(1);
     request.start((hasProgressed) => {
-      this.#runningBytes -= request.bytes;
-      if (hasProgressed) this.#lastProgressMs = this.#clock.monotonicMs();
+      count(-1);
+      // The queue does not advance through the reserve.
+      if (hasProgressed && !isInReserve) this.#lastProgressMs = this.#clock.monotonicMs();
       this.#admit();
     });
   }

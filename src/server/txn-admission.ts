@@ -14,7 +14,7 @@ import { type TurnRequest, Turns } from "./turns.ts";
 /** A transaction up to this size takes no turn. The request budget covers it. */
 export const smallTxnOpsMax = 16;
 /** Covers what clients send with the default `--max-txn-ops`, which must not wait behind far larger ones. */
-const mediumTxnOpsMax = 512;
+export const mediumTxnOpsMax = 512;
 
 export type TxnLimitSettings = Pick<EtcdServerSettings, "maxTxnOps" | "heldResponseBytesMax">;
 
@@ -44,8 +44,8 @@ export class TxnAdmission {
     this.#logger = logger;
 
     const share = (fraction: number) => scaledLimit(() => heldResponseBytesMax(settings), fraction);
-    this.#large = new Turns(clock, share(1 / 16));
-    this.#medium = new Turns(clock, share(1 / 4));
+    this.#large = new Turns(clock, share(1 / 16), share(1 / 8));
+    this.#medium = new Turns(clock, share(1 / 4), share(1 / 16));
     this.#connectionBytesMax = share(1 / 8);
   }
 

@@ -4,7 +4,7 @@ import type { ResponseChunk } from "../../../codec/delete-range.ts";
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
-import { countTxnOps } from "../../../codec/txn-ops.ts";
+import { bytesPerTxnOp, countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
   encodeTxnResponse,
@@ -12,9 +12,10 @@ import {
   hasOmittedRows,
   isSmallTxnResponse,
 } from "../../../codec/txn-response.ts";
+import { makeRoomFor } from "../../../lib/runtime/memory/memory-pressure.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import { heldResponseBytesMax } from "../../../server/server-options.ts";
-import { smallTxnOpsMax } from "../../../server/txn-admission.ts";
+import { mediumTxnOpsMax, smallTxnOpsMax } from "../../../server/txn-admission.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
@@ -51,6 +52,7 @@ function txnHandler(server: ServerView): SingleRequestHandler {
       sender: call,
       start(end) {
         try {
+          if (ops > mediumTxnOpsMax) makeRoomFor(ops * bytesPerTxnOp);
           startTxn(server, call, message, new TxnTurn(server.clock, call, end));
         } catch (error) {
           call.fail(statusOf(error));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../testing/fake-clock.ts";
-import { collectUnderPressure, noteGarbage } from "./memory-pressure.ts";
+import { collectUnderPressure, makeRoomFor, noteGarbage } from "./memory-pressure.ts";
 
 const MiB = 1024 * 1024;
 
@@ -41,6 +41,23 @@ describe("collectUnderPressure", () => {
   it("does nothing below the threshold, and does not block just above it", async () => {
     assert.deepEqual(await simulate(79, 0), { concurrent: 0, blocking: 0, peakMiB: 79 });
     assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
+  });
+
+  it("collects before an allocation that would pass the threshold", () => {
+    const seen = { usedMiB: 70, collections: 0 };
+    const memory = {
+      anonymousBytes: () => seen.usedMiB * MiB,
+      collectSoon() {},
+      collectNow: () => void seen.collections++,
+    };
+    const limits = { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB };
+    const running = collectUnderPressure(() => limits, memory, new FakeClock());
+
+    makeRoomFor(20 * MiB);
+    assert.equal(seen.collections, 0);
+    makeRoomFor(30 * MiB);
+    assert.equal(seen.collections, 1);
+    running.stop();
   });
 
   it("follows the limit in both directions, also while load keeps its timer from firing", () => {

@@ -63,7 +63,7 @@ export const processMemory: ProcessMemory | undefined = canCollect
   : undefined;
 
 /** The polls of the running `collectUnderPressure` calls. */
-const polls = new Set<() => void>();
+const polls = new Set<(upcomingBytes?: number) => void>();
 const bytesPerPoll = 2 * 1024 * 1024;
 let unpolledBytes = 0;
 
@@ -76,6 +76,13 @@ export function noteGarbage(bytes: number): void {
   if (unpolledBytes < bytesPerPoll) return;
   unpolledBytes = 0;
   for (const poll of polls) poll();
+}
+
+/**
+ * Collects now if that would be due after `bytes` more, which the caller allocates before any poll can run.
+ */
+export function makeRoomFor(bytes: number): void {
+  for (const poll of polls) poll(bytes);
 }
 
 /**
@@ -126,7 +133,7 @@ export function collectUnderPressure(
     ({ limitBytes, collectAboveBytes } = limits);
     blockAboveBytes = thresholdOver(collectAboveBytes);
   }
-  function poll(): void {
+  function poll(upcomingBytes = 0): void {
     // Not in `wake`: under load, each poll postpones the timer before it fires.
     followLimits();
     timer.cancel();
@@ -135,7 +142,7 @@ export function collectUnderPressure(
     lowestBytes = Math.min(lowestBytes, usedBytes);
     blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
     const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
-    if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
+    if (hasGrown && usedBytes + upcomingBytes > blockAboveBytes && startMs >= blockFromMs) {
       memory.collectNow();
       lowestBytes = memory.anonymousBytes();
       // Live data just above the threshold would otherwise block the event loop many times a second, for
