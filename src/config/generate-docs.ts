@@ -113,9 +113,9 @@ const exampleHead = `# Example etclite configuration file, listing every key wit
 #
 # A value can refer to environment variables, so that one file serves many devices:
 #
-#   name: \${NODE}
-#   initial-cluster-token: \${NODE}
-#   backup-to: s3://fleet-backups/\${NODE}
+#   name: \${DEVICE}
+#   initial-cluster-token: \${DEVICE}
+#   backup-to: s3://fleet-backups/\${DEVICE}
 #   memory-limit: \${MEMORY:-128MiB}
 #
 # See docs/reference/configuration.md for the full reference.

@@ -47,23 +47,23 @@ describe("the commands of a host", () => {
     slow,
     async () => {
       const edits = ["enable-console: no", "auto-compaction-retention: 2h", "auth-token: ${TOKEN}"];
-      const old = await configuredHost(...edits, "backup-to: /backups/${NODE}");
+      const old = await configuredHost(...edits, "backup-to: /backups/${DEVICE}");
       writeFileSync(join(old, "etclite.yml"), `\ufeff${readFileSync(join(old, "etclite.yml"))}`, "utf16le");
 
       const printed = await etclite(old, ["utl", "join-token", ...config], { TOKEN: "some-secret-token" });
-      assert.match(printed.stderr, /the variable \$\{NODE\} \(backup-to\)/);
+      assert.match(printed.stderr, /the variable \$\{DEVICE\} \(backup-to\)/);
       assert.doesNotMatch(JSON.stringify(decodeJoinToken(printed.stdout)), /some-secret-token/);
 
       const dir = newDir();
       const rebuilt = await etclite(dir, ["init", "--from-token", ...config], {}, printed.stdout);
       assert.equal(rebuilt.status, 0, rebuilt.stderr);
       const text = readFileSync(join(dir, "etclite.yml"), "utf8");
-      for (const line of ["enable-console: false", ...edits.slice(1), "backup-to: /backups/${NODE}"]) {
+      for (const line of ["enable-console: false", ...edits.slice(1), "backup-to: /backups/${DEVICE}"]) {
         assert.ok(text.includes(`\n${line}\n`), text);
       }
 
-      assert.equal((await etclite(dir, ["check-config", ...config], { NODE: "a" })).status, 0);
-      assert.match((await etclite(dir, ["check-config", ...config])).stderr, /the variable NODE is unset/);
+      assert.equal((await etclite(dir, ["check-config", ...config], { DEVICE: "a" })).status, 0);
+      assert.match((await etclite(dir, ["check-config", ...config])).stderr, /the variable DEVICE is unset/);
     },
   );
 
