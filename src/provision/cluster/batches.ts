@@ -41,7 +41,8 @@ export async function divide(connection: ClusterConnection, changes: Batch): Pro
 
   const largest = changes.reduce((a, b) => (bytesOfChange(b) > bytesOfChange(a) ? b : a));
   if (!(await bytesFit(connection, key, encodedBytesOf([largest])))) {
-    const size = `with its value of ${largest.wanted?.value.length ?? 0} bytes`;
+    const { wanted } = largest;
+    const size = wanted ? `with its value of ${wanted.value.length} bytes` : "twice, for a guarded deletion,";
     const describe = (shown: string) => `the key ${shown} ${size} exceeds the limit of --max-request-bytes`;
     throw keyError(largest.key, largest.wanted, describe);
   }

@@ -9,8 +9,8 @@ import { describePermission, type Permission, type Permissions, rangeIdOf } from
 export interface AccountStore {
   permissionsOf(role: string): Promise<Permissions | undefined>;
   rolesOf(user: string): Promise<readonly string[] | undefined>;
-  /** "none" is a user who was created without a password. With authentication off, nothing "works". */
-  checkPassword(user: string, password: string): Promise<"works" | "differs" | "none">;
+  /** "none" is a user who was created without a password. With authentication off, it is "unknown". */
+  checkPassword(user: string, password: string): Promise<"works" | "differs" | "unknown" | "none">;
   addRole(role: string): Promise<unknown>;
   grantPermission(role: string, permission: Permission): Promise<unknown>;
   revokePermission(role: string, permission: Permission): Promise<unknown>;
@@ -119,9 +119,15 @@ class Planner {
 
   async #setPassword(name: string, user: User): Promise<void> {
     const { password } = user;
-    if (typeof password !== "string") return;
+    if (password === undefined) return;
 
-    const state = await this.#store.checkPassword(name, password);
+    // Any password shows whether the user has one.
+    const state = await this.#store.checkPassword(name, password || "-");
+    if (password === false) {
+      if (state === "none" || state === "unknown") return;
+      throw invalid(user, name, "has a password, which would keep working: delete the user to remove it");
+    }
+
     if (state === "works") return;
     if (state === "none")
       throw invalid(user, name, "was created without a password: delete it to give it one");

@@ -184,9 +184,13 @@ class Comparison {
 /** Receives a key of the cluster that the file lacks. */
 type OtherKeyHandler = (key: string, kv: KeyValue) => void;
 
+const shownBytesMax = 200;
+
 /** Returns the error for a key, with its place if it is in a file. */
 export function keyError(key: string, wanted: FileKey | undefined, describe: (key: string) => string): Error {
-  const problem = describe(displayKey(key));
+  const problem = describe(
+    key.length > shownBytesMax ? `${displayKey(key.slice(0, shownBytesMax))}...` : displayKey(key),
+  );
   return wanted === undefined ? new Error(problem) : new FileError(wanted, problem);
 }
 

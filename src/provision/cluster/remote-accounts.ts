@@ -29,7 +29,8 @@ export function remoteAccounts(connection: ClusterConnection): AccountStore {
         return "works";
       } catch (error) {
         if (hasReason(error, "noPasswordUser")) return "none";
-        if (hasReason(error, "authFailed", "authNotEnabled")) return "differs";
+        if (hasReason(error, "authFailed")) return "differs";
+        if (hasReason(error, "authNotEnabled")) return "unknown";
         throw error;
       }
     },

@@ -153,5 +153,8 @@ it("rejects what would silently mean something else than its author intended", a
   );
   await assert.rejects(read("roles:\n  r: [read:/config/*]\n"), /a prefix, not a pattern/);
   await assert.rejects(read("users:\n  u: { password: $SET }\n"), /put braces around/);
+  await assert.rejects(read('roles:\n  r: ["read: /config/"]\n'), /no space between/);
+  await assert.rejects(storedAs("!!binary aGVsbG8="), /expected no tag/);
+  await assert.rejects(storedAs('"\\ud800"'), /lone surrogate/);
   assert.equal(await storedAs("# Empty."), "");
 });

@@ -1,9 +1,8 @@
-/** The rules for a file of keys, roles and users, whatever its syntax. See ../DESIGN.md. */
-import { fromText } from "../../lib/binary-text.ts";
 import { rootName } from "../../state/auth/caller.ts";
 import { JsonNode } from "./json-node.ts";
 import { type FileKey, keysOfDump, keysOfList } from "./key-list.ts";
 import {
+  bytesOfText,
   describeKind,
   FileError,
   type FileNode,
@@ -88,7 +87,12 @@ function keysIn(section: FileNode | undefined): FileKey[] {
 
   return Array.from(membersOf(section, "a map of keys to values, or a list"), ([name, node]) => {
     if (name === "") throw new FileError(node, "expected a key that is not empty");
-    return { key: fromText(name), value: fromText(node.text()), source: node.source, at: node.at };
+    return {
+      key: bytesOfText(name, node),
+      value: bytesOfText(node.text(), node),
+      source: node.source,
+      at: node.at,
+    };
   });
 }
 

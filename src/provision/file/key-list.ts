@@ -4,9 +4,10 @@
  */
 import { leaseIdOf, rule } from "../../client/api/arguments.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import { fromBase64, fromText, toBase64 } from "../../lib/binary-text.ts";
+import { fromBase64, toBase64 } from "../../lib/binary-text.ts";
 import { tryDecodeUtf8 } from "../../lib/utf8.ts";
 import {
+  bytesOfText,
   describeKind,
   FileError,
   type FileNode,
@@ -138,7 +139,9 @@ class Entry {
       const found = `"${field}" is ${describeKind(node)}${hint}`;
       throw this.invalid(field, `needs a "key" and a "value", both strings, but ${found}`);
     }
-    return this.#isDump || this.#fields.has("encoding") ? this.#fromBase64(field, text) : fromText(text);
+    return this.#isDump || this.#fields.has("encoding")
+      ? this.#fromBase64(field, text)
+      : bytesOfText(text, node!);
   }
 
   #fromBase64(field: "key" | "value", text: string): string {

@@ -1,4 +1,5 @@
 /** The syntax of a file, in the same form for JSON and YAML, so that one set of rules validates both. */
+import { fromText } from "../../lib/binary-text.ts";
 
 export interface Source {
   readonly name: string;
@@ -102,4 +103,12 @@ export function unknownMember(
 ): readonly [name: string, node: FileNode] | undefined {
   for (const name of members.keys()) if (!known.includes(name)) return [name, members.get(name)!];
   return undefined;
+}
+
+/**
+ * Returns the UTF-8 of `text` as a binary string. @throws FileError if an escape has left half a character.
+ */
+export function bytesOfText(text: string, node: FileNode): string {
+  if (text.isWellFormed()) return fromText(text);
+  throw new FileError(node, "expected Unicode text, found a lone surrogate such as \\ud800");
 }

@@ -56,6 +56,8 @@ export function permissionIn(node: FileNode): Permission {
 
   const grant = isScalar(node) ? splitGrant(node.text()) : undefined;
   if (grant === undefined) throw new FileError(node, expected);
+  if (/^\s/.test(grant.target))
+    throw new FileError(node, "expected no space between the colon and the prefix");
   if (grant.target.endsWith("*")) {
     throw new FileError(
       node,
@@ -102,7 +104,7 @@ export function writtenPermission(permission: Permission): unknown {
   const { access, key, end } = permission;
   const prefix = prefixOf(permission);
   const prefixText = prefix && textOf(prefix);
-  if (prefixText !== undefined && !prefixText.endsWith("*")) return `${access}:${prefixText}`;
+  if (prefixText !== undefined && !/^\s|\*$/.test(prefixText)) return `${access}:${prefixText}`;
 
   const [keyText, endText] = [textOf(key), textOf(end)];
   return keyText === undefined || endText === undefined

@@ -77,6 +77,10 @@ class YamlNode implements FileNode {
     this.kind = kindOf(this.#node);
     checkDepth(this, depth);
 
+    if (node?.tag !== undefined && !/:(str|map|seq)$/.test(node.tag)) {
+      throw new FileError(this, 'expected no tag: write binary data as a list entry with "encoding: base64"');
+    }
+
     // As in `color: #ff0000`.
     const isOnlyComment =
       this.kind === "null" && /^[ \t]*#[^\s#]/.test(file.source.text.slice(this.at, this.at + 80));

@@ -45,6 +45,12 @@ describe("roles and users in a file", { timeout }, () => {
   });
   after(() => cluster.close());
 
+  it("are not taken for users without a password while they have one", async () => {
+    await root.import({ users: { deployer: { "no-password": true }, moved: { password: "old" } } });
+    await root.refuses({ users: { moved: { "no-password": true } } }, "", /has a password, which would keep/);
+    await root.run("user delete moved");
+  });
+
   it("are created once, and a password that works is not set again", async () => {
     const input = 'roles: {r: ["read:/r/"]}\nusers: {reader: {password: "${SECRET}", roles: [r]}}\n';
     await root.refuses(input, "", /input:2:28: the variable SECRET is unset/);

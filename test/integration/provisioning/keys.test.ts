@@ -1,9 +1,14 @@
 /** `ctl export` and `ctl import` of keys. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the files contain references to variables.
+
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { after, before, describe, it } from "node:test";
 import type { Cluster } from "../../framework/cluster/cluster.ts";
 import { Random } from "../../framework/random.ts";
+import { cleanEnvironment } from "../../framework/server-process.ts";
+import { sourceCommand } from "../../framework/source-server.ts";
 import { Ctl, entries, inputOf, startCluster, timeout } from "./site.ts";
 
 describe("keys in a file", { timeout }, () => {
@@ -14,6 +19,24 @@ describe("keys in a file", { timeout }, () => {
     ctl = Ctl.of(cluster);
   });
   after(() => cluster.close());
+
+  it("are all written although nobody reads the output", async () => {
+    const { binary, leadingArgs = [] } = sourceCommand();
+    const args = [
+      ...leadingArgs,
+      "ctl",
+      `--endpoints=${cluster.urls.join()}`,
+      "--command-timeout=20s",
+      "import",
+      "-",
+    ];
+    const child = spawn(binary, args, { env: cleanEnvironment() });
+    child.stdout.destroy();
+    child.stdin.end(inputOf(entries("/unread/", 3_000)));
+
+    assert.deepEqual(await once(child, "exit"), [0, null]);
+    assert.equal(await ctl.run("del --prefix /unread/"), "3000\n");
+  });
 
   it("are planned without a write, and then written in one revision, once", async () => {
     await ctl.import({ keys: { "/a/same": "1", "/a/changed": "1", "/a/old": "1", "/ab": "outside" } });

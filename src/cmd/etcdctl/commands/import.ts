@@ -1,4 +1,5 @@
 /** `import`: validates files of keys, roles and users, and writes what differs. See provision/DESIGN.md. */
+
 import type { ClientOptions } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
 import { roleList } from "../../../client/methods/auth.ts";
@@ -8,6 +9,7 @@ import { displayKey } from "../../../lib/binary-text.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { printableMessage } from "../../../lib/printable.ts";
 import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
+import { ignoreBrokenPipes } from "../../../lib/runtime/process/stdio.ts";
 import { divide, findDenied } from "../../../provision/cluster/batches.ts";
 import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
@@ -52,6 +54,7 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const content = await orExit(readFiles(args, io.env, io.readAll), ExitCode.invalidInput, printableMessage);
   checkPrefixes(content, prefixes);
 
+  ignoreBrokenPipes();
   const client = await call.connect({ maxSendBytes: messageBytesMax, ...options });
   const bar = progressBar(io, "Importing:");
   try {

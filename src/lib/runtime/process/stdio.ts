@@ -27,6 +27,13 @@ export function keepOutputsBlocking(): void {
   for (const stream of [process.stdout, process.stderr]) (stream as Stream)._handle?.setBlocking?.(true);
 }
 
+let exitsOnBrokenPipe = true;
+
+/** For a command that must complete its changes, even if nobody reads its output. */
+export function ignoreBrokenPipes(): void {
+  exitsOnBrokenPipe = false;
+}
+
 /**
  * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE, and on any other error of
  * stdout. Other errors of stderr only lose the text, so that a log on a full disk cannot fail a backup.
@@ -37,17 +44,22 @@ export function writeAll(fd: 1 | 2, data: string | Uint8Array): void {
     try {
       at += writeSync(fd, bytes, at);
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (code === "EPIPE") process.exit(brokenPipeStatus);
-      if (code !== "EAGAIN") {
-        if (fd === 2) return;
-
-        writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
-        process.exit(1);
+      const failure = error as NodeJS.ErrnoException;
+      if (failure.code !== "EAGAIN") {
+        exitUnlessHarmless(fd, failure);
+        return;
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryMs);
     }
   }
+}
+
+function exitUnlessHarmless(fd: 1 | 2, { code, message }: NodeJS.ErrnoException): void {
+  if (code === "EPIPE" && exitsOnBrokenPipe) process.exit(brokenPipeStatus);
+  if (code === "EPIPE" || fd === 2) return;
+
+  writeAll(2, `Error: cannot write output: ${message}\n`);
+  process.exit(1);
 }
 
 /**
