@@ -83,7 +83,7 @@ class YamlNode implements FileNode {
 
     // As in `color: #ff0000`.
     const isOnlyComment =
-      this.kind === "null" && /^[ \t]*#[^\s#]/.test(file.source.text.slice(this.at, this.at + 80));
+      this.kind === "null" && /^[ \t]*#[^\s#]/.test(file.source.text!.slice(this.at, this.at + 80));
     if (node !== undefined && isOnlyComment && this.text() === "") {
       throw new FileError(this, 'a value that starts with "#" needs quotes, and a comment a space after it');
     }
