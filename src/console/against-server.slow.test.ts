@@ -10,10 +10,11 @@ import type { KeyAndValue } from "../provision/file/key-list.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call, connection } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { deletionsOf, findLargestDeletion } from "./deletions.ts";
+import { KeyDeleter } from "./delete-keys.ts";
+import { deletedKeysIn, deletionsOf } from "./deletions.ts";
 import { resolvePast } from "./past.ts";
-import { findExisting, rangeOf, readKeys } from "./selection.ts";
-import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
+import { countKeys, findExisting, rangeOf, readKeys } from "./selection.ts";
+import { getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
 import { KeyWriter, planWrites } from "./write-keys.ts";
 
 let app: TestApp;
@@ -87,7 +88,7 @@ describe("the history of a key", () => {
       // Leaves gaps between the key's revisions.
       await putIfUnchanged(`/between/${value}`, "", 0);
     }
-    await deleteIfUnchanged("/short", revisions.at(-1)!);
+    await call(kv.deleteRange, { key: fromBinaryKey("/short") });
     assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two", "one"]);
     await compact(revisions[1]!);
     assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two"]);
@@ -198,7 +199,7 @@ describe("the deletions of past keys", () => {
 
     const selected = [directory("/undo/a/"), { key: "/undo/b", isDirectory: false }];
     const keys = ["/undo/a/1", "/undo/a/2", "/undo/a/again", "/undo/b"];
-    const { absent: deletions } = await deletionsOf(keys, keys, [{ selected, revision }]);
+    const deletions = await deletionsOf(keys, keys, { selected, revision });
     assert.deepEqual(
       deletions.map(({ revision, keys }) => [revision, keys]),
       [
@@ -210,9 +211,9 @@ describe("the deletions of past keys", () => {
     assert.ok(deletions.every(({ time }) => time!.time_ms > 0n));
 
     const unknown = ["/undo/unknown"];
-    await assert.rejects(deletionsOf(unknown, unknown, [{ selected, revision }]), /Try again/);
+    await assert.rejects(deletionsOf(unknown, unknown, { selected, revision }), /Try again/);
     await compact(latest);
-    await assert.rejects(deletionsOf(keys, keys, [{ selected, revision }]), { reason: "compacted" });
+    await assert.rejects(deletionsOf(keys, keys, { selected, revision }), { reason: "compacted" });
   });
 
   it("start with the mistake, even if none of its keys is left to restore", async () => {
@@ -222,42 +223,59 @@ describe("the deletions of past keys", () => {
     const later = await remove("/again/revoked");
     await put("/again/lost");
 
-    const found = await deletionsOf(
-      keys,
-      ["/again/revoked"],
-      [{ selected: [directory("/again/")], revision }],
+    const found = await deletionsOf(keys, ["/again/revoked"], { selected: [directory("/again/")], revision });
+    assert.deepEqual(
+      found.map(({ revision }) => revision),
+      [mistake, later],
     );
-    assert.deepEqual([found.firstRevision, found.absent[0]!.revision], [mistake, later]);
   });
 
-  it("lead from an empty prefix to the largest one, not to an earlier or later one", async () => {
-    assert.equal(await findLargestDeletion("/queue/"), undefined);
+  it("of a prefix give each key the value that it had before its own latest one", async () => {
+    assert.deepEqual((await deletedKeysIn("/queue/")).deletions, []);
 
-    await put("/queue/done", "/queue/lost/1", "/queue/lost/2");
-    await remove("/queue/done");
-    const revision = await remove("/queue/");
-    await put("/queue/next");
-    await remove("/queue/next");
-    assert.deepEqual(await findLargestDeletion("/queue/"), { revision, earlierCount: 1 });
+    for (const key of ["/queue/a", "/queue/b", "/queue/c"]) await putIfUnchanged(key, "old", 0);
+    const first = await remove("/queue/");
+    await putIfUnchanged("/queue/b", "new", 0);
+    const second = await remove("/queue/");
+
+    const { keys, deletions } = await deletedKeysIn("/queue/");
+    assert.deepEqual(
+      keys.map(({ value }) => value),
+      ["old", "new", "old"],
+    );
+    assert.deepEqual(
+      deletions.map(({ revision, keys }) => [revision, keys]),
+      [
+        [first, ["/queue/a", "/queue/c"]],
+        [second, ["/queue/b"]],
+      ],
+    );
+
+    await compact(second);
+    const { keys: left, compacted } = await deletedKeysIn("/queue/");
+    assert.deepEqual([left, compacted], [[], ["/queue/b"]]);
   });
 
-  it("lead to the start of a loop, which a pause separates from earlier ones", async () => {
-    const { now } = Date;
-    let nowMs = now() + 10_000;
-    Date.now = () => nowMs;
-    try {
-      await put("/loop/old", "/loop/1", "/loop/2", "/loop/3");
-      await remove("/loop/old");
+  it("are not made if a key was written after the question, unless the user wants that", async () => {
+    const selected = [directory("/asked/")];
+    const revision = await put("/asked/seen");
+    const later = await put("/asked/unseen");
 
-      nowMs += 5_000;
-      const revision = await remove("/loop/1");
-      await remove("/loop/2");
-      nowMs += 1_000;
-      await remove("/loop/3");
-      assert.deepEqual(await findLargestDeletion("/loop/"), { revision, earlierCount: 1 });
-    } finally {
-      Date.now = now;
-    }
+    const deleter = new KeyDeleter(selected);
+    assert.equal(await deleter.delete(revision, later), false);
+    assert.equal((await countKeys(selected)).count, 2);
+    assert.equal(await deleter.delete(undefined, later), true);
+    assert.equal(deleter.deletedCount, 2);
+  });
+
+  it("are found if the browser has sent their request twice", async () => {
+    const selected = [directory("/twice/")];
+    const revision = await put("/twice/a", "/twice/b");
+    const deletedAt = await remove("/twice/");
+
+    const deleter = new KeyDeleter(selected);
+    await deleter.delete(revision, revision);
+    assert.deepEqual(deleter.deletions, [{ selected, revision: deletedAt, count: 2 }]);
   });
 });
 

@@ -1,13 +1,14 @@
 /** The console's connection to the member that served the page, through the browser client. */
 import "../client/web/async-dispose.ts";
 import { Connection, Keyspace, reworded } from "../client/api/keyspace.ts";
-import { ClientError } from "../client/client-error.ts";
+import { ClientError, OutcomeUnknownError } from "../client/client-error.ts";
 import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
 import { WatchMultiplexer } from "../client/watch-multiplexer.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
-import { hasReason } from "../codec/errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
 import type { PlainInit } from "../codec/services.ts";
+import { clientErrorText, unreachableText } from "./error-text.ts";
 
 const tokenName = "etclite-token";
 const permissionsName = "etclite-permissions";
@@ -67,10 +68,11 @@ export const requiresLogin = (error: unknown): boolean =>
 let waiting = new AbortController();
 
 /**
- * Aborts all pending calls that have no timeout. They would otherwise wait until the server responds again.
+ * Aborts all streams, and all pending calls that have no timeout. Their errors have the message `why`.
  */
-export function abortPendingCalls(): void {
-  waiting.abort(new Error("the server is not responding"));
+export function abortPendingCalls(why: string): void {
+  const cause = new EtcdError(GrpcCode.unavailable, why);
+  waiting.abort(new OutcomeUnknownError(cause, why));
   waiting = new AbortController();
 }
 
@@ -81,11 +83,13 @@ export const pending = (signal?: AbortSignal): AbortSignal =>
 /** Words an error of the client for the user. `signal` is the one that the call had. */
 export function explained(error: unknown, signal?: AbortSignal): unknown {
   if (signal?.aborted) return signal.reason;
+  if (error instanceof EtcdError) return explained(new ClientError(error));
   if (!(error instanceof ClientError)) return error;
-  if (error.reason === "noLeader")
-    return reworded(error, "This operation requires a leader, and the cluster has none.");
-  const isUnreachable = !connection().space.rpc.channel.isConnected;
-  return reworded(error, isUnreachable ? `the server cannot be reached: ${error.text}` : error.text);
+
+  const isUnreachable = error.reason === undefined && !connection().space.rpc.channel.isConnected;
+  const text = clientErrorText(error);
+  const lacksCause = isUnreachable && text !== unreachableText;
+  return reworded(error, lacksCause ? `${unreachableText}: ${text}` : text);
 }
 
 interface CallOptions {
@@ -110,11 +114,13 @@ export async function call<Request, Response>(
   { signal: own, isLocal = false, timeoutMs }: CallOptions = {},
 ): Promise<Response> {
   const signal = timeoutMs === undefined ? pending(own) : own;
+  const { token } = session;
   const options = { signal, timeoutMs, requireLeader: !isLocal };
   try {
     return await connection().space.rpc.unary(withRepeatable(method, false), request, options);
   } catch (error) {
-    if (requiresLogin(error)) loginRequired.handle();
+    // The rejection of an earlier token says nothing about the current one.
+    if (requiresLogin(error) && token === session.token) loginRequired.handle();
     throw explained(error, signal);
   }
 }

@@ -90,7 +90,7 @@ class ClusterPoller {
     } catch (error) {
       if (requiresLogin(error)) throw error;
       this.unresponsiveSince ??= startedAt;
-      abortPendingCalls();
+      abortPendingCalls("the server is not responding");
     }
     clearTimeout(this.#timer);
     const isHealthy = this.hasLeader && this.unresponsiveSince === undefined;

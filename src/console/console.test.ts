@@ -1,11 +1,18 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ClientError } from "../client/client-error.ts";
+import { errors } from "../codec/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import { displayKey, fromText, fromUrl, parseKey, prefixEnd, textOf, toUrl } from "./bytes.ts";
 import { guessFormat, hexDump, indentJson } from "./decode-value.ts";
+import { rowsOf } from "./deletion-rows.ts";
+import { errorText, serverText } from "./error-text.ts";
+import { comparison } from "./format-value.ts";
+import { keyText } from "./key-texts.ts";
 import { lineDiff } from "./line-diff.ts";
 import { parseMetrics, quantile, rate } from "./metrics-text.ts";
 import { fieldTree, readFields } from "./protobuf.ts";
+import { humanSeconds } from "./times.ts";
 
 describe("keys as binary strings", () => {
   const keys = [
@@ -23,6 +30,21 @@ describe("keys as binary strings", () => {
     assert.equal(displayKey("\x00\xff"), "\\x00\\xff");
     assert.equal(displayKey(fromText("é")), "é");
     assert.equal(displayKey(fromText("é\u0085")), "é\\xc2\\x85");
+  });
+
+  it("look different if they are", () => {
+    const parts = ["", "a", " ", "\u00a0", "\u200b", "\u00e9", "e\u0301", "\\", "\t"];
+    const all = new Set(parts.flatMap((a) => parts.flatMap((b) => parts.map((c) => fromText(a + b + c)))));
+    const asRendered = (text: string) =>
+      text
+        .replaceAll(/\p{Cf}/gu, "")
+        .replaceAll(/\s+/g, " ")
+        .trim()
+        .normalize();
+
+    assert.equal(new Set([...all].map((key) => asRendered(keyText(key)))).size, all.size);
+    for (const key of all) assert.equal(parseKey(keyText(key)), key);
+    assert.equal(keyText("my key"), "my key");
   });
 
   it("round-trip through URLs and byte arrays", () => {
@@ -111,6 +133,18 @@ describe("a diff", () => {
     assert.deepEqual(lines, ["same a", "removed b", "added x", "same c", "same d", "added e"]);
   });
 
+  it("shows where long lines differ", () => {
+    const [removed, added] = lineDiff(`${"x".repeat(5_000)}a`, `${"x".repeat(5_000)}b`);
+    assert.match(removed!.text, /^\[4920 equal characters\]…x{80}a$/);
+    assert.match(added!.text, /xb$/);
+  });
+
+  it("compares the stored texts if only their formatting differs", async () => {
+    const values = ['{"a":1}', '{ "a": 1 }'] as const;
+    assert.deepEqual((await comparison(values, false)).texts, values);
+    assert.equal((await comparison([values[0], values[0]], false)).note, undefined);
+  });
+
   it("folds distant context and truncates long output", () => {
     const many = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const changed = many.with(50, "x".repeat(5_000));
@@ -118,7 +152,7 @@ describe("a diff", () => {
     assert.equal(shown.length, 10);
     assert.deepEqual(shown[0], { kind: "folded", text: "… 47 lines unchanged" });
     assert.deepEqual(shown[4], { kind: "removed", text: "line 50" });
-    assert.deepEqual(shown[5], { kind: "added", text: `${"x".repeat(2_000)}…` });
+    assert.deepEqual(shown[5], { kind: "added", text: `${"x".repeat(2_000)}…[3000 more characters]` });
     assert.deepEqual(shown[9], { kind: "folded", text: "… 46 lines unchanged" });
     const all = Array.from({ length: 50_000 }, (_, i) => i).join("\n");
     assert.deepEqual(lineDiff("none", all).at(-1), { kind: "folded", text: "… 48001 lines more" });
@@ -148,4 +182,26 @@ describe("metrics", () => {
     assert.ok(Math.abs(quantile(first, second, "t", 0.75)! - 0.55) < 1e-9);
     assert.equal(quantile(second, second, "t", 0.5), undefined);
   });
+});
+
+it("words the errors of browsers, sockets and etcd", () => {
+  assert.equal(errorText(new TypeError("Failed to fetch")), "the member cannot be reached");
+  assert.equal(errorText(new ClientError(errors.futureRev())), "that revision does not exist yet");
+  assert.equal(serverText("m2 failed: write EPIPE"), "m2 failed: the connection was closed");
+});
+
+it("rounds a duration of a few hours to minutes", () => {
+  assert.deepEqual([8_999, 9_000, 10_800].map(humanSeconds), ["2 h 30 min", "2 h 30 min", "3 h"]);
+});
+
+it("gives a large deletion its own row among thousands of small ones", () => {
+  const deletions = Array.from({ length: 5_000 }, (_, revision) => ({
+    revision,
+    keys: revision === 3_000 ? ["a", "b", "c"] : ["a"],
+    time: undefined,
+  }));
+  assert.deepEqual(
+    rowsOf(deletions).map(({ length }) => length),
+    [1, 2_999, 1, 1_998, 1],
+  );
 });

@@ -2,7 +2,9 @@
  * DOM construction helpers. Content is only ever set as text or properties, so stored data is never parsed as
  * HTML.
  */
-import { messageOf } from "../lib/caught.ts";
+import { childController } from "../client/waiting.ts";
+import { errorText } from "./error-text.ts";
+import { restoreFocus } from "./focus.ts";
 
 type Child = Node | string | number | undefined | false | null;
 type Properties = Readonly<Record<string, unknown>>;
@@ -51,8 +53,34 @@ function append(element: Element, children: readonly (Child | readonly Child[])[
 }
 
 export function replace(parent: Element, ...children: readonly (Child | readonly Child[])[]): void {
+  const focused = parent.contains(document.activeElement) ? document.activeElement : null;
   parent.replaceChildren();
   append(parent, children);
+  restoreFocus(focused, parent);
+}
+
+/**
+ * Like `replace`, but keeps the nodes that are unchanged, and with them the user's selection of text. A kept
+ * button has its old handler, so its attributes must identify what it acts on.
+ */
+export function patch(parent: Element, ...children: readonly (Child | readonly Child[])[]): void {
+  const focused = parent.contains(document.activeElement) ? document.activeElement : null;
+  patchChildren(parent, h("div", {}, ...children));
+  restoreFocus(focused, parent);
+}
+
+function patchChildren(parent: Node, model: Node): void {
+  const [present, wanted] = [[...parent.childNodes], [...model.childNodes]];
+  for (const surplus of present.slice(wanted.length)) surplus.remove();
+
+  for (const [at, node] of wanted.entries()) {
+    const old = present[at];
+    const isSameContainer =
+      !(node instanceof HTMLButtonElement) && old?.cloneNode().isEqualNode(node.cloneNode());
+    if (old === undefined) parent.appendChild(node);
+    else if (isSameContainer) patchChildren(old, node);
+    else if (!old.isEqualNode(node)) old.replaceWith(node);
+  }
 }
 
 /** Replaces the content of `parent` with a card that stays until the user closes it. */
@@ -98,16 +126,44 @@ export function notifyUntilClosed(text: string, offer?: Offer): void {
   notices.append(notice);
 }
 
+/** Runs a task that has no dialog. Its progress is a notification, with a button that cancels it. */
+export async function withProgress<Result>(run: (running: Running) => Promise<Result>): Promise<Result> {
+  const cancelled = new AbortController();
+  const text = h("span", { class: "grow progress" });
+  const cancel = h(
+    "button",
+    { class: "small", onclick: () => cancelled.abort(new Error("Cancelled.")) },
+    "Cancel",
+  );
+  const notice = h("div", { class: "notice lasting row" }, text, cancel);
+  const report = (progress: string) => {
+    cancelled.signal.throwIfAborted();
+    text.textContent = progress;
+    if (!notice.isConnected) notices.append(notice);
+  };
+
+  try {
+    const result = await run({ signal: cancelled.signal, report });
+    cancelled.signal.throwIfAborted();
+    return result;
+  } finally {
+    notice.remove();
+  }
+}
+
 /** Wraps a button's handler: disables the button while it runs and shows any error as a notification. */
 export function action(run: () => Promise<unknown>): (event: Event) => void {
   return (event) => {
     event.preventDefault();
     const button = event.currentTarget instanceof HTMLButtonElement ? event.currentTarget : undefined;
-    if (button) button.disabled = true;
+    if (button?.ariaDisabled) return;
+
+    // With `disabled`, the button would lose the focus.
+    if (button) button.ariaDisabled = "true";
     run()
-      .catch((error: unknown) => notify(messageOf(error), "bad"))
+      .catch((error: unknown) => notify(errorText(error), "bad"))
       .finally(() => {
-        if (button) button.disabled = false;
+        if (button) button.ariaDisabled = null;
       });
   };
 }
@@ -160,6 +216,10 @@ export interface DialogOptions {
   readonly danger?: boolean;
   /** The dialog cannot be cancelled. */
   readonly mandatory?: boolean;
+  /** Whether the button is enabled. Called at first, and after each input. By default it is. */
+  readonly isReady?: () => boolean;
+  /** Closes the dialog. */
+  readonly signal?: AbortSignal;
   readonly submit: (values: Readonly<Record<string, string>>, running: Running) => Promise<void>;
 }
 
@@ -179,7 +239,7 @@ export class DetailedError extends Error {
  */
 export function showDialog(options: DialogOptions): Promise<void> {
   const view = document.querySelector("main")?.lastElementChild;
-  const closed = new AbortController();
+  const closed = childController(options.signal);
   const { signal } = closed;
   const progress = h("p", { class: "dim progress", role: "status" });
   const problem = h("p", { class: "problem", role: "alert" });
@@ -189,21 +249,29 @@ export function showDialog(options: DialogOptions): Promise<void> {
     if (!options.mandatory && (!hasEdits() || (await userConfirms(discardQuestion)))) closed.abort();
   };
   const submit = h("button", { class: options.danger ? "danger" : "primary" }, options.button);
+  const showReadiness = () => {
+    submit.disabled = fields.inert || options.isReady?.() === false;
+  };
+  const setBusy = (isBusy: boolean) => {
+    fields.inert = isBusy;
+    if (options.body) options.body.inert = isBusy;
+    showReadiness();
+  };
   const onsubmit = (event: Event) => {
     event.preventDefault();
     const focused = document.activeElement as HTMLElement | null;
     // Text typed from now on would be lost when the dialog closes.
-    fields.inert = submit.disabled = true;
+    setBusy(true);
     for (const part of [problem, detail]) replace(part);
     options.submit(read(), { signal, report: (text) => replace(progress, text) }).then(
       () => closed.abort(),
       (error: unknown) => {
         // A request that was already sent can still fail after its dialog has closed.
-        if (signal.aborted && error !== signal.reason) notify(messageOf(error), "bad");
+        if (signal.aborted && error !== signal.reason) notify(errorText(error), "bad");
         replace(progress);
-        replace(problem, messageOf(error));
+        replace(problem, errorText(error));
         replace(detail, error instanceof DetailedError && error.detail);
-        fields.inert = submit.disabled = false;
+        setBusy(false);
         focused?.focus();
       },
     );
@@ -219,8 +287,12 @@ export function showDialog(options: DialogOptions): Promise<void> {
     detail,
     h("div", { class: "row wrap end" }, cancel, submit),
   ];
-  const form = h("form", { onsubmit }, h("h2", {}, options.title), paragraphs, content);
-  openModal(h("dialog", { "aria-label": options.title }, form), dismiss, signal);
+  const handlers = { onsubmit, oninput: showReadiness, onchange: showReadiness };
+  const form = h("form", handlers, h("h2", {}, options.title), paragraphs, content);
+  const dialog = h("dialog", { "aria-label": options.title }, form);
+  showReadiness();
+  openModal(dialog, dismiss, signal);
+  openDialogs.set(dialog, { hasEdits, close: () => closed.abort() });
   options.fields?.[0]?.control?.focus?.();
   window.addEventListener(
     "beforeunload",
@@ -229,11 +301,35 @@ export function showDialog(options: DialogOptions): Promise<void> {
   );
   return new Promise((resolve) => {
     signal.addEventListener("abort", () => {
+      openDialogs.delete(dialog);
       destroy();
       resolve();
-      if (view?.isConnected === false && !hasDialog()) viewStale.handle();
+      if (view?.isConnected === false && openDialogs.size === 0) viewStale.handle();
     });
   });
+}
+
+const openDialogs = new Map<HTMLDialogElement, { hasEdits(): boolean; close(): void }>();
+
+export function closeDialogs(): void {
+  for (const { close } of [...openDialogs.values()].reverse()) close();
+}
+
+/** Takes the dialogs with typed text off the page until `resumeDialogs`, and closes the others. */
+export function suspendDialogs(): void {
+  for (const [dialog, { hasEdits, close }] of [...openDialogs].reverse()) {
+    dialog.close();
+    dialog.remove();
+    if (!hasEdits()) close();
+  }
+}
+
+export function resumeDialogs(): void {
+  for (const dialog of openDialogs.keys()) {
+    if (dialog.isConnected) continue;
+    document.body.append(dialog);
+    dialog.showModal();
+  }
 }
 
 function createFields(all: readonly Field[]) {
@@ -267,8 +363,6 @@ export async function userConfirms(question: Omit<DialogOptions, "submit">): Pro
   return isConfirmed;
 }
 
-export const hasDialog = (): boolean => document.querySelector("dialog") !== null;
-
 /** Keeps `dialog` open until `closed` aborts. Escape and a phone's back gesture only call `dismiss`. */
 function openModal(dialog: HTMLDialogElement, dismiss: () => void, closed: AbortSignal): void {
   const onKey = (event: KeyboardEvent) => {
@@ -280,13 +374,17 @@ function openModal(dialog: HTMLDialogElement, dismiss: () => void, closed: Abort
   document.addEventListener("keydown", onKey, { signal: closed });
   // A page cannot prevent every `cancel` event, so a dialog that the browser has closed is opened again.
   const reopen = () => {
+    const isSuspended = !dialog.isConnected;
+    if (isSuspended || dialog.open) return;
     dialog.showModal();
     dismiss();
   };
   dialog.addEventListener("close", reopen, { signal: closed });
+  const opener = document.activeElement;
   closed.addEventListener("abort", () => {
     dialog.close();
     dialog.remove();
+    restoreFocus(opener, document);
   });
   document.body.append(dialog);
   dialog.showModal();
@@ -314,7 +412,7 @@ function inputFor(field: Field): Input {
     return h(
       "select",
       { name },
-      field.choices.map((choice) => h("option", { selected: choice === value }, choice)),
+      field.choices.map((choice) => h("option", { value: choice, selected: choice === value }, choice)),
     );
   }
   if (type === "textarea") return h("textarea", { name, value, rows: 8, spellcheck: "false", required });

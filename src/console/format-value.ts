@@ -24,13 +24,39 @@ export async function formatValue(
   return kubernetesYaml(value, showsManagedFields);
 }
 
+/** 16 bytes per line, each as two digits and a space. */
+const hexLines = (value: string): string => toHex(value).replaceAll(/(.{48})/g, "$1\n");
+
+export interface Comparison {
+  readonly texts: readonly string[];
+  /** Says why the texts are not in the usual format. */
+  readonly note?: string;
+}
+
+/** Formats two stored values for a diff. The texts differ if the values do, or else the note says why not. */
+export async function comparison(
+  values: readonly [string, string],
+  showsManagedFields: boolean,
+): Promise<Comparison> {
+  const texts = await Promise.all(values.map((value) => comparableText(value, showsManagedFields)));
+  if (texts[0] !== texts[1] || values[0] === values[1]) return { texts };
+
+  if (!showsManagedFields) {
+    const [before, after] = await Promise.all(values.map((value) => comparableText(value, true)));
+    if (before !== after) return { texts, note: "Only the managed fields differ." };
+  }
+
+  const stored = values.flatMap((value) => textOf(value) ?? []);
+  const note = "Only the formatting differs. These are the values as they are stored.";
+  return { texts: stored.length === values.length ? stored : values.map(hexLines), note };
+}
+
 /** Formats a stored value for a diff. Hex has no offsets there, and is not truncated. */
 export async function comparableText(stored: string, showsManagedFields: boolean): Promise<string> {
   const value = decompress(stored).content;
   const format = guessFormat(value);
 
-  // 16 bytes per line, each as two digits and a space.
-  if (format === "hex") return toHex(value).replaceAll(/(.{48})/g, "$1\n");
+  if (format === "hex") return hexLines(value);
 
   const text = await formatValue(value, format, showsManagedFields);
   return format === "kubernetes" || format === "protobuf" ? text.replace(/\n$/, "") : text;

@@ -9,9 +9,12 @@ export interface KeysTarget {
   readonly revision: number;
 }
 
-export function keysLink({ key = "", isPrefix = false, revision = 0 }: Partial<KeysTarget>): string {
+export const keysLink = (target: Partial<KeysTarget>): string => `#/keys/${keysPath(target)}`;
+
+/** Returns what follows `#/keys/`. The Watch view has the same paths. */
+export function keysPath({ key = "", isPrefix = false, revision = 0 }: Partial<KeysTarget>): string {
   const query = [isPrefix && "prefix", revision > 0 && `revision=${revision}`].filter(Boolean).join("&");
-  return `#/keys/${toUrl(key)}${query && `?${query}`}`;
+  return `${toUrl(key)}${query && `?${query}`}`;
 }
 
 /** Parses what follows `#/keys/`. Any other text after a `?` is part of the key. */

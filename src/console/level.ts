@@ -23,6 +23,7 @@ export interface LevelRange {
   readonly from: string;
   /** "\0" means unbounded. */
   readonly end: string;
+  /** 0 for the server's maximum. */
   readonly limit: number;
   /** 0 for the current one. */
   readonly revision: number;

@@ -1,9 +1,19 @@
 /** The application shell: navigation, login, theme and the current view. */
-import { authenticate } from "../client/methods/auth.ts";
-import { messageOf } from "../lib/caught.ts";
-import { call, loginRequired, requiresLogin, serverUrl, session } from "./api.ts";
+import { abortPendingCalls, loginRequired, requiresLogin, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { h, hasDialog, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
+import {
+  closeDialogs,
+  h,
+  notices,
+  notify,
+  replace,
+  resumeDialogs,
+  suspendDialogs,
+  svg,
+  viewStale,
+} from "./dom.ts";
+import { errorText } from "./error-text.ts";
+import { promptForLogin } from "./login.ts";
 import { stateBar } from "./state-bar.ts";
 import { mayListLeases, ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
@@ -75,6 +85,11 @@ const tabs: Readonly<Record<string, Tab>> = {
 
 let current: { name: string; view: View } | undefined;
 let permissions: readonly Permission[] | undefined;
+/** The user whose data the page shows, or has shown before it was locked. Empty without authentication. */
+let shownUser = "";
+let visit: object = {};
+/** Set from the end of a session until the next one starts. No view exists meanwhile. */
+let isLocked = false;
 
 const main = h("main", { id: "main", tabindex: "-1" });
 const links = Object.entries(tabs).map(([name, { title, icon }]) => {
@@ -117,13 +132,17 @@ function skipToMain(event: Event): void {
 let routeCount = 0;
 
 async function route(): Promise<void> {
+  if (isLocked) return;
+
   const count = ++routeCount;
   const [, name = "", path = ""] = /^#\/(\w+)(?:\/(.*))?$/.exec(location.hash) ?? [];
-  const known = tabs[name] ? name : Object.keys(tabs)[0]!;
+  const isOffered = (tab: string) =>
+    Object.hasOwn(tabs, tab) && tabs[tab]!.isOffered?.(permissions) !== false;
+  const known = isOffered(name) ? name : Object.keys(tabs)[0]!;
   for (const [other, link] of links) {
     if (other === known) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
-    link.hidden = tabs[other]!.isOffered?.(permissions) === false;
+    link.hidden = !isOffered(other);
   }
   document.title = `${tabs[known]!.title} · etclite`;
   if (current?.name !== known) {
@@ -132,7 +151,7 @@ async function route(): Promise<void> {
     if (create === undefined)
       return notify("Cannot load this view. Reload the page once the member responds.", "bad");
     current?.view.leave();
-    const view = create({ permissions });
+    const view = create({ permissions, visit });
     current = { name: known, view };
     // The cluster view has its own visible heading.
     replace(
@@ -141,7 +160,7 @@ async function route(): Promise<void> {
       view.element,
     );
   }
-  current.view.show(path);
+  current.view.show(known === name ? path : "");
 }
 
 /** Recreates the current view, after a change of user or when a leader is available again. */
@@ -151,57 +170,67 @@ function recreateView(): void {
   void route();
 }
 
-let isPrompting = false;
-
-async function logIn(isRequired = true): Promise<void> {
-  if (isPrompting) return;
-  isPrompting = true;
+/**
+ * Ends every stream, and takes everything that the user could read off the page. Dialogs with typed text are
+ * kept for the same user's return.
+ */
+function lock(): void {
+  isLocked = true;
+  routeCount++;
   session.end();
-  if (isRequired) replace(account);
-  const text = (await isLeaderless())
-    ? 'The cluster has no leader. Logging in is not possible until one is elected. "etclite ctl status" shows the cause.'
-    : undefined;
-  await showDialog({
-    title: "Log in",
-    ...(text && { text }),
-    fields: [
-      { name: "name", label: "User", required: true },
-      { name: "password", label: "Password", type: "password", required: true },
-    ],
-    button: "Log in",
-    // Cancelling returns to the dialog underneath, whose text the user may have to copy.
-    mandatory: isRequired && !hasDialog(),
-    submit: async ({ name = "", password = "" }) => {
-      session.start((await call(authenticate, { name, password }, { timeoutMs: 15_000 })).token);
-    },
-  });
-  isPrompting = false;
-  if (session.token !== null) await start();
+  current?.view.leave();
+  current = undefined;
+  abortPendingCalls("the session has ended");
+
+  suspendDialogs();
+  // Actions that fail from now on must not report their keys either.
+  notices.remove();
+  replace(main);
+  replace(account);
+  document.title = "etclite";
 }
 
-/** Checks for a leader through /health, which needs no authentication. */
-async function isLeaderless(): Promise<boolean> {
-  const signal = AbortSignal.timeout(1_000);
-  const response = await fetch(`${serverUrl()}/health`, { signal }).catch(() => undefined);
-  return /NO LEADER|SHARED LOG/.test((await response?.text()) ?? "");
+/** Discards what a user has left behind, including the key in the URL. */
+function endVisit(): void {
+  closeDialogs();
+  visit = {};
+  shownUser = "";
+  history.replaceState(null, "", /^#\/\w*/.exec(location.hash)?.[0] ?? "#/");
+}
+
+let isPrompting = false;
+
+async function prompt(isRequired: boolean): Promise<void> {
+  if (isPrompting) return;
+  isPrompting = true;
+  if (isRequired) lock();
+  await promptForLogin(isRequired);
+  isPrompting = false;
+  if (isLocked || session.token !== null) await start();
+}
+
+function logOut(): void {
+  lock();
+  endVisit();
+  void start();
 }
 
 function showAccount(): void {
-  const out = () => {
-    session.end();
-    void start();
-  };
-  const user = cluster.state?.user;
   // A user without a token is the one that the browser's client certificate names.
-  const [text, onclick] = session.token === null ? ["Log in", () => logIn(false)] : ["Log out", out];
+  const [text, onclick] = session.token === null ? ["Log in", () => prompt(false)] : ["Log out", logOut];
   replace(
     account,
-    user && [h("span", { class: "user" }, user), h("button", { class: "quiet", onclick }, text)],
+    shownUser && [h("span", { class: "user" }, shownUser), h("button", { class: "quiet", onclick }, text)],
   );
 }
 
+let isStarting = false;
+
+/** Finds out who the user is, and shows the view for that user. */
 async function start(): Promise<void> {
+  let problem: string | undefined;
   permissions = undefined;
+  isStarting = true;
   try {
     await cluster.poll(true);
     if (cluster.state && !cluster.state.auth_enabled) session.end();
@@ -209,10 +238,33 @@ async function start(): Promise<void> {
   } catch (error) {
     // The login dialog is already open.
     if (isPrompting || requiresLogin(error)) return;
-    notify(messageOf(error), "bad");
+    problem = errorText(error);
+  } finally {
+    isStarting = false;
   }
+
+  // Without a response, the last known user may not be the one who has just logged in.
+  const isUserKnown = cluster.unresponsiveSince === undefined;
+  if (isLocked && !isUserKnown) return;
+
+  const user = cluster.state?.user ?? "";
+  const isOtherUser = shownUser !== "" && user !== "" && user !== shownUser;
+  if (isOtherUser) endVisit();
+  if (isLocked || isOtherUser) replace(notices);
+  shownUser = user;
+  isLocked = false;
+
+  main.after(notices);
+  if (problem !== undefined) notify(problem, "bad");
   showAccount();
   recreateView();
+  resumeDialogs();
+}
+
+/** Starts again if authentication has been turned on or off, or if the last start had no response. */
+function followUser(): void {
+  const isBusy = isStarting || isPrompting || cluster.unresponsiveSince !== undefined;
+  if (!isBusy && (isLocked || cluster.state?.user !== shownUser)) void start();
 }
 
 async function open(): Promise<void> {
@@ -221,6 +273,7 @@ async function open(): Promise<void> {
   window.addEventListener("hashchange", () => void route());
   if (isControlPage) return route();
 
+  cluster.listen(followUser);
   await start();
   // The state bar links to this view when the member no longer responds. `route` reports a failed load.
   await memberTabs["cluster"]!.load().catch(() => {});
@@ -228,7 +281,7 @@ async function open(): Promise<void> {
   await import("./views/key-pane.ts").catch(() => {});
 }
 
-loginRequired.handle = () => void logIn();
+loginRequired.handle = () => void prompt(true);
 viewStale.handle = recreateView;
 showTheme();
 frame();

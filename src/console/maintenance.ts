@@ -6,11 +6,11 @@ import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { AlarmMember, Member, SnapshotResponse } from "../codec/gen/plain.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../codec/gen/services.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
-import { messageOf } from "../lib/caught.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";
 import { type ClusterState, readState } from "./cluster.ts";
 import type { Running } from "./dom.ts";
+import { errorText } from "./error-text.ts";
 import { admin } from "./extensions.ts";
 
 /** A member has no name until it has started once. */
@@ -68,7 +68,7 @@ export async function defragment(members: readonly Member[], { signal, report }:
       await call(admin.defragmentMember, { memberID: member.ID }, { isLocal: true });
     } catch (error) {
       if (hasReason(error, "permissionDenied") || requiresLogin(error)) throw error;
-      failures.push(`${memberName(member)} was not defragmented: ${messageOf(error)}`);
+      failures.push(`${memberName(member)} was not defragmented: ${errorText(error)}`);
     }
   }
   if (failures.length > 0) throw new Error(failures.join("\n"));

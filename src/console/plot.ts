@@ -73,9 +73,11 @@ export class Plot {
         svg("line", { class: "grid", x1: width * part(ms), x2: width * part(ms), y2: height }),
       ),
     ];
-    const paths = lines.map(({ values }, i) => {
-      const d = pathOf(values, (at) => width * part(times[at]!), top);
-      return svg("path", { class: `line line-${i}`, d, "vector-effect": "non-scaling-stroke" });
+    const paths = lines.flatMap(({ values }, i) => {
+      const { line, points } = pathsOf(values, (at) => width * part(times[at]!), top);
+      const path = (kind: string, d: string) =>
+        svg("path", { class: `${kind} line-${i}`, d, "vector-effect": "non-scaling-stroke" });
+      return [path("line", line), path("line points", points)];
     });
     this.#svg.replaceChildren(...grid, ...paths);
     const labels = ticks.map(({ ms, text }) => {
@@ -87,17 +89,19 @@ export class Plot {
   }
 }
 
-function pathOf(values: Line["values"], x: (at: number) => number, top: number): string {
-  let path = "";
-  let isDown = false;
-  values.forEach((value, at) => {
-    if (value !== undefined) {
-      const y = height - 2 - (value / top) * (height - 6);
-      path += `${isDown ? "L" : "M"}${x(at).toFixed(1)} ${y.toFixed(1)}`;
-    }
-    isDown = value !== undefined;
-  });
-  return path;
+/** A value without neighbours has no line, so it is drawn as a point. */
+function pathsOf(values: Line["values"], x: (at: number) => number, top: number) {
+  let [line, points] = ["", ""];
+  for (const [at, value] of values.entries()) {
+    if (value === undefined) continue;
+
+    const y = height - 2 - (value / top) * (height - 6);
+    const position = `${x(at).toFixed(1)} ${y.toFixed(1)}`;
+    if (values[at - 1] !== undefined) line += `L${position}`;
+    else if (values[at + 1] !== undefined) line += `M${position}`;
+    else points += `M${position}h0`;
+  }
+  return { line, points };
 }
 
 /** Returns a few round tick times, far enough from the edges for their labels to fit. */

@@ -1,13 +1,14 @@
-/** Bulk operations on selected keys and directories. */
+/** Reads selected keys and directories. */
 
 import { ClientError } from "../client/client-error.ts";
 import { range, txn } from "../client/methods/kv.ts";
 import { GrpcCode } from "../codec/errors/etcd-error.ts";
+import type { KeyValue } from "../codec/gen/plain.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { call } from "./api.ts";
 import { prefixEnd, rangeStart } from "./bytes.ts";
-import { read } from "./cluster.ts";
+import { cluster, read } from "./cluster.ts";
 
 /**
  * The server rejects an oversized transaction with the first code, and a transport an oversized message with
@@ -65,78 +66,103 @@ export const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
   ...(isDir && { range_end: fromBinaryKey(prefixEnd(key)) }),
 });
 
-export async function countKeys(selected: readonly Selected[]): Promise<number> {
-  let count = 0;
-  for (const one of selected) {
-    if (!one.isDirectory) count++;
-    else count += Number((await read(range, { ...rangeOf(one), count_only: true })).count);
-  }
-  return count;
+/** Returns the smallest range that contains all selected keys, which must be at least one. */
+export function spanOf(selected: readonly Selected[]) {
+  const ends = selected.map(({ key, isDirectory }) => (isDirectory ? prefixEnd(key) : `${key}\0`));
+  const start = selected.map(({ key }) => key).sort()[0]!;
+  const end = ends.includes("\0") ? "\0" : ends.sort().at(-1)!;
+  return { key: rangeStart(start), range_end: fromBinaryKey(end) };
 }
+
+/** Splits `items` into the parts that one transaction can hold. */
+export function* perTxn<Item>(items: readonly Item[]): Generator<readonly Item[]> {
+  for (let at = 0; at < items.length; at += keysPerTxn) yield items.slice(at, at + keysPerTxn);
+}
+
+export interface KeyCount {
+  readonly count: number;
+  readonly revision: number;
+}
+
+/** Counts the selected keys that exist at a single revision, by default the current one. */
+export async function countKeys(selected: readonly Selected[], at = 0): Promise<KeyCount> {
+  let revision = BigInt(at);
+  let count = 0;
+  for (const some of perTxn(selected)) {
+    const success = some.map((one) => ({ request_range: { ...rangeOf(one), revision, count_only: true } }));
+    const { header, responses } = await call(txn, { success });
+    revision ||= header!.revision;
+    for (const { response_range } of responses) count += Number(response_range!.count);
+  }
+  return { count, revision: Number(revision) };
+}
+
+const keyAndValueOf = ({ key, value, lease }: KeyValue): KeyAndValue => ({
+  key: toBinaryKey(key),
+  value: toBinaryKey(value),
+  ...(lease !== 0n && { lease }),
+});
 
 /** Reads all selected keys at a single revision, by default the current one. */
 export async function* readKeys(selected: readonly Selected[], at = 0): AsyncGenerator<KeyAndValue[]> {
+  // A transaction needs a leader. Without one, each key is read by itself from the local member.
+  const { batched = [], ranges = [] } = Object.groupBy(selected, ({ isDirectory }) =>
+    isDirectory || !cluster.hasLeader ? "ranges" : "batched",
+  );
+
   let revision = BigInt(at);
   const batchSize = new AdaptiveBatchSize(keysPerRead);
-  for (const one of selected) {
+  for (const one of ranges) {
     for (let keys = rangeOf(one); ;) {
       const { header, kvs, more } = await batchSize.read((limit) =>
         read(range, { ...keys, revision, limit: BigInt(limit) }),
       );
       revision ||= header!.revision;
-      const found = kvs.map(({ key, value, lease }) => ({
-        key: toBinaryKey(key),
-        value: toBinaryKey(value),
-        ...(lease !== 0n && { lease }),
-      }));
+      const found = kvs.map(keyAndValueOf);
       yield found;
       if (!more) break;
       keys = { ...keys, key: fromBinaryKey(`${found.at(-1)!.key}\0`) };
     }
   }
+
+  for await (const kvs of readEach(batched, revision)) yield kvs.map(keyAndValueOf);
 }
 
-/** One transaction that has deleted keys. */
-export interface Deletion {
-  readonly selected: readonly Selected[];
-  readonly revision: number;
-  readonly count: number;
-}
-
-/** Deletes the selected keys, and yields each transaction that has deleted any. */
-export async function* deleteKeys(selected: readonly Selected[]): AsyncGenerator<Deletion> {
-  for (let at = 0; at < selected.length; at += keysPerTxn) {
-    const some = selected.slice(at, at + keysPerTxn);
-    const { header, responses } = await call(txn, {
-      success: some.map((one) => ({ request_delete_range: rangeOf(one) })),
+/**
+ * Yields those of the single `keys` that exist at the revision `at`. 0 stands for that of the first response.
+ * Without a revision, each batch is current.
+ */
+async function* readEach(keys: readonly { readonly key: string }[], at?: bigint): AsyncGenerator<KeyValue[]> {
+  let revision = at;
+  const batchSize = new AdaptiveBatchSize(keysPerTxn);
+  for (let done = 0; done < keys.length;) {
+    const { header, responses } = await batchSize.read((count) => {
+      const some = keys.slice(done, done + count);
+      const success = some.map(({ key }) => ({
+        request_range: { key: fromBinaryKey(key), revision: revision ?? 0n },
+      }));
+      return call(txn, { success });
     });
-
-    let count = 0;
-    for (const { response_delete_range } of responses) count += Number(response_delete_range!.deleted);
-    if (count > 0) yield { selected: some, revision: Number(header!.revision), count };
+    if (revision === 0n) revision = header!.revision;
+    done += responses.length;
+    yield responses.flatMap(({ response_range }) => response_range!.kvs);
   }
 }
 
-/** Looks up which of `keys` already exist. */
-export async function findExisting(keys: readonly KeyAndValue[]): Promise<ReadonlyMap<string, Existing>> {
+/** Looks up which of `keys` already exist. `onBatch` is called after each request. */
+export async function findExisting(
+  keys: readonly KeyAndValue[],
+  onBatch = () => {},
+): Promise<ReadonlyMap<string, Existing>> {
+  const values = new Map(keys.map(({ key, value }) => [key, value]));
   const existing = new Map<string, Existing>();
-  const batchSize = new AdaptiveBatchSize(keysPerTxn);
-  for (let at = 0; at < keys.length;) {
-    const { responses } = await batchSize.read((count) =>
-      call(txn, {
-        success: keys
-          .slice(at, at + count)
-          .map(({ key }) => ({ request_range: { key: fromBinaryKey(key) } })),
-      }),
-    );
-    for (const { response_range } of responses) {
-      const kv = response_range!.kvs[0];
-      const { key, value } = keys[at++]!;
-      if (kv === undefined) continue;
-
-      const isSame = toBinaryKey(kv.value) === value;
+  for await (const kvs of readEach(keys)) {
+    for (const kv of kvs) {
+      const key = toBinaryKey(kv.key);
+      const isSame = toBinaryKey(kv.value) === values.get(key);
       existing.set(key, { modRevision: Number(kv.mod_revision), lease: kv.lease, isSame });
     }
+    onBatch();
   }
   return existing;
 }

@@ -74,9 +74,9 @@ function currentProblem(): ClusterProblem | undefined {
   }
   if (!hasLeader) {
     return {
-      title: "The cluster has no leader",
-      text: `since ${clockTime(leaderSince)}. Writes are unavailable. The data shown is local to ${ownName} and may be stale.`,
-      recoveryMessage: "A leader has been elected.",
+      title: `${ownName} cannot reach a leader`,
+      text: `since ${clockTime(leaderSince)}. It accepts no writes, and the data shown may be stale.`,
+      recoveryMessage: `${ownName} reaches a leader again.`,
     };
   }
   const { alarms: raised = [], members = [] } = state ?? {};

@@ -7,7 +7,8 @@ import { roleGet, userGet } from "../client/methods/auth.ts";
 import { range, txn } from "../client/methods/kv.ts";
 import { watch as watchMethod } from "../client/methods/watch.ts";
 import { grpcWebResponses } from "../client/web/grpc-web.ts";
-import { hasReason } from "../codec/errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
+import { parseReason } from "../codec/errors/reasons.ts";
 import type { KeyValue, RevisionTime, WatchCreateRequest } from "../codec/gen/plain.ts";
 import { Compare_CompareTarget, Permission_Type } from "../codec/gen/services.ts";
 import { decode, encode } from "../codec/messages.ts";
@@ -28,6 +29,11 @@ export interface Version {
   /** 0 for none. */
   readonly lease: bigint;
   readonly isDeleted: boolean;
+}
+
+export interface PastEvent extends Version {
+  /** The version before it, if the watch has asked for it and the history still has it. */
+  readonly previous: Version | undefined;
 }
 
 /** The version of a deletion is 0. */
@@ -71,24 +77,13 @@ export async function putIfUnchanged(
 }
 
 /**
- * Deletes the key only if its mod revision is still `modRevision`, and returns the revision of the deletion.
- * @throws Error if the comparison fails.
- */
-export async function deleteIfUnchanged(key: string, modRevision: number): Promise<number> {
-  const success = [{ request_delete_range: { key: fromBinaryKey(key) } }];
-  const { succeeded, header } = await call(txn, { compare: [unchanged(key, modRevision)], success });
-  if (!succeeded) throw new Error("the key was modified concurrently");
-  return Number(header!.revision);
-}
-
-/**
  * Yields the current version of a key, or undefined while it does not exist, now and after each change, until
  * `signal` aborts.
  * @throws Error if the key cannot be followed, or no longer is.
  */
 export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
   // The client would retry several times a second.
-  if (!cluster.hasLeader) throw new Error("the cluster has no leader");
+  if (!cluster.hasLeader) throw new Error("the member cannot reach a leader");
   const view = await View.open(connection().space, fromBinaryKey(key), { prefix: false, signal });
   const close = () => view.close();
   const unlisten = cluster.listen(() => view.isLive || close());
@@ -162,7 +157,7 @@ export async function* watch(
 type WatchInit = PlainInit<WatchCreateRequest>;
 
 /** Like `pastEvents`, from the earliest revision that the history has. */
-export async function* retainedEvents(watch: WatchInit, start_revision = 1n): AsyncGenerator<Version[]> {
+export async function* retainedEvents(watch: WatchInit, start_revision = 1n): AsyncGenerator<PastEvent[]> {
   try {
     yield* pastEvents([{ ...watch, start_revision }]);
   } catch (error) {
@@ -177,7 +172,7 @@ export async function* retainedEvents(watch: WatchInit, start_revision = 1n): As
  * all requests.
  * @throws CompactedError
  */
-export async function* pastEvents(watches: readonly WatchInit[]): AsyncGenerator<Version[]> {
+export async function* pastEvents(watches: readonly WatchInit[]): AsyncGenerator<PastEvent[]> {
   const [first, ...more] = watches.map((create_request) => encode(watchMethod.request, { create_request }));
   const done = new AbortController();
   const signal = pending(done.signal);
@@ -195,15 +190,20 @@ export async function* pastEvents(watches: readonly WatchInit[]): AsyncGenerator
         message,
       );
       if (compact_revision !== 0n) throw new CompactedError(Number(compact_revision));
-      if (canceled) throw new Error(cancel_reason || "the server canceled the watch");
+      if (canceled) throw cancellationError(cancel_reason);
       if (watch_id === -1n) return;
-      yield events.map(({ kv }) => versionOf(kv!));
+      yield events.map(({ kv, prev_kv }) => ({ ...versionOf(kv!), previous: prev_kv && versionOf(prev_kv) }));
     }
   } catch (error) {
     throw error instanceof CompactedError ? error : explained(error, signal);
   } finally {
     done.abort();
   }
+}
+
+function cancellationError(cancelReason: string): EtcdError {
+  const text = cancelReason.replace(/^rpc error: code = \w+ desc = /, "") || "the server canceled the watch";
+  return new EtcdError(GrpcCode.failedPrecondition, text, { reason: parseReason(text) });
 }
 
 /** Returns the retained versions of a key, latest first. `onRead` receives the number read so far. */
@@ -345,3 +345,6 @@ export const covers = ([first]: readonly KeyRange[], prefix: string): boolean =>
 /** Listing the leases requires permission to read the keys of all of them. */
 export const mayListLeases = (permissions: readonly Permission[] | undefined): boolean =>
   covers(rangesIn("", permissions, "mayRead"), "");
+
+export const mayWriteAny = (permissions: readonly Permission[] | undefined): boolean =>
+  permissions?.some(({ mayWrite }) => mayWrite) ?? true;

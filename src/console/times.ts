@@ -1,12 +1,22 @@
 /** Human-readable times and durations. */
 import type { RevisionTime } from "../codec/gen/plain.ts";
 
-/** Formats a duration in a single unit. */
+/** Formats a duration. A few hours or days get a second unit, because rounding would change them a lot. */
 export function humanSeconds(seconds: number): string {
   if (seconds < 120) return `${Math.ceil(seconds)} s`;
-  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
+
+  const minutes = Math.round(seconds / 60);
+  if (minutes < 120) return `${minutes} min`;
+  if (minutes < 600) return withRest(`${Math.floor(minutes / 60)} h`, minutes % 60, "min");
+
+  const hours = Math.round(minutes / 60);
+  if (hours < 48) return `${hours} h`;
+  if (hours < 240) return withRest(`${Math.floor(hours / 24)} days`, hours % 24, "h");
+  return `${Math.round(hours / 24)} days`;
 }
+
+const withRest = (text: string, rest: number, unit: string): string =>
+  rest === 0 ? text : `${text} ${rest} ${unit}`;
 
 const pad = (number: number): string => String(number).padStart(2, "0");
 

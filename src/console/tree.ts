@@ -5,15 +5,17 @@
  * has a checkbox.
  */
 
-import { messageOf } from "../lib/caught.ts";
-import { displayKey, prefixEnd } from "./bytes.ts";
-import { h, notify } from "./dom.ts";
+import { prefixEnd } from "./bytes.ts";
+import { h, notify, type Running } from "./dom.ts";
+import { errorText } from "./error-text.ts";
 import { findKeys, type Search } from "./find.ts";
-import { keysText } from "./key-texts.ts";
+import { KeySelection } from "./key-selection.ts";
+import { countText, keysText, keyText } from "./key-texts.ts";
 import { type Entry, type LevelRange, nameOf, readLevel } from "./level.ts";
 import type { Selected } from "./selection.ts";
-import { dirOf, entryOf } from "./separator.ts";
-import { type Permission, rangesIn } from "./store.ts";
+import { entryOf } from "./separator.ts";
+import type { Permission } from "./store.ts";
+import { readTopLevel, type TopLevel, topLevelOf } from "./top-level.ts";
 
 /** Entries loaded per page. */
 const pageEntries = 200;
@@ -53,6 +55,11 @@ function leadsTo(item: HTMLElement, key: string): boolean {
   const own = item.dataset["key"];
   return own !== undefined && (item.hasAttribute("aria-expanded") ? key.startsWith(own) : key === own);
 }
+
+const entryIn = (item: HTMLElement): Selected => ({
+  key: item.dataset["key"]!,
+  isDirectory: item.hasAttribute("aria-expanded"),
+});
 
 const contains = (range: TreeRange | undefined, key: string): boolean =>
   range !== undefined && key >= range.from && (range.end === "\0" || key < range.end);
@@ -96,58 +103,69 @@ export class KeyTree {
   #clicked: string | undefined;
   /** The revision of the listed levels; 0 for the current one. */
   #revision = 0;
+  readonly #selection = new KeySelection();
+  /** Reads all entries of the present listing or search from the server. */
+  #readAll: () => AsyncIterable<Selected[]> | Selected[][] = () => [];
 
   constructor(options: TreeOptions) {
     this.#options = options;
     this.element.addEventListener("keydown", (event) => this.#onKey(event));
   }
 
-  /** The selected items, excluding those inside a selected directory. */
+  /** What is selected, also in collapsed directories and outside the present list. */
   get selected(): Selected[] {
-    const items = this.element.querySelectorAll<HTMLElement>('[aria-checked="true"]');
-    return [...items].map((item) => ({
-      key: item.dataset["key"]!,
-      isDirectory: item.hasAttribute("aria-expanded"),
-    }));
+    return this.#selection.entries;
   }
 
-  /** Shows or hides the checkboxes. */
+  get selectedCount(): number {
+    return this.#selection.size;
+  }
+
+  /** Shows or hides the checkboxes, and clears the selection. */
   set isSelecting(isSelecting: boolean) {
     this.element.classList.toggle("selecting", isSelecting);
     this.element.setAttribute("aria-multiselectable", String(isSelecting));
-    for (const item of this.element.querySelectorAll("[role=treeitem]")) {
-      if (isSelecting) item.setAttribute("aria-checked", "false");
-      else item.removeAttribute("aria-checked");
-    }
+    this.#selection.replace([]);
+    this.#showSelection();
   }
 
   get isSelecting(): boolean {
     return this.element.classList.contains("selecting");
   }
 
-  /** Selects all top-level items, or clears the selection if all are already selected. */
-  toggleAll(): void {
-    const items = [...this.element.children].filter((item) => item.hasAttribute("aria-checked"));
-    const isAll = items.every((item) => item.getAttribute("aria-checked") === "true");
-    for (const item of items) this.#check(item, !isAll);
-    this.#options.onCheck();
-  }
-
   /**
-   * Sets an item's checkbox and clears those of its descendants, because selecting a directory already
-   * includes them.
+   * Selects the entire top level or search result, including what is not loaded. Clears the selection if all
+   * of that is already selected.
    */
-  #check(item: Element, isChecked: boolean): void {
-    item.setAttribute("aria-checked", String(isChecked));
-    for (const inner of item.querySelectorAll('ul [aria-checked="true"]')) {
-      inner.setAttribute("aria-checked", "false");
+  async toggleAll({ report }: Running): Promise<void> {
+    const { signal } = this.#search;
+    const entries: Selected[] = [];
+    for await (const some of this.#readAll()) {
+      if (signal.aborted || !this.isSelecting) return;
+      entries.push(...some);
+      report(`Listed ${countText(entries.length)}…`);
     }
+
+    const isAll = entries.every((entry) => this.#selection.has(entry));
+    this.#selection.replace(isAll ? [] : entries);
+    this.#showSelection();
   }
 
   #toggle(item: HTMLElement): void {
-    if (item.parentElement?.closest('[aria-checked="true"]')) return;
-    this.#check(item, item.getAttribute("aria-checked") !== "true");
+    this.#selection.toggle(entryIn(item));
+    this.#showSelection();
+  }
+
+  #showSelection(): void {
+    for (const item of this.element.querySelectorAll<HTMLElement>("[role=treeitem]")) this.#showCheck(item);
     this.#options.onCheck();
+  }
+
+  #showCheck(item: HTMLElement): void {
+    const entry = entryIn(item);
+    if (!this.isSelecting) item.ariaChecked = null;
+    else if (this.#selection.covers(entry)) item.ariaChecked = "true";
+    else item.ariaChecked = this.#selection.isPartial(entry) ? "mixed" : "false";
   }
 
   /** Lists the keys that match. `onProgress` receives status messages. */
@@ -157,6 +175,14 @@ export class KeyTree {
     onProgress: (text: string) => void,
   ): Promise<void> {
     const search = this.reset();
+    this.#readAll = async function* () {
+      for await (const { keys } of findKeys(query, permissions)) {
+        yield keys.map((key) => ({ key, isDirectory: false }));
+      }
+    };
+
+    const offer = this.#deletedKeyOffer(query.part);
+    let hasExactMatch = false;
     let listed = 0;
     let scanned = 0;
     let wanted = foundPerPage;
@@ -169,6 +195,10 @@ export class KeyTree {
       this.element.append(
         ...found.keys.map((key) => this.#item({ key, isDirectory: false, count: 1 }, "", 1)),
       );
+      hasExactMatch ||= found.keys.includes(query.part);
+      if (hasExactMatch) offer.remove();
+      else if (!offer.isConnected) this.element.prepend(offer);
+
       this.#makeFocusable();
       if (listed >= wanted) {
         wanted = listed + foundPerPage;
@@ -180,14 +210,13 @@ export class KeyTree {
     }
     if (search.aborted) return;
     onProgress(listed === 0 ? "No matching keys." : `${count()} found`);
-    if (listed === 0) this.#offerDeleted(query.part);
   }
 
   /** Offers to open `key` directly, since a deleted key has a history but is not in the tree. */
-  #offerDeleted(key: string): void {
+  #deletedKeyOffer(key: string): HTMLElement {
     const open = () => this.#options.onOpen({ key, isDirectory: false });
     const button = h("button", { class: "quiet", onclick: open }, "Look up a deleted key with this name");
-    this.element.append(h("li", { class: "more", role: "none" }, button));
+    return h("li", { class: "more", role: "none" }, button);
   }
 
   /** Resolves when the user requests more results or the search is aborted. */
@@ -221,36 +250,22 @@ export class KeyTree {
   /** Shows all keys that the user may read, at `revision` (0 for the current one). */
   async show(permissions: readonly Permission[] | undefined, revision: number): Promise<void> {
     this.#revision = revision;
-    const listed = this.#listRoots(permissions);
+    const topLevel = topLevelOf(permissions);
+    this.#readAll = () => readTopLevel(topLevel, revision);
+    const listed = this.#listRoots(topLevel);
     this.#loading.set(this.element, listed);
     await Promise.all([listed, this.#reveal()]);
   }
 
-  async #listRoots(permissions: readonly Permission[] | undefined): Promise<void> {
+  async #listRoots({ ranges, keys }: TopLevel): Promise<void> {
     const signal = this.reset();
-    if (permissions === undefined) {
-      await this.#fill(this.element, { prefix: "", from: "", end: prefixEnd(""), depth: 1 });
-    }
-
-    const readable = permissions?.filter(({ mayRead }) => mayRead);
-    const { ranges = [], keys = [] } = Object.groupBy(readable ?? [], ({ rangeEnd }) =>
-      rangeEnd === "" ? "keys" : "ranges",
-    );
-    for (const { key, rangeEnd } of rangesIn("", ranges, "mayRead")) {
+    for (const range of ranges) {
+      await this.#fill(this.element, { ...range, depth: 1, isRoot: true });
       if (signal.aborted) return;
-      await this.#fill(this.element, {
-        prefix: dirOf(key),
-        from: key,
-        end: rangeEnd,
-        depth: 1,
-        isRoot: true,
-      });
     }
-    if (signal.aborted) return;
+    for (const key of keys) this.element.append(this.#item({ key, isDirectory: false, count: 1 }, "", 1));
 
-    for (const { key } of keys) this.element.append(this.#item({ key, isDirectory: false, count: 1 }, "", 1));
-
-    const isDenied = readable?.length === 0;
+    const isDenied = ranges.length + keys.length === 0;
     this.#empty.textContent = isDenied ? "None of your roles has read permission." : "There are no keys yet.";
     this.element.append(this.#empty);
     this.#makeFocusable();
@@ -268,7 +283,7 @@ export class KeyTree {
     const wasClicked = entry?.isDirectory === true && entry.key === this.#clicked;
     this.#clicked = undefined;
     this.#marked = entry;
-    if (!wasClicked) this.#reveal().catch((error: unknown) => notify(messageOf(error), "bad"));
+    if (!wasClicked) this.#reveal().catch((error: unknown) => notify(errorText(error), "bad"));
     for (const item of this.element.querySelectorAll<HTMLElement>("[role=treeitem]")) {
       item.setAttribute("aria-selected", String(this.#isMarked(item)));
     }
@@ -349,7 +364,7 @@ export class KeyTree {
     try {
       await this.#read(page, false);
     } catch (error) {
-      const problem = h("li", { class: "problem", role: "none" }, messageOf(error));
+      const problem = h("li", { class: "problem", role: "none" }, errorText(error));
       page.items.set("", problem);
       anchor.before(problem);
     }
@@ -372,7 +387,10 @@ export class KeyTree {
 
       const limit = isUpdate ? 2 * pageEntries : pageEntries;
       const { entries, next } = await readLevel({ ...range, limit, revision: this.#revision }, isUpdate);
-      this.#setItems(page, entries, isUpdate);
+      const removed = this.#setItems(page, entries, isUpdate);
+      // The entries from `next` on still exist, and have moved to the following page.
+      const deleted = removed.filter(({ key }) => next === undefined || key < entryOf(next, range.prefix));
+      for (const entry of deleted) this.#selection.remove(entry);
       if (next === undefined) return;
 
       // A directory must belong to one page, whichever keys it gets.
@@ -388,8 +406,9 @@ export class KeyTree {
 
   /**
    * Reuses the page's items, and inserts each new one before its successor, so that no existing item moves.
+   * Returns the entries that the page no longer has.
    */
-  #setItems(page: Page, entries: readonly Entry[], hasCounts: boolean): void {
+  #setItems(page: Page, entries: readonly Entry[], hasCounts: boolean): Selected[] {
     const { range, anchor, items: unused } = page;
     const prefix = range.isRoot ? "" : range.prefix;
     page.items = new Map();
@@ -411,6 +430,7 @@ export class KeyTree {
     }
 
     for (const item of unused.values()) item.remove();
+    return [...unused.values()].filter(({ role }) => role === "treeitem").map(entryIn);
   }
 
   /** Notes that `key` was created or deleted, or without a key, that any may have been. */
@@ -425,7 +445,7 @@ export class KeyTree {
       if (!page.isStale) continue;
       await this.#read(page, true);
       this.#makeFocusable();
-      this.#options.onCheck();
+      if (this.isSelecting) this.#showSelection();
     }
   }
 
@@ -447,22 +467,22 @@ export class KeyTree {
 
   #load(list: HTMLElement, range: TreeRange, placeholder?: Element): void {
     const filled = this.#fill(list, range, placeholder).catch((error: unknown) =>
-      notify(messageOf(error), "bad"),
+      notify(errorText(error), "bad"),
     );
     this.#loading.set(list, Promise.all([this.#loading.get(list), filled]));
   }
 
   #item(entry: Entry, prefix: string, depth: number): HTMLElement {
-    const name = displayKey(nameOf(entry, prefix));
+    const name = keyText(nameOf(entry, prefix));
     const item = h("li", {
       role: "treeitem",
       tabindex: "-1",
       "aria-level": depth,
       "aria-label": name,
       "aria-expanded": entry.isDirectory ? "false" : undefined,
-      "aria-checked": this.isSelecting ? "false" : undefined,
     });
     item.dataset["key"] = entry.key;
+    this.#showCheck(item);
     item.setAttribute("aria-selected", String(this.#isMarked(item)));
     item.style.setProperty("--depth", String(depth));
     const row = h(

@@ -4,6 +4,11 @@ import type { Permission } from "./store.ts";
 interface Shared {
   /** The user's permissions, or undefined if access is unrestricted. */
   readonly permissions: readonly Permission[] | undefined;
+  /**
+   * Stays the same object until the user logs out, or another one logs in. A view may keep state under it in
+   * a WeakMap.
+   */
+  readonly visit: object;
 }
 
 export interface View {

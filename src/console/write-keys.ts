@@ -8,6 +8,7 @@ import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { call } from "./api.ts";
 import { readLeases } from "./leases.ts";
+import { writeAndVerify } from "./outcome.ts";
 import { findExisting, keysPerTxn } from "./selection.ts";
 import { unchanged } from "./store.ts";
 
@@ -27,8 +28,8 @@ export interface WritePlan {
 }
 
 /** Compares `keys` with the store. A key that has a lease in the store keeps it. Any other gets its own. */
-export async function planWrites(keys: readonly KeyAndValue[]): Promise<WritePlan> {
-  const existing = await findExisting(keys);
+export async function planWrites(keys: readonly KeyAndValue[], onBatch = () => {}): Promise<WritePlan> {
+  const existing = await findExisting(keys, onBatch);
   const writes = keys.flatMap(({ key, value, lease = 0n }) => {
     const now = existing.get(key);
     return now?.isSame ? [] : { key, value, lease: now?.lease || lease, modRevision: now?.modRevision ?? 0 };
@@ -74,7 +75,11 @@ export class KeyWriter {
   async #writeOrSplit(batch: readonly Write[], onBatch: () => void): Promise<void> {
     onBatch();
     try {
-      await this.#writeBatch(batch);
+      await writeAndVerify(
+        () => this.#writeBatch(batch),
+        // The puts are conditional, so the repetition finds those that were applied, and makes the others.
+        () => this.#writeBatch(batch).then(() => true),
+      );
     } catch (error) {
       const reason = skipReasonOf(error, batch);
       if (reason === undefined) throw error;

@@ -1,28 +1,32 @@
 /**
- * Bulk actions on keys: export, delete, undo, copy and import. `onChange` is called after keys have changed.
+ * Bulk actions on keys: export, undo, copy and import. `onChange` is called after keys have changed.
  */
 
-import { messageOf } from "../../lib/caught.ts";
 import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
 import { parseJson } from "../../provision/file/content.ts";
 import { fileLines, type KeyAndValue } from "../../provision/file/key-list.ts";
-import { displayKey, parseKey } from "../bytes.ts";
-import { findLargestDeletion } from "../deletions.ts";
-import { notify, notifyUntilClosed, type Running, showDialog } from "../dom.ts";
+import { parseKey } from "../bytes.ts";
+import type { Deletion } from "../delete-keys.ts";
+import { deletedKeysIn } from "../deletions.ts";
+import { notify, notifyUntilClosed, type Running, showDialog, withProgress } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
-import { keysText, namesText } from "../key-texts.ts";
+import { keysText, keyText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
-import { countKeys, type Deletion, deleteKeys, readKeys, type Selected } from "../selection.ts";
+import { readKeys, type Selected } from "../selection.ts";
 import { confirmAndWrite, type Preview, preview } from "./write-preview.ts";
 
-/** Reads the selected keys at `revision` (0 for the current one). */
-async function readAll(selected: readonly Selected[], revision: number, running?: Running) {
-  const keys: KeyAndValue[] = [];
+/** Reads the selected keys at `revision` (0 for the current one), and appends them to `keys`. */
+async function readAll(
+  selected: readonly Selected[],
+  revision: number,
+  running: Running,
+  keys: KeyAndValue[] = [],
+) {
   try {
     for await (const some of readKeys(selected, revision)) {
-      running?.signal.throwIfAborted();
+      running.signal.throwIfAborted();
       keys.push(...some);
-      running?.report(`Read ${keysText(keys.length)}…`);
+      running.report(`Read ${keysText(keys.length)}…`);
     }
   } catch (error) {
     await explainCompacted(error, selected[0]!.key);
@@ -30,10 +34,13 @@ async function readAll(selected: readonly Selected[], revision: number, running?
   return keys;
 }
 
-export async function exportSelected(
+export const exportSelected = (selected: readonly Selected[], revision: number): Promise<void> =>
+  withProgress((running) => saveToFile(selected, revision, running));
+
+export async function saveToFile(
   selected: readonly Selected[],
-  revision = 0,
-  running?: Running,
+  revision: number,
+  running: Running,
 ): Promise<void> {
   const lines = fileLines(await readAll(selected, revision, running));
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "-");
@@ -41,84 +48,51 @@ export async function exportSelected(
   notify(`Exported ${keysText(lines.length)}.`);
 }
 
-export async function deleteSelected(selected: readonly Selected[], onChange: () => void): Promise<void> {
-  const count = await countKeys(selected);
-  // A repeated attempt adds to these, so that the undo covers all attempts.
-  const deletions: Deletion[] = [];
-  await showDialog({
-    title: `Delete ${keysText(count)}?`,
-    text: namesText(selected.map(({ key }) => key)),
-    fields: [{ name: "save", label: "Export them to a file first", type: "checkbox", value: "true" }],
-    button: "Delete",
-    danger: true,
-    submit: async ({ save }, running) => {
-      if (save === "true") await exportSelected(selected, 0, running);
-      try {
-        for await (const deletion of deleteKeys(selected)) deletions.push(deletion);
-      } catch (error) {
-        if (deletions.length === 0) throw error;
-        offerUndo(deletions, onChange);
-        const text = `Stopped after deleting ${keysText(countOf(deletions))}: ${messageOf(error)}`;
-        throw new Error(text, { cause: error });
-      }
-      offerUndo(deletions, onChange);
-      onChange();
-    },
-  });
+/** Shows the progress of `prepare`, and then its preview. Resolves to whether the keys were written. */
+async function previewAndWrite(
+  prepare: (running: Running) => Promise<Preview>,
+  onChange: () => void,
+): Promise<boolean> {
+  const isDone = await confirmAndWrite(await withProgress(prepare));
+  if (isDone) onChange();
+  return isDone;
 }
 
-const countOf = (deletions: readonly Deletion[]): number =>
-  deletions.reduce((sum, { count }) => sum + count, 0);
+/** Previews the restore of what the console has deleted. Resolves to whether the keys were written. */
+export function undoDeletions(deletions: readonly Deletion[], onChange: () => void): Promise<boolean> {
+  return previewAndWrite(async (running) => {
+    const keys: KeyAndValue[] = [];
+    for (const { selected, revision } of deletions) await readAll(selected, revision - 1, running, keys);
 
-/** Reports a deletion in a notification, whose button restores the keys from the history. */
-export function offerUndo(deletions: readonly Deletion[], onChange: () => void): void {
-  const undo = async () => {
-    const undoes = deletions.map(({ selected, revision }) => ({ selected, revision: revision - 1 }));
-    const keys = new Map<string, KeyAndValue>();
-    for (const { selected, revision } of undoes) {
-      for (const one of await readAll(selected, revision)) keys.set(one.key, one);
+    const initial = { first: deletions[0]!.revision, last: deletions.at(-1)!.revision };
+    const revision = initial.first - 1;
+    const undoes = { selected: deletions.flatMap(({ selected }) => selected), revision };
+    const source = `Before revision ${initial.first}`;
+    return preview({ verb: "Restore", source, keys, revision, undoes, initial }, running);
+  }, onChange);
+}
+
+/** Previews the restore of a prefix that has no keys. It lists the deletions, and selects the latest. */
+export function undoPrefixDeletion(prefix: string, onChange: () => void): Promise<boolean> {
+  return previewAndWrite(async (running) => {
+    running.report("Reading the deletions…");
+    const deleted = await deletedKeysIn(prefix, (count) => running.report(`Read ${keysText(count)}…`));
+    const latest = deleted.deletions.at(-1)?.revision;
+    if (latest === undefined) {
+      throw new Error("The history has no deletion in this prefix. Import an export, or restore a backup.");
     }
 
-    const { revision } = deletions[0]!;
-    const source = `Before revision ${revision}`;
-    const past = { revision: revision - 1, undoes, upTo: deletions.at(-1)!.revision };
-    const isDone = await confirmAndWrite(
-      await preview({ verb: "Restore", source, keys: [...keys.values()], ...past }),
-    );
-    if (isDone) onChange();
-    return isDone;
-  };
-  const offer = deletions.length > 0 ? { button: "Undo", run: undo } : undefined;
-  notifyUntilClosed(`Deleted ${keysText(countOf(deletions))}.`, offer);
-}
-
-/** Previews the restore of a prefix that has no keys, as it was before its largest deletion. */
-export async function undoPrefixDeletion(prefix: string, onChange: () => void): Promise<void> {
-  const deletion = await findLargestDeletion(prefix);
-  if (deletion === undefined) {
-    throw new Error("The history has no deletion in this prefix. Import an export, or restore a backup.");
-  }
-
-  const { earlierCount } = deletion;
-  const revision = deletion.revision - 1;
-  const selected = [{ key: prefix, isDirectory: true }];
-  const keys = await readAll(selected, revision);
-  const source = `${displayKey(prefix)} at revision ${revision}`;
-  const wayOut = 'If the mistake started earlier, enter a revision before it in "As of", and use "Copy to…".';
-  const remark =
-    earlierCount > 0 ? `Not included: ${keysText(earlierCount)} deleted earlier. ${wayOut}` : undefined;
-
-  const isDone = await confirmAndWrite(
-    await preview({ verb: "Restore", source, revision, keys, undoes: [{ selected, revision }], remark }),
-  );
-  if (isDone) onChange();
+    const initial = { first: latest, last: latest };
+    const source = `${keyText(prefix)} before the deletion`;
+    return preview({ verb: "Restore", source, revision: latest - 1, initial, ...deleted }, running);
+  }, onChange);
 }
 
 /**
  * Copies the keys that `prefix` has at `revision` (0 for the current one) to a prefix that the user enters.
  */
 export async function copyPrefix(prefix: string, revision: number, onChange: () => void): Promise<void> {
-  const source = `${displayKey(prefix) || "All keys"}${revision > 0 ? ` at revision ${revision}` : ""}`;
+  const source = `${keyText(prefix) || "All keys"}${revision > 0 ? ` at revision ${revision}` : ""}`;
   const hint = revision > 0 ? "Keep the prefix to restore the keys that have been deleted since. " : "";
   let previewed: Preview | undefined;
 
@@ -129,7 +103,7 @@ export async function copyPrefix(prefix: string, revision: number, onChange: () 
       {
         name: "to",
         label: "Target prefix",
-        value: displayKey(prefix),
+        value: keyText(prefix),
         hint: `${hint}A directory needs its trailing separator. You will see a preview first.`,
       },
     ],
@@ -139,14 +113,13 @@ export async function copyPrefix(prefix: string, revision: number, onChange: () 
       const selected = [{ key: prefix, isDirectory: true }];
       const keys = await readAll(selected, revision, running);
 
-      running.report(`Comparing ${keysText(keys.length)}…`);
       const undo = {
         verb: "Restore" as const,
         keys,
-        ...(revision > 0 && { undoes: [{ selected, revision }] }),
+        ...(revision > 0 && { undoes: { selected, revision } }),
       };
       const request = target === prefix ? undo : renamed(keys, prefix, target);
-      const result = await preview({ source, revision, ...request });
+      const result = await preview({ source, revision, ...request }, running);
       running.signal.throwIfAborted();
       previewed = result;
     },
@@ -181,6 +154,5 @@ export async function importKeys(onChange: () => void): Promise<void> {
     );
   }
 
-  const isDone = await confirmAndWrite(await preview({ verb: "Import", source: file.name, keys }));
-  if (isDone) onChange();
+  await previewAndWrite((running) => preview({ verb: "Import", source: file.name, keys }, running), onChange);
 }

@@ -3,7 +3,7 @@ import { memberAdd, memberPromote, memberRemove } from "../../client/methods/clu
 import type { Member } from "../../codec/gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { call } from "../api.ts";
-import { type ClusterState, cluster, type MemberState, witnessSample } from "../cluster.ts";
+import { type ClusterState, cluster, type MemberState, readState, witnessSample } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
 import { admin } from "../extensions.ts";
 import { commandBlock, download } from "../files.ts";
@@ -15,6 +15,7 @@ import {
   reclaimSpace,
   startedMembers,
 } from "../maintenance.ts";
+import { writeAndVerify } from "../outcome.ts";
 import { startCommandOf } from "../start-command.ts";
 import { showRecoveryPoints } from "./recovery-points.ts";
 
@@ -31,6 +32,14 @@ function confirm({ run, ...options }: Confirmation): Promise<void> {
     submit: async (values, running) => notify(await run(values, running).finally(() => void refresh())),
   });
 }
+
+const changeCluster = (write: () => Promise<unknown>, isApplied: (state: ClusterState) => boolean) =>
+  writeAndVerify(write, async () => {
+    const state = await readState(true);
+    // Without a leader, the member may not have heard of the change.
+    if (state.leader === 0n) throw new Error("the member cannot reach a leader");
+    return isApplied(state);
+  });
 
 /** The actions that concern the cluster as a whole. Results that stay on the page are shown in `results`. */
 export function clusterActions(results: HTMLElement): HTMLElement {
@@ -57,6 +66,7 @@ export function memberActions(
       {
         class: `small ${kind}`,
         "aria-label": `${text}: ${memberName(member)}`,
+        "data-for": member.ID,
         onclick: action(() => run(member)),
       },
       text,
@@ -79,7 +89,7 @@ function takeSnapshot(): Promise<void> {
   return confirm({
     title: "Take a snapshot?",
     text: [
-      `Your browser downloads a copy of the database of ${ownName}, which keeps serving requests. Restore it with etcdutl snapshot restore.`,
+      `Your browser downloads a copy of the database of ${ownName}, which keeps serving requests. Restore it with etclite utl snapshot restore.`,
       "The file is not encrypted. It contains every key and value, and the users' password hashes.",
     ],
     button: "Download",
@@ -162,19 +172,41 @@ function moveLeader(member: Member): Promise<void> {
     title: `Make ${name} the leader?`,
     text: `The current leader transfers leadership once ${name} has caught up with its log. Writes pause during the transfer, usually for less than a second.`,
     button: "Make leader",
-    run: () => call(admin.transferLeadership, { targetID: member.ID }).then(() => `${name} is the leader.`),
+    run: () =>
+      changeCluster(
+        () => call(admin.transferLeadership, { targetID: member.ID }),
+        ({ leader }) => leader === member.ID,
+      ).then(() => `${name} is the leader.`),
   });
 }
 
-/** Describes the cluster after its number of voters has changed by `change`. */
-function quorumAfter(change: number): string {
-  const members = cluster.state?.members ?? [];
-  if (change > 0 && members.some((member) => witnessSample(member, "can_take_over")?.value === 1))
+const voters = (): MemberState[] => (cluster.state?.members ?? []).filter(({ member }) => !member.isLearner);
+
+const silentAmong = (members: readonly MemberState[]): string[] =>
+  members.filter(({ status }) => status === undefined).map(({ member }) => memberName(member));
+
+/** Explains why `remaining`, with `unstarted` more voters, would have no quorum. Undefined if they have one. */
+function quorumLoss(remaining: readonly MemberState[], unstarted = 0): string | undefined {
+  const silent = silentAmong(remaining);
+  const [count, responding] = [remaining.length + unstarted, remaining.length - silent.length];
+  const quorum = Math.floor(count / 2) + 1;
+  if (responding >= quorum) return undefined;
+
+  const cause = silent.length > 0 ? ` There is no response from ${silent.join(" and ")}.` : "";
+  return `The quorum would be lost: it needs ${quorum} of ${count} voters, and ${responding} would be running.${cause}`;
+}
+
+/** Describes the cluster with the `remaining` voters, and `added` more. */
+function quorumAfter(added: number, remaining = voters()): string {
+  if (added > 0 && remaining.some((member) => witnessSample(member, "can_take_over")?.value === 1))
     return "The request fails until the witness is removed, because a pair with a witness cannot have a third voter.";
-  const voters = members.filter(({ member }) => !member.isLearner).length + change;
-  const quorum = Math.floor(voters / 2) + 1;
-  const tolerated = voters - quorum;
-  return `The cluster will have ${voters} ${voters === 1 ? "voter" : "voters"}, need ${quorum} for a quorum, and tolerate ${failuresText(tolerated)}.`;
+
+  const count = remaining.length + added;
+  const quorum = Math.floor(count / 2) + 1;
+  const silent = silentAmong(remaining);
+  const tolerated = failuresText(Math.max(0, count - quorum - silent.length));
+  const state = silent.length > 0 ? ` while ${silent.join(" and ")} cannot be reached` : "";
+  return `The cluster will have ${count} ${count === 1 ? "voter" : "voters"}, need ${quorum} for a quorum, and tolerate ${tolerated}${state}.`;
 }
 
 function failuresText(count: number): string {
@@ -219,9 +251,23 @@ function addMember(results: HTMLElement): Promise<void> {
       const invalid = peerURLs.find((url) => !/^(https?|unixs?):\/\/[\w.:[\]-]+:\d+$/.test(url));
       if (invalid !== undefined)
         throw new Error(`expected a peer URL with a scheme, host and port, but got "${invalid}"`);
-      const request = { peerURLs, isLearner: role === "learner" };
-      const { member, members } = await call(memberAdd, request);
-      showStartCommand(results, { ...member!, name }, members);
+
+      const isLearner = role === "learner";
+      const loss = isLearner ? undefined : quorumLoss(voters(), 1);
+      if (loss !== undefined) throw new Error(`${loss} Add a learner, and promote it once it has started.`);
+
+      const isAdded = (member: Member) => member.name === "" && member.peerURLs.includes(peerURLs[0]!);
+      let members: readonly Member[] = [];
+      await changeCluster(
+        async () => {
+          ({ members } = await call(memberAdd, { peerURLs, isLearner }));
+        },
+        (state) => {
+          members = state.members.map(({ member }) => member);
+          return members.some(isAdded);
+        },
+      );
+      showStartCommand(results, { ...members.find(isAdded)!, name }, members);
       return `Added ${name} as a ${role}.`;
     },
   });
@@ -242,13 +288,20 @@ function promote(member: Member): Promise<void> {
     title: `Promote ${name}?`,
     text: `${name} becomes a voter, provided that it has caught up with the leader. ${quorumAfter(1)}`,
     button: "Promote",
-    run: () => call(memberPromote, { ID: member.ID }).then(() => `${name} is a voter.`),
+    run: () =>
+      changeCluster(
+        () => call(memberPromote, { ID: member.ID }),
+        ({ members }) => members.some((now) => now.member.ID === member.ID && !now.member.isLearner),
+      ).then(() => `${name} is a voter.`),
   });
 }
 
-function remove(member: Member): Promise<void> {
+async function remove(member: Member): Promise<void> {
+  await cluster.poll(false);
   const name = memberName(member);
   const { leader, header } = cluster.state!;
+  const others = voters().filter((voter) => voter.member.ID !== member.ID);
+  const loss = member.isLearner || cluster.sharedLog ? undefined : quorumLoss(others);
   return confirm({
     title: `Remove ${name}?`,
     text: [
@@ -256,7 +309,9 @@ function remove(member: Member): Promise<void> {
         ? [`${name} leaves the cluster and shuts down. It joins again if it is restarted.`]
         : [
             `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
-            member.isLearner ? "It is a learner, so the quorum does not change." : quorumAfter(-1),
+            member.isLearner
+              ? "It is a learner, so the quorum does not change."
+              : (loss ?? quorumAfter(0, others)),
           ]),
       ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
       ...(member.ID === header?.member_id
@@ -265,6 +320,11 @@ function remove(member: Member): Promise<void> {
     ],
     button: "Remove",
     danger: true,
-    run: () => call(memberRemove, { ID: member.ID }).then(() => `Removed ${name}.`),
+    isReady: () => loss === undefined,
+    run: () =>
+      changeCluster(
+        () => call(memberRemove, { ID: member.ID }),
+        ({ members }) => members.every((now) => now.member.ID !== member.ID),
+      ).then(() => `Removed ${name}.`),
   });
 }

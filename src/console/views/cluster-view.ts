@@ -11,15 +11,18 @@ import {
   sharedLogOf,
   witnessSample,
 } from "../cluster.ts";
-import { action, h, notify, replace, showDialog } from "../dom.ts";
+import { action, h, notify, patch, replace, showDialog } from "../dom.ts";
+import { serverText } from "../error-text.ts";
 import { type Fact, factList } from "../facts.ts";
 import { healthFacts } from "../health-summary.ts";
 import { disarm } from "../maintenance.ts";
+import { consoleUrl } from "../member-link.ts";
 import { humanSeconds } from "../times.ts";
 import type { ViewFactory } from "../view.ts";
 import { clusterActions, memberActions, remedyNoSpace } from "./cluster-actions.ts";
 
-export const clusterView: ViewFactory = () => {
+export const clusterView: ViewFactory = ({ permissions }) => {
+  const mayMaintain = permissions === undefined;
   const summary = h("section", { class: "card summary", "aria-label": "Summary" });
   const alarms = h("div", {});
   const list = h("div", { class: "cards" });
@@ -33,32 +36,34 @@ export const clusterView: ViewFactory = () => {
       );
       return;
     }
-    const focused = list.querySelector(":focus")?.ariaLabel;
     const members = state.members.toSorted(
       (a, b) => severityOf(b) - severityOf(a) || nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }),
     );
-    replace(
-      summary,
-      ...headline({ ...state, members }),
-      factList([...clusterFacts({ ...state, members }), ...healthFacts(members)]),
-    );
-    replace(alarms, alarmNotices(state.alarms, members));
-    replace(
+    if (cluster.unresponsiveSince !== undefined) {
+      patch(summary, silenceSummary());
+      patch(alarms);
+      patch(list, members.map(unknownCardOf));
+      return;
+    }
+
+    const facts = factList([...clusterFacts({ ...state, members }), ...healthFacts(members)]);
+    patch(summary, headline({ ...state, members }), facts);
+    patch(alarms, alarmNotices(state.alarms, members, mayMaintain));
+    patch(
       list,
-      members.map((member) => cardOf(member, state)),
+      members.map((member) => cardOf(member, state, mayMaintain)),
     );
-    // Every poll replaces the cards, which must not interrupt keyboard navigation.
-    [...list.querySelectorAll("button")]
-      .find(({ ariaLabel }) => ariaLabel === focused)
-      ?.focus({ preventScroll: true });
   };
   const poll = () => cluster.poll().catch(() => {});
   cluster.pollsPeers = true;
   const unlisten = cluster.listen(draw);
   draw();
   void poll();
+  const actions = mayMaintain
+    ? clusterActions(results)
+    : h("p", { class: "dim" }, "Maintenance requires the role root.");
   return {
-    element: h("div", { class: "page" }, summary, alarms, list, clusterActions(results), results),
+    element: h("div", { class: "page" }, summary, alarms, list, actions, results),
     show() {},
     leave() {
       cluster.pollsPeers = false;
@@ -73,12 +78,31 @@ const nameOf = ({ member }: MemberState): string => member.name;
 const severityOf = ({ problems: [worst] }: MemberState): number =>
   worst ? 1 + Number(worst.is_critical) : 0;
 
+/** All that the page knows about the cluster has come from the member that has stopped responding. */
+const silenceSummary = (): HTMLElement[] => [
+  h("h1", { class: "headline degraded" }, `No response from ${cluster.ownName}`),
+  h("p", {}, "The state of the cluster is unknown."),
+];
+
+function unknownCardOf({ member }: MemberState): HTMLElement {
+  const isOwn = member.ID === cluster.own?.member.ID;
+  const href = consoleUrl(member, "cluster");
+  const tag = isOwn
+    ? h("span", { class: "tag delete" }, "no response")
+    : h("span", { class: "tag" }, "unknown");
+  return h(
+    "article",
+    { class: isOwn ? "card unhealthy" : "card" },
+    h("header", { class: "row" }, h("h2", {}, member.name || "(not started)"), tag),
+    isOwn && h("p", { class: "dim" }, "This member serves the console."),
+    !isOwn && href && h("p", {}, h("a", { href }, `Open the console of ${member.name}`)),
+  );
+}
+
 function headline({ members, leader, alarms, risk }: ClusterState): HTMLElement[] {
   const known = members.map(isHealthy);
   const all = members.length;
   const head = (kind: string, text: string) => h("h1", { class: `headline ${kind}` }, text);
-  if (cluster.unresponsiveSince !== undefined)
-    return [head("degraded", `No response from ${cluster.ownName}`)];
   if (known.includes(undefined)) return [head("pending", `Querying ${all} members…`)];
   if (leader === 0n) return withoutLeader(members);
   const healthy = known.filter((health) => health === true).length;
@@ -156,7 +180,12 @@ function clusterFacts({ members, leader, alarms }: ClusterState): Fact[] {
   return [
     leading
       ? { name: "Leader", text: leading.member.name || "not started", more: `for ${humanSeconds(seconds)}` }
-      : { name: "Leader", text: "none", more: `for ${humanSeconds(seconds)}`, isBad: true },
+      : {
+          name: "Leader",
+          text: `none known to ${cluster.ownName}`,
+          more: `for ${humanSeconds(seconds)}`,
+          isBad: true,
+        },
     ...sharedLogFacts(),
     ...witnessFacts(members),
     { name: versions.length > 1 ? "Versions" : "Version", text: versions.join(", ") || "–" },
@@ -202,7 +231,11 @@ const advice: Readonly<Record<string, string>> = {
  * Every member that reaches the quota raises its own NOSPACE alarm. They have one remedy, so they share a
  * notice.
  */
-function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[]): HTMLElement[] {
+function alarmNotices(
+  alarms: readonly Alarm[],
+  members: readonly MemberState[],
+  mayMaintain: boolean,
+): HTMLElement[] {
   const stateOf = ({ memberID }: Alarm) => members.find(({ member }) => member.ID === memberID);
   const groups = Map.groupBy(alarms, (alarm) => {
     const state = stateOf(alarm);
@@ -214,7 +247,7 @@ function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[])
       .map((alarm) => stateOf(alarm)?.member.name || String(alarm.memberID))
       .sort()
       .join(", ");
-    if (cause !== "disk") return alarmNotice(group, names);
+    if (cause !== "disk") return alarmNotice(group, names, mayMaintain);
     const text = "It accepts no writes except deletes. Free disk space and it will resume automatically.";
     return h(
       "div",
@@ -226,7 +259,7 @@ function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[])
 }
 
 /** `group` holds alarms of one type, and `name` lists the members that raised them. */
-function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
+function alarmNotice(group: readonly Alarm[], name: string, mayMaintain: boolean): HTMLElement {
   const alarm = alarmName(group[0]!);
   const confirm = action(() =>
     showDialog({
@@ -248,12 +281,15 @@ function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
     "div",
     { class: "card alarm row wrap", role: "alert" },
     h("p", { class: "grow" }, h("strong", {}, `${alarm}, raised by ${name}. `), advice[alarm]),
-    alarm === "NOSPACE" && h("button", { class: "primary", onclick: action(remedyNoSpace) }, "Reclaim space"),
-    h("button", { onclick: confirm }, "Disarm"),
+    mayMaintain && [
+      alarm === "NOSPACE" &&
+        h("button", { class: "primary", onclick: action(remedyNoSpace) }, "Reclaim space"),
+      h("button", { "data-for": `${alarm} ${name}`, onclick: confirm }, "Disarm"),
+    ],
   );
 }
 
-function cardOf(state: MemberState, all: ClusterState): HTMLElement {
+function cardOf(state: MemberState, all: ClusterState, mayMaintain: boolean): HTMLElement {
   const { header, leader, members } = all;
   const { member, status } = state;
   const health = isHealthy(state);
@@ -274,7 +310,7 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
       h(
         "div",
         {},
-        h("p", { class: "problem" }, text),
+        h("p", { class: "problem" }, serverText(text)),
         h(
           "p",
           { class: "dim" },
@@ -284,7 +320,7 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
       ),
     ),
     status && memberFacts(state, members),
-    memberActions(state, all),
+    mayMaintain && memberActions(state, all),
   );
 }
 

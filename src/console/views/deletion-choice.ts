@@ -1,108 +1,152 @@
-/** The part of an undo's preview that shows when the keys were deleted, and selects up to which revision. */
+/** The part of an undo's preview that shows when the keys were deleted, and selects a range of revisions. */
+import { rowsOf } from "../deletion-rows.ts";
 import type { TimedDeletion } from "../deletions.ts";
 import { h } from "../dom.ts";
 import { keysText, namesText } from "../key-texts.ts";
 import { timeText } from "../times.ts";
 
-/** The last row stands for all further deletions. The number field reaches each of them. */
-const rowsMax = 200;
 const namesPerRow = 2;
+
+/** Both revisions are included. The range is empty if `first` is the greater one. */
+export interface Revisions {
+  readonly first: number;
+  readonly last: number;
+}
+
+const revisionsOf = (deletions: readonly TimedDeletion[]): Revisions => ({
+  first: deletions[0]!.revision,
+  last: deletions.at(-1)!.revision,
+});
 
 export class DeletionChoice {
   readonly element: HTMLElement;
   readonly #deletions: readonly TimedDeletion[];
   readonly #onChange: () => void;
-  readonly #number = h("input", { type: "number", required: true, min: 0 });
-  readonly #all = h("input", { type: "checkbox" });
-  readonly #rows: { readonly first: number; readonly last: number; readonly box: HTMLInputElement }[] = [];
-  #upTo: number;
+  readonly #first = h("input", { type: "number", required: true, min: 0 });
+  readonly #last = h("input", { type: "number", required: true, min: 0 });
+  readonly #boxes = new Map<HTMLInputElement, Revisions>();
+  #chosen: Revisions;
 
-  /** `deletions` are in order, and at least one. Those up to the revision `upTo` are selected at first. */
-  constructor(deletions: readonly TimedDeletion[], upTo: number, onChange: () => void) {
+  /** `deletions` are in order, and at least one. */
+  constructor(deletions: readonly TimedDeletion[], initial: Revisions, onChange: () => void) {
     this.#deletions = deletions;
     this.#onChange = onChange;
-    this.#upTo = upTo;
+    this.#chosen = initial;
 
-    const isSingle = deletions.length === 1 && deletions[0]!.revision <= upTo;
+    const isSingle = deletions.length === 1 && this.#chosenDeletions.length === 1;
     this.element = isSingle ? h("p", {}, `Deleted at ${whenText(deletions)}.`) : this.#controls();
-    this.#number.value = String(upTo);
-    this.#showChoice();
+    this.#showNumbers();
+    this.#showBoxes();
   }
 
-  /** The keys that were deleted after the selected revision. */
-  get laterKeys(): string[] {
-    return this.#deletions.filter(({ revision }) => revision > this.#upTo).flatMap(({ keys }) => keys);
+  /** The keys of the deletions before and after the selected ones. */
+  get excluded(): { readonly earlier: string[]; readonly later: string[] } {
+    const { first, last } = this.#chosen;
+    const { earlier = [], later = [] } = Object.groupBy(this.#deletions, ({ revision }) => {
+      if (revision > last) return "later";
+      return revision < first ? "earlier" : "chosen";
+    });
+    return { earlier: earlier.flatMap(({ keys }) => keys), later: later.flatMap(({ keys }) => keys) };
+  }
+
+  get #chosenDeletions(): TimedDeletion[] {
+    const { first, last } = this.#chosen;
+    return this.#deletions.filter(({ revision }) => first <= revision && revision <= last);
   }
 
   #controls(): HTMLElement {
     const deletions = this.#deletions;
-    const initial = this.#upTo;
-    const latest = deletions.at(-1)!.revision;
-    const select = (revision: number) => {
-      this.#number.value = String(revision);
-      this.#choose(revision);
-    };
-
-    this.#number.addEventListener("input", () => this.#choose(Number(this.#number.value)));
-    // Enter would start the restore before the user has seen the effect of the number.
-    this.#number.addEventListener("keydown", (event) => event.key === "Enter" && event.preventDefault());
-    this.#all.addEventListener("change", () => select(this.#all.checked ? latest : initial));
-
-    const rows = rowsOf(deletions).map((row) => {
-      const [first, last] = [row[0]!.revision, row.at(-1)!.revision];
-      const box = h("input", { type: "checkbox", onchange: () => select(box.checked ? last : first - 1) });
-      this.#rows.push({ first, last, box });
-
-      const keys = row.flatMap((deletion) => deletion.keys);
-      const names = h("small", { class: "mono" }, namesText(keys, namesPerRow));
-      return h(
-        "label",
-        { class: "check" },
-        h("span", {}, `${keysText(keys.length)} at ${whenText(row)}`, names),
-        box,
+    for (const input of [this.#first, this.#last]) {
+      input.addEventListener("input", () =>
+        this.#choose({ first: Number(this.#first.value), last: Number(this.#last.value) }),
       );
-    });
+      // Enter would start the restore before the user has seen the effect of the number.
+      input.addEventListener("keydown", (event) => event.key === "Enter" && event.preventDefault());
+    }
 
+    const [initial, whole] = [this.#chosen, revisionsOf(deletions)];
+    const all = this.#box(whole, (isChecked) => (isChecked ? whole : initial));
     const total = deletions.reduce((sum, { keys }) => sum + keys.length, 0);
+    const list = h(
+      "div",
+      { class: "choices scroll" },
+      rowsOf(deletions).map((row) => this.#row(row)),
+    );
+    requestAnimationFrame(() =>
+      list.querySelector("label:has(:checked)")?.scrollIntoView({ block: "nearest" }),
+    );
+
     return h(
       "div",
       { class: "deletions", role: "group", "aria-label": "Deletions" },
-      h("label", { class: "inline" }, h("span", {}, "Undo the deletions up to revision"), this.#number),
-      h("label", { class: "check" }, h("span", {}, `All deletions (${keysText(total)})`), this.#all),
-      h("div", { class: "choices scroll" }, rows),
+      h(
+        "div",
+        { class: "row" },
+        h("label", { class: "grow" }, h("span", {}, "Undo from revision"), this.#first),
+        h("label", { class: "grow" }, h("span", {}, "up to revision"), this.#last),
+      ),
+      h("label", { class: "check" }, h("span", {}, `All deletions (${keysText(total)})`), all),
+      list,
     );
   }
 
-  #choose(revision: number): void {
-    this.#upTo = revision;
-    this.#showChoice();
+  #row(row: readonly TimedDeletion[]): HTMLElement {
+    const revisions = revisionsOf(row);
+    const box = this.#box(revisions, (isChecked) =>
+      isChecked ? this.#with(revisions) : this.#without(revisions),
+    );
+    const keys = row.flatMap((deletion) => deletion.keys);
+    const names = h("small", { class: "mono" }, namesText(keys, namesPerRow));
+    return h(
+      "label",
+      { class: "check" },
+      h("span", {}, `${keysText(keys.length)} at ${whenText(row)}`, names),
+      box,
+    );
+  }
+
+  /** Creates the checkbox that shows whether `revisions` are selected. */
+  #box(revisions: Revisions, choiceFor: (isChecked: boolean) => Revisions): HTMLInputElement {
+    const box = h("input", { type: "checkbox" });
+    box.addEventListener("change", () => {
+      this.#choose(choiceFor(box.checked));
+      this.#showNumbers();
+    });
+    this.#boxes.set(box, revisions);
+    return box;
+  }
+
+  /** Extends the choice to a row, and so over all rows in between. */
+  #with(row: Revisions): Revisions {
+    if (this.#chosenDeletions.length === 0) return row;
+    return { first: Math.min(this.#chosen.first, row.first), last: Math.max(this.#chosen.last, row.last) };
+  }
+
+  /** The earliest selected row is dropped alone, and any other with all later ones. */
+  #without(row: Revisions): Revisions {
+    const { first, last } = revisionsOf(this.#chosenDeletions);
+    const isEarliestOfSeveral = row.first === first && row.last < last;
+    return isEarliestOfSeveral ? { first: row.last + 1, last } : { first, last: row.first - 1 };
+  }
+
+  #choose(revisions: Revisions): void {
+    this.#chosen = revisions;
+    this.#showBoxes();
     this.#onChange();
   }
 
-  #showChoice(): void {
-    const all = {
-      first: this.#deletions[0]!.revision,
-      last: this.#deletions.at(-1)!.revision,
-      box: this.#all,
-    };
-    for (const { first, last, box } of [all, ...this.#rows]) {
-      box.checked = last <= this.#upTo;
-      box.indeterminate = first <= this.#upTo && !box.checked;
+  #showNumbers(): void {
+    this.#first.value = String(this.#chosen.first);
+    this.#last.value = String(this.#chosen.last);
+  }
+
+  #showBoxes(): void {
+    const chosen = this.#chosen;
+    for (const [box, { first, last }] of this.#boxes) {
+      box.checked = chosen.first <= first && last <= chosen.last;
+      box.indeterminate = !box.checked && Math.max(first, chosen.first) <= Math.min(last, chosen.last);
     }
   }
-}
-
-/** Gives each revision a row if they are few. Otherwise, only the first has one, and then each second. */
-function rowsOf(deletions: readonly TimedDeletion[]): TimedDeletion[][] {
-  const rows: TimedDeletion[][] = [];
-  for (const deletion of deletions) {
-    const row = rows.at(-1);
-    const isSameSecond = rows.length > 1 && row![0]!.time?.time_ms === deletion.time?.time_ms;
-    const sharesRow = deletions.length > rowsMax && (isSameSecond || rows.length === rowsMax);
-    if (sharesRow) row!.push(deletion);
-    else rows.push([deletion]);
-  }
-  return rows;
 }
 
 /** As in "revisions 7 to 90, 14:05:03". */

@@ -12,6 +12,7 @@ import { managedFieldsOption } from "./value-pane.ts";
 
 /** Maximum number of versions listed. */
 const versionsMax = 200;
+const previewCharactersMax = 200;
 
 interface HistoryOptions {
   readonly key: string;
@@ -47,7 +48,7 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
         boxes.get(oldest)!.checked = false;
       }
     }
-    compare();
+    compare(() => comparison.firstElementChild?.firstElementChild?.scrollIntoView({ block: "nearest" }));
   };
   const rows = versions.map((version) => {
     const { modRevision, isDeleted } = version;
@@ -80,7 +81,7 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
     section,
     h("h3", {}, "History"),
     all.length > versionsMax && h("p", {}, `The latest ${versionsMax} of ${all.length} versions:`),
-    h("div", { class: "scroll" }, h("table", { class: "history" }, head, h("tbody", {}, rows))),
+    h("div", { class: "versions scroll" }, h("table", { class: "history" }, head, h("tbody", {}, rows))),
     comparison,
   );
   const scroll = () => section.scrollIntoView({ block: "nearest" });
@@ -91,7 +92,8 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
 export function preview(value: string): string {
   const { content } = decompress(value);
   const text = objectTitle(content) ?? textOf(content);
-  return text === undefined ? `${value.length} bytes` : text.slice(0, 200);
+  if (text === undefined) return `${value.length} bytes`;
+  return text.length > previewCharactersMax ? `${text.slice(0, previewCharactersMax)}…` : text;
 }
 
 function comparisonOf(chosen: readonly Version[], onDrawn: () => void): HTMLElement {

@@ -1,4 +1,5 @@
 /** The facts of a key's current version: its revisions with their times, and its lease with the time left. */
+import { leaseText } from "../../client/text.ts";
 import { cluster } from "../cluster.ts";
 import { h } from "../dom.ts";
 import { factList } from "../facts.ts";
@@ -24,7 +25,7 @@ export function keyFacts(version: Version, linksLease: boolean): HTMLElement {
   const id = h(
     linksLease ? "a" : "span",
     { class: "mono", href: linksLease && "#/leases" },
-    lease.toString(16),
+    leaseText(lease),
   );
   return factList([
     { name: "Version", text: String(version.version) },

@@ -1,25 +1,19 @@
 /** The detail pane for one key: its value, actions and history. It follows the key's changes. */
+
 import { pause } from "../../client/waiting.ts";
-import { messageOf } from "../../lib/caught.ts";
-import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
+import { fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, readEnvelope, toHex } from "../decode-value.ts";
 import { action, h, replace, showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
+import { errorText } from "../error-text.ts";
 import { copyText } from "../files.ts";
+import { keyText } from "../key-texts.ts";
 import { keysLink } from "../keys-link.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
-import {
-  deleteIfUnchanged,
-  followKey,
-  getKey,
-  mayListLeases,
-  mayWrite,
-  type Permission,
-  type Version,
-} from "../store.ts";
+import { followKey, getKey, mayListLeases, mayWrite, type Permission, type Version } from "../store.ts";
 import { keyFacts } from "./key-facts.ts";
 import { type LeaseFor, saveValue } from "./save-value.ts";
 import { ValuePane } from "./value-pane.ts";
@@ -28,12 +22,12 @@ import { ValuePane } from "./value-pane.ts";
 const drawMs = 250;
 
 function heading(key: string, revision: number): HTMLElement {
-  const copy = () => copyText(displayKey(key));
+  const copy = () => copyText(textOf(key) ?? keyText(key));
   return h(
     "header",
     { class: "key-head" },
     h("a", { class: "back", href: keysLink({ revision }) }, "‹ Keys"),
-    h("h2", { class: "mono" }, displayKey(key)),
+    h("h2", { class: "mono" }, keyText(key)),
     h("button", { class: "quiet", "aria-label": "Copy the key", onclick: copy }, "Copy"),
   );
 }
@@ -77,8 +71,8 @@ export class KeyPane {
     replace(pane, heading(key, revision), this.#stale, this.#facts, this.#actions, this.#history);
     const onError = (error: unknown) =>
       this.#isLoaded
-        ? replace(this.#stale, `This key may be out of date: ${messageOf(error)}`)
-        : replace(this.#facts, h("p", { class: "problem", role: "alert" }, messageOf(error)));
+        ? replace(this.#stale, `This key may be out of date: ${errorText(error)}`)
+        : replace(this.#facts, h("p", { class: "problem", role: "alert" }, errorText(error)));
     void whileVisible(this.#closed.signal, (visible) => this.#follow(visible), onError);
   }
 
@@ -117,7 +111,7 @@ export class KeyPane {
       if (old) this.#open(old, "");
       else this.#showOld(`This key did not exist at revision ${revision}.`);
     } catch (error) {
-      this.#showOld(messageOf(error));
+      this.#showOld(errorText(error));
     }
   }
 
@@ -131,6 +125,12 @@ export class KeyPane {
       this.#history.firstChild?.after(
         h("p", { class: "stale" }, "The key has changed since this history was read."),
       );
+  }
+
+  #returnToPresent(): void {
+    // The revision is that of the whole view, whose banner would otherwise stay above the present value.
+    if (this.#revision === 0) this.#showLatest();
+    else if (!this.#closed.signal.aborted) location.hash = keysLink({ key: this.#key });
   }
 
   #showLatest(keepsButtons = false): void {
@@ -168,7 +168,7 @@ export class KeyPane {
     const base = this.#version;
     const restore = action(async () => {
       await this.#save(old.value, base, (stored) => leaseToRestore(old, stored));
-      this.#showLatest();
+      this.#returnToPresent();
     });
     this.#showOld(
       `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`,
@@ -180,7 +180,7 @@ export class KeyPane {
   }
 
   #showOld(text: string, button?: HTMLElement | false): void {
-    const latest = h("button", { onclick: () => this.#showLatest() }, "Show latest");
+    const latest = h("button", { onclick: () => this.#returnToPresent() }, "Show latest");
     this.#showsOld = true;
     replace(
       this.#facts,
@@ -189,26 +189,15 @@ export class KeyPane {
   }
 
   async #remove(): Promise<void> {
-    const { modRevision } = this.#version!;
-    const { offerUndo } = await import("./bulk.ts");
-    const reread = () => void this.#read().catch(() => {});
-    return showDialog({
-      title: "Delete this key?",
-      text: displayKey(this.#key),
-      button: "Delete",
-      danger: true,
-      submit: async () => {
-        const revision = await deleteIfUnchanged(this.#key, modRevision);
-        offerUndo([{ selected: [{ key: this.#key, isDirectory: false }], revision, count: 1 }], reread);
-        reread();
-      },
-    });
+    const version = this.#version!;
+    const { deleteKey } = await import("./delete-dialog.ts");
+    return deleteKey(version, () => void this.#read().catch(() => {}));
   }
 
   async #edit(): Promise<void> {
     const base = this.#version;
     const stored = base?.value ?? "";
-    const dialog = { text: displayKey(this.#key), button: "Save" };
+    const dialog = { text: keyText(this.#key), button: "Save" };
     const lineEnd = lineEndOf(stored);
     if (lineEnd === undefined) {
       return showDialog({

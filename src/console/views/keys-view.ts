@@ -1,14 +1,16 @@
 /** The Keys view: the key tree next to the detail pane. */
+
 import { pause } from "../../client/waiting.ts";
-import { messageOf } from "../../lib/caught.ts";
-import { displayKey, parseKey, prefixEnd } from "../bytes.ts";
+import { parseKey, prefixEnd } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { action, h, notify, replace } from "../dom.ts";
+import { action, h, notify, replace, withProgress } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { countText, keyText } from "../key-texts.ts";
 import { type KeysTarget, keysLink, parseKeysPath } from "../keys-link.ts";
 import { followKeys, whileVisible } from "../live.ts";
 import type { Selected } from "../selection.ts";
 import { chooseSeparator, dirOf, separator } from "../separator.ts";
-import type { Permission } from "../store.ts";
+import { mayWriteAny, type Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
 import type { KeyPane } from "./key-pane.ts";
@@ -42,7 +44,7 @@ class KeysView implements View {
   readonly #separator = h("input", {
     type: "text",
     class: "separator mono",
-    value: displayKey(separator()),
+    value: keyText(separator()),
     onchange: () => this.#setSeparator(),
     ...plain,
   });
@@ -112,10 +114,14 @@ class KeysView implements View {
     return this.#target?.revision ?? 0;
   }
 
+  get #mayWrite(): boolean {
+    return this.#revision === 0 && mayWriteAny(this.#permissions);
+  }
+
   #follow(): void {
     const { signal } = this.#left;
     const warn = (where: HTMLElement) => (error: unknown) =>
-      replace(where, `This list may be out of date: ${messageOf(error)}`);
+      replace(where, `This list may be out of date: ${errorText(error)}`);
     const onChange = (key?: string) => {
       if (this.#revision > 0) return replace(this.#stale);
 
@@ -145,7 +151,7 @@ class KeysView implements View {
     this.#target = target;
     this.#dir = isPrefix ? key : dirOf(key);
     this.element.classList.toggle("has-detail", key !== "" || isPrefix);
-    if (key !== "") document.title = `${displayKey(key)} · etclite`;
+    if (key !== "") document.title = `${keyText(key)} · etclite`;
 
     if (revision !== previous?.revision) {
       void this.#past.show(revision);
@@ -206,12 +212,13 @@ class KeysView implements View {
 
   leave(): void {
     this.#left.abort();
+    this.#tree.reset();
     this.#detail?.close();
   }
 
   #setSeparator(): void {
     chooseSeparator(parseKey(this.#separator.value));
-    this.#separator.value = displayKey(separator());
+    this.#separator.value = keyText(separator());
     this.#reload();
   }
 
@@ -241,39 +248,38 @@ class KeysView implements View {
     this.#showSelection();
     shown.catch((error: unknown) => {
       onProgress("");
-      notify(messageOf(error), "bad");
+      notify(errorText(error), "bad");
     });
   }
 
   #showTools(): void {
     this.#tree.isSelecting = false;
     const reload = () => this.#reload();
-    const newKey = async () =>
-      (await import("./new-key.ts")).newKey(displayKey(this.#dir), () => this.#load());
+    const newKey = async () => (await import("./new-key.ts")).newKey(keyText(this.#dir), () => this.#load());
     const importKeys = async () => (await import("./bulk.ts")).importKeys(reload);
 
-    const isPresent = this.#revision === 0;
     replace(
       this.#tools,
-      isPresent && h("button", { class: "primary", onclick: action(newKey) }, "New key"),
+      this.#mayWrite && h("button", { class: "primary", onclick: action(newKey) }, "New key"),
       h("button", { onclick: () => this.#select() }, "Select"),
-      isPresent && h("button", { onclick: action(importKeys) }, "Import"),
+      this.#mayWrite && h("button", { onclick: action(importKeys) }, "Import"),
       h("button", { onclick: reload }, "Reload"),
     );
   }
 
   #select(): void {
     this.#tree.isSelecting = true;
-    const all = h("button", { onclick: () => this.#tree.toggleAll() }, "All");
+    const toggleAll = action(() => withProgress((running) => this.#tree.toggleAll(running)));
+    const all = h("button", { onclick: toggleAll }, "All");
     const done = h("button", { onclick: () => this.#showTools() }, "Done");
-    replace(this.#tools, this.#count, all, this.#export, this.#revision === 0 && this.#delete, done);
+    replace(this.#tools, this.#count, all, this.#export, this.#mayWrite && this.#delete, done);
     this.#showSelection();
     all.focus();
   }
 
   #showSelection(): void {
-    const { length } = this.#tree.selected;
-    this.#count.textContent = length === 0 ? "Select keys and directories" : `${length} selected`;
+    const length = this.#tree.selectedCount;
+    this.#count.textContent = length === 0 ? "Select keys and directories" : `${countText(length)} selected`;
     this.#export.disabled = length === 0;
     this.#delete.disabled = length === 0;
   }
@@ -284,7 +290,7 @@ class KeysView implements View {
   }
 
   async #deleteSelected(): Promise<void> {
-    const { deleteSelected } = await import("./bulk.ts");
+    const { deleteSelected } = await import("./delete-dialog.ts");
     return deleteSelected(this.#tree.selected, () => {
       this.#showTools();
       this.#reload();

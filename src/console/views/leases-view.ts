@@ -1,144 +1,151 @@
 /** The Leases view, which shows each lease's remaining TTL. */
-import { leaseGrant, leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
-import { messageOf } from "../../lib/caught.ts";
+import { leaseLeases } from "../../client/methods/lease.ts";
+import { leaseText } from "../../client/text.ts";
+import { pause } from "../../client/waiting.ts";
 import { call } from "../api.ts";
-import { displayKey, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { action, h, notify, replace, showDialog, tableHead } from "../dom.ts";
-import { countText, keysText, namesText } from "../key-texts.ts";
-import { type Lease, readLease, readLeases, secondsLeft } from "../leases.ts";
-import { humanSeconds } from "../times.ts";
+import { action, h, notify, patch, showDialog, tableHead, userConfirms } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { countText, keysText } from "../key-texts.ts";
+import { grantLease, haveSameKeys, maxConcurrentRequests, readLease, revokeLease } from "../leases.ts";
+import { whileVisible } from "../live.ts";
 import type { View, ViewFactory } from "../view.ts";
+import { keyList } from "./key-list.ts";
+import { LeaseRow } from "./lease-row.ts";
 
-/** Leases looked up at first, and for each "Show more". Each takes a request. */
+/** Leases listed at first, and for each "Show more". Each takes a request. */
 const pageLeases = 200;
-const refreshMs = 15_000;
-const tickMs = 500;
-
-/** Parses a TTL that the user has typed. @throws Error unless it is a positive integer. */
-export function ttlOf(seconds: string): bigint {
-  if (!/^[1-9]\d{0,17}$/.test(seconds))
-    throw new Error("the TTL must be a positive integer number of seconds");
-  return BigInt(seconds);
-}
+const listIntervalMs = 15_000;
+const tickMs = 250;
 
 export const leasesView: ViewFactory = () => new LeasesView();
 
+/** One loop makes all reads, so that they never pile up on a slow member. */
 class LeasesView implements View {
   readonly element: HTMLElement;
-  readonly #list = h("div", { class: "card scroll" }, h("p", { class: "dim" }, "Loading…"));
+  readonly #problem = h("p", { class: "problem", role: "alert" });
+  readonly #body = h("tbody", {});
+  readonly #table = h(
+    "table",
+    { class: "leases", hidden: true },
+    tableHead(["Lease", "Time left", "Granted", "Keys", ""]),
+    this.#body,
+  );
+  readonly #footer = h("div", { class: "row" }, h("p", { class: "dim" }, "Loading…"));
+  readonly #rows = new Map<bigint, LeaseRow>();
+  readonly #left = new AbortController();
   #wanted = pageLeases;
-  #updates: (() => void)[] = [];
+  #listedAt = Number.NEGATIVE_INFINITY;
   readonly #tick = setInterval(() => {
-    for (const update of this.#updates) update();
+    for (const row of this.#rows.values()) row.showTimeLeft();
   }, tickMs);
-  readonly #refresh = setInterval(() => this.#loadQuietly(), refreshMs);
 
   constructor() {
     const grant = h("button", { class: "primary", onclick: action(() => this.#grant()) }, "Grant a lease");
-    const reload = h("button", { onclick: action(() => this.#load()) }, "Reload");
-    this.element = h("div", { class: "page" }, h("div", { class: "row" }, grant, reload), this.#list);
-    this.#loadQuietly();
+    const reload = h("button", { onclick: () => this.#listSoon() }, "Reload");
+    const list = h("div", { class: "card scroll" }, this.#table, this.#footer);
+    this.element = h(
+      "div",
+      { class: "page" },
+      h("div", { class: "row" }, grant, reload),
+      this.#problem,
+      list,
+    );
+
+    const onError = (error: unknown) =>
+      patch(this.#problem, `This list may be out of date: ${errorText(error)}`);
+    void whileVisible(this.#left.signal, (visible) => this.#follow(visible), onError);
   }
 
   show(): void {}
 
   leave(): void {
+    this.#left.abort();
     clearInterval(this.#tick);
-    clearInterval(this.#refresh);
   }
 
-  async #load(): Promise<void> {
-    const wanted = this.#wanted;
-    const ids = (await call(leaseLeases, {}, { isLocal: true })).leases.map(({ ID }) => ID);
+  #listSoon(): void {
+    this.#listedAt = Number.NEGATIVE_INFINITY;
+  }
+
+  async #follow(visible: AbortSignal): Promise<void> {
+    this.#listSoon();
+    while (!visible.aborted) {
+      if (performance.now() - this.#listedAt >= listIntervalMs) await this.#list();
+
+      const rows = [...this.#rows.values()];
+      const unread = rows.filter(({ isUnread }) => isUnread).slice(0, maxConcurrentRequests);
+      const next = new Set([...rows.filter(({ isDue }) => isDue), ...unread]);
+      await Promise.all([...next].map((row) => row.read()));
+      patch(this.#problem);
+      if (unread.length === 0) await pause(tickMs, visible);
+    }
+  }
+
+  /** Adds and removes rows. The others stay where they are, so that no button moves under the pointer. */
+  async #list(): Promise<void> {
+    this.#listedAt = performance.now();
+    const ids = new Set((await call(leaseLeases, {}, { isLocal: true })).leases.map(({ ID }) => ID));
     // Only the leader knows the remaining TTLs.
-    const { hasLeader } = cluster;
-    const leases = hasLeader ? await readLeases(ids.slice(0, wanted), { withKeys: true }) : [];
-    if (wanted !== this.#wanted) return;
+    const listed = cluster.hasLeader ? ids : new Set<bigint>();
 
-    const total = ids.length === 1 ? "1 lease" : `${countText(ids.length)} leases`;
-    this.#updates = [];
-    if (ids.length === 0) return replace(this.#list, h("p", { class: "empty" }, "There are no leases."));
-    if (!hasLeader)
-      return replace(this.#list, h("p", { class: "empty" }, `${total}. Listing them requires a leader.`));
-
-    const showMore = action(() => {
-      this.#wanted = wanted + pageLeases;
-      return this.#load();
-    });
-    const more = h(
-      "div",
-      { class: "row" },
-      h("p", { class: "dim grow" }, `Showing ${countText(leases.length)} of ${total}.`),
-      h("button", { onclick: showMore }, "Show more"),
-    );
-    replace(this.#list, this.#table(leases.sort((a, b) => a.endsAt - b.endsAt)), ids.length > wanted && more);
-  }
-
-  #loadQuietly(): void {
-    this.#load().catch((error: unknown) => {
-      replace(this.#list, h("p", { class: "problem", role: "alert" }, messageOf(error)));
-    });
-  }
-
-  #table(leases: readonly Lease[]): HTMLElement {
-    const rows = leases.map((lease) => this.#row(lease));
-    return h(
-      "table",
-      { class: "leases" },
-      tableHead(["Lease", "Time left", "Granted", "Keys", ""]),
-      h("tbody", {}, rows),
-    );
-  }
-
-  #row(lease: Lease): HTMLElement {
-    const bar = h("progress", { max: lease.grantedTtl, value: 0, "aria-label": "Time left" });
-    const text = h("span", { class: "num" });
-    const update = () => {
-      const seconds = secondsLeft(lease);
-      text.textContent = humanSeconds(seconds);
-      bar.value = seconds;
-    };
-    update();
-    this.#updates.push(update);
-
-    const revoke = h(
-      "button",
-      { class: "danger small", onclick: action(() => this.#revoke(lease.id)) },
-      "Revoke",
-    );
-    return h(
-      "tr",
-      {},
-      h("td", { class: "mono" }, lease.id.toString(16)),
-      h("td", { class: "left" }, text, bar),
-      h("td", { class: "num" }, humanSeconds(lease.grantedTtl)),
-      h("td", { class: "mono key" }, keyLinks(lease.keys)),
-      h("td", {}, revoke),
-    );
-  }
-
-  /** Reads the lease again, because it may have more keys than when it was listed. */
-  async #revoke(id: bigint): Promise<void> {
-    const lease = await readLease(id, { withKeys: true });
-    if (lease === undefined) {
-      this.#loadQuietly();
-      return notify("This lease has already ended.");
+    for (const [id, row] of this.#rows) {
+      if (listed.has(id)) continue;
+      row.element.remove();
+      this.#rows.delete(id);
     }
 
-    const { keys } = lease;
+    const added = [...listed].filter((id) => !this.#rows.has(id)).slice(0, this.#wanted - this.#rows.size);
+    for (const id of added) {
+      const row = new LeaseRow(id, () => this.#revoke(id));
+      this.#rows.set(id, row);
+      this.#body.append(row.element);
+    }
+
+    this.#table.hidden = this.#rows.size === 0;
+    patch(this.#footer, this.#footerFor(ids.size));
+  }
+
+  #footerFor(count: number): HTMLElement[] {
+    const total = count === 1 ? "1 lease" : `${countText(count)} leases`;
+    if (count === 0) return [h("p", { class: "empty grow" }, "There are no leases.")];
+    if (this.#rows.size === 0)
+      return [h("p", { class: "empty grow" }, `${total}. Listing them requires a leader.`)];
+    if (this.#rows.size === count) return [];
+
+    const showMore = () => {
+      this.#wanted += pageLeases;
+      this.#listSoon();
+    };
+    return [
+      h("p", { class: "dim grow" }, `Showing ${countText(this.#rows.size)} of ${total}.`),
+      h("button", { onclick: showMore }, "Show more"),
+    ];
+  }
+
+  /** Reads the lease before the question and after it, because it can get keys at any time. */
+  async #revoke(id: bigint): Promise<void> {
+    const finish = (text: string) => {
+      notify(text);
+      this.#listSoon();
+    };
+    const endedText = "This lease has already ended.";
+    const seen = await readLease(id, { withKeys: true });
+    if (seen === undefined) return finish(endedText);
+
     return showDialog({
       title: "Revoke this lease?",
-      text:
-        keys.length === 0
-          ? "It has no keys."
-          : `This also deletes its ${keysText(keys.length)}: ${namesText(keys)}.`,
+      ...effectOfRevoking(seen.keys),
       button: "Revoke",
       danger: true,
-      submit: async () => {
-        await call(leaseRevoke, { ID: id });
-        notify("Revoked.");
-        this.#loadQuietly();
+      submit: async (_, { signal }) => {
+        const now = await readLease(id, { withKeys: true });
+        if (now === undefined) return finish(endedText);
+
+        signal.throwIfAborted();
+        if (!haveSameKeys(seen.keys, now.keys)) await confirmRegardless(now.keys);
+        await revokeLease(id);
+        finish("Revoked.");
       },
     });
   }
@@ -149,19 +156,25 @@ class LeasesView implements View {
       fields: [{ name: "ttl", label: "TTL in seconds", type: "number", value: "60", required: true }],
       button: "Grant",
       submit: async ({ ttl = "60" }) => {
-        const { ID } = await call(leaseGrant, { TTL: ttlOf(ttl) });
-        notify(`Granted ${ID.toString(16)}.`);
-        this.#loadQuietly();
+        notify(`Granted ${leaseText(await grantLease(ttl))}.`);
+        this.#listSoon();
       },
     });
   }
 }
 
-const linksMax = 5;
+const effectOfRevoking = (keys: readonly string[]) => ({
+  text: keys.length === 0 ? "It has no keys." : `This also deletes its ${keysText(keys.length)}:`,
+  body: keyList(keys),
+});
 
-function keyLinks(keys: readonly string[]): (HTMLElement | string)[] {
-  const links = keys
-    .slice(0, linksMax)
-    .map((key) => h("a", { href: `#/keys/${toUrl(key)}` }, displayKey(key)));
-  return keys.length > linksMax ? [...links, `and ${keys.length - linksMax} more`] : links;
+/** @throws Error if the user declines. */
+async function confirmRegardless(keys: readonly string[]): Promise<void> {
+  const question = {
+    title: "The keys of the lease have changed",
+    button: "Revoke anyway",
+    cancel: "Go back",
+  };
+  const isConfirmed = await userConfirms({ ...question, ...effectOfRevoking(keys) });
+  if (!isConfirmed) throw new Error("not revoked: the keys of the lease have changed");
 }

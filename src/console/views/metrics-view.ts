@@ -1,14 +1,17 @@
 /** The Metrics view, which plots the local member's Prometheus metrics. */
 
-import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { cluster } from "../cluster.ts";
-import { h, replace } from "../dom.ts";
+import { h, patch } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { consoleUrl } from "../member-link.ts";
 import { quantile, rate, readMetrics, type Samples } from "../metrics-text.ts";
 import { type Line, Plot } from "../plot.ts";
 import type { View, ViewFactory } from "../view.ts";
 
 const scrapeIntervalMs = 2_000;
+/** Scrapes that are further apart are not connected. */
+const gapMs = 3 * scrapeIntervalMs;
 /** A shorter delay before the second scrape, since rates need two samples. */
 const secondScrapeDelayMs = 500;
 /** The maximum time range of the plots. They start with a range of `spanMinMs`. */
@@ -139,18 +142,11 @@ class MetricsView implements View {
   #showSource(): void {
     const { header, members = [] } = cluster.state ?? {};
     const others = members.filter(({ member }) => member.ID !== header?.member_id);
-    // The user signs in on the linked page, so a console with TLS links to none without.
-    const schemes = location.protocol === "https:" ? /^https:/ : /^https?:/;
-    const linkTo = (url: string | undefined, name: string) =>
-      url === undefined ? name : h("a", { href: `${url}/console#/metrics` }, name);
-    const links = others.flatMap(({ member }, i) => [
-      i === 0 ? " Other members: " : ", ",
-      linkTo(
-        member.clientURLs?.find((url) => schemes.test(url)),
-        member.name || "(not started)",
-      ),
-    ]);
-    replace(
+    const links = others.flatMap(({ member }, i) => {
+      const [href, name] = [consoleUrl(member, "metrics"), member.name || "(not started)"];
+      return [i === 0 ? " Other members: " : ", ", href === undefined ? name : h("a", { href }, name)];
+    });
+    patch(
       this.#source,
       "Showing metrics for ",
       h("strong", {}, cluster.ownName),
@@ -165,7 +161,7 @@ class MetricsView implements View {
     this.#scrape()
       .then(
         () => "",
-        (error: unknown) => messageOf(error),
+        (error: unknown) => errorText(error),
       )
       .then((problem) => {
         this.#problem.textContent = problem;
@@ -174,27 +170,40 @@ class MetricsView implements View {
   }
 
   async #scrape(): Promise<void> {
-    const now = { at: Date.now(), samples: await readMetrics() };
     const before = this.#before;
-    this.#before = now;
-    if (before === undefined || now.at <= before.at) return;
+    this.#before = undefined;
+    const samples = await readMetrics().catch((error: unknown) => {
+      this.#add(Date.now(), () => undefined);
+      throw error;
+    });
+    const at = Date.now();
+    this.#before = { at, samples };
+    if (before === undefined || at <= before.at) return;
 
-    // Once the plots are full, each new sample replaces the oldest one.
-    const earliestMs = now.at - spanMaxMs;
-    this.#times.push(now.at);
-    const isFull = this.#times[0]! < earliestMs;
-    if (isFull) this.#times.shift();
+    // A line across a time without samples would claim that nothing happened in it.
+    const elapsedMs = at - before.at;
+    if (elapsedMs > gapMs) this.#add(at, () => undefined);
+    else this.#add(at, (measure) => measure(before.samples, samples, elapsedMs / 1_000));
+  }
+
+  /** Adds a value to each line, and draws the plots. */
+  #add(atMs: number, valueFor: (measure: Measure) => number | undefined): void {
+    // Once the plots are full, new samples replace the oldest ones.
+    const earliestMs = atMs - spanMaxMs;
+    this.#times.push(atMs);
+    const oldCount = this.#times.findIndex((ms) => ms >= earliestMs);
 
     // The lines enter from the right. When they have filled `spanMinMs`, the range grows with them up to
     // `spanMaxMs`.
-    const wantedFromMs = Math.min(this.#times[0]!, now.at - spanMinMs);
-    const span = { fromMs: Math.max(earliestMs, wantedFromMs), toMs: now.at };
+    const wantedFromMs = Math.min(this.#times[0]!, atMs - spanMinMs);
+    const span = { fromMs: Math.max(earliestMs, wantedFromMs), toMs: atMs };
+    this.#times.splice(0, oldCount);
 
     for (const { chart, lines, plot } of this.#shown) {
       Object.values(chart.lines).forEach((measure, i) => {
         const { values } = lines[i]!;
-        values.push(measure(before.samples, now.samples, (now.at - before.at) / 1_000));
-        if (isFull) values.shift();
+        values.push(valueFor(measure));
+        values.splice(0, oldCount);
       });
       plot.draw(lines, this.#times, span);
     }

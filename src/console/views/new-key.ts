@@ -1,14 +1,15 @@
 /** The dialog for creating a key, optionally with a lease. */
 
 import { leaseIdOf } from "../../client/api/arguments.ts";
-import { leaseGrant, leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
+import { leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
 import { leaseText } from "../../client/text.ts";
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
-import { ttlOf } from "./leases-view.ts";
+import { grantLease } from "../leases.ts";
+import { isResponseLost } from "../outcome.ts";
 import { saveValue } from "./save-value.ts";
 
 /** Maximum number of existing leases offered. */
@@ -18,6 +19,8 @@ const [none, another] = ["none", "new lease"];
 /** `dir` is the initial content of the key field. */
 export async function newKey(dir: string, onDone: () => void): Promise<void> {
   const [leases, editor] = await Promise.all([existingLeases(), valueField()]);
+  const truncation =
+    leases.length > leasesMax ? ` Only ${leasesMax} of ${leases.length} leases are listed.` : "";
   await showDialog({
     title: "New key",
     fields: [
@@ -26,8 +29,8 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
       {
         name: "lease",
         label: "Lease",
-        choices: [none, another, ...leases],
-        hint: "The key is deleted when its lease expires.",
+        choices: [none, another, ...leases.slice(0, leasesMax)],
+        hint: `The key is deleted when its lease expires.${truncation}`,
       },
       { name: "seconds", label: "TTL of the new lease in seconds", type: "number", value: "60" },
     ],
@@ -35,7 +38,10 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
     submit: async ({ key: typed = "", value = "", lease = none, seconds = "" }) => {
       const key = parseKey(typed);
       await checkBeforeSaving(key, value);
-      await withLease(lease, seconds, (id) => saveValue(key, fromText(value), undefined, () => id));
+      // Without a choice, a key that is overwritten keeps its lease.
+      await withLease(lease, seconds, (id) =>
+        saveValue(key, fromText(value), undefined, (stored) => id || (stored?.lease ?? 0n)),
+      );
       location.hash = `#/keys/${toUrl(key)}`;
       onDone();
     },
@@ -48,18 +54,20 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
  */
 async function existingLeases(): Promise<string[]> {
   const { leases } = await call(leaseLeases, {}).catch(() => ({ leases: [] }));
-  return leases.slice(0, leasesMax).map(({ ID }) => leaseText(ID));
+  return leases.map(({ ID }) => leaseText(ID));
 }
 
 /** Calls `put` with the chosen lease's ID. A newly granted lease is revoked if `put` fails. */
 async function withLease(lease: string, seconds: string, put: (id: bigint) => Promise<void>): Promise<void> {
   if (lease === none) return put(0n);
   if (lease !== another) return put(leaseIdOf(lease));
-  const { ID } = await call(leaseGrant, { TTL: ttlOf(seconds) });
+  const ID = await grantLease(seconds);
   try {
     await put(ID);
   } catch (error) {
-    await call(leaseRevoke, { ID }).catch(() => {});
+    // Revoking the lease would delete the key if the put was applied after all.
+    const mayBeApplied = error instanceof Error && isResponseLost(error.cause);
+    if (!mayBeApplied) await call(leaseRevoke, { ID }).catch(() => {});
     throw error;
   }
 }

@@ -1,10 +1,17 @@
 /** The field that sets the revision of the Keys view, and the note that the view shows the past. */
+
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import { messageOf } from "../../lib/caught.ts";
 import { h, replace } from "../dom.ts";
+import { errorText } from "../error-text.ts";
 import type { Doubt, Past } from "../past.ts";
 import { timesOf } from "../store.ts";
 import { clockTime, timeText } from "../times.ts";
+
+const doubtName = "etclite-doubt";
+
+/** The URL has only the revision, and a reload must not turn it into a certain one. */
+const readDoubt = (): Doubt | undefined =>
+  JSON.parse(sessionStorage.getItem(doubtName) ?? "null") ?? undefined;
 
 export class PastControl {
   readonly field: HTMLElement;
@@ -21,7 +28,7 @@ export class PastControl {
   readonly #onCompacted: () => void;
   #revision = 0;
   /** That of the latest time that was entered, while the view shows one of its revisions. */
-  #doubt: Doubt | undefined;
+  #doubt = readDoubt();
   /** Identifies the latest lookup, which supersedes any earlier one. */
   #lookups = 0;
 
@@ -65,6 +72,7 @@ export class PastControl {
     this.#revision = revision;
     const isInDoubt = this.#doubt && this.#doubt.first <= revision && revision <= this.#doubt.last;
     if (!isInDoubt) this.#doubt = undefined;
+    sessionStorage.setItem(doubtName, JSON.stringify(this.#doubt ?? null));
 
     this.#input.value = revision === 0 ? "" : String(revision);
     this.#draw("");
@@ -91,7 +99,7 @@ export class PastControl {
       this.note,
       this.#revision > 0 && h("div", { class: "row" }, h("p", { class: "grow" }, text), now),
       this.#doubt && this.#warning(this.#doubt),
-      error !== undefined && h("p", { class: "problem", role: "alert" }, messageOf(error)),
+      error !== undefined && h("p", { class: "problem", role: "alert" }, errorText(error)),
     );
   }
 

@@ -1,19 +1,20 @@
 /** The detail pane for a prefix: what each of its entries stores, and actions on all of its keys. */
+
 import { isUnimplemented } from "../../client/client-error.ts";
 import { measureSizes, type SizeTable } from "../../client/level-sizes.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Size, SizedEntry } from "../../lib/level-sizes.ts";
-import { displayKey, prefixEnd } from "../bytes.ts";
+import { prefixEnd } from "../bytes.ts";
 import { read } from "../cluster.ts";
 import { action, h, replace, tableHead } from "../dom.ts";
+import { errorText } from "../error-text.ts";
 import { explore, unavailableError } from "../extensions.ts";
-import { countText } from "../key-texts.ts";
+import { countText, keyText } from "../key-texts.ts";
 import { keysLink } from "../keys-link.ts";
 import { nameOf, readLevel } from "../level.ts";
 import { parentOf, separator } from "../separator.ts";
-import { covers, type KeyRange, type Permission, rangesIn } from "../store.ts";
+import { covers, type KeyRange, mayWriteAny, type Permission, rangesIn } from "../store.ts";
 import { clockTime } from "../times.ts";
 
 export interface PrefixOptions {
@@ -62,7 +63,7 @@ export class PrefixPane {
     const { prefix, revision } = this.#options;
     const path: (HTMLElement | string)[] = [];
     for (let dir = prefix; dir !== ""; dir = parentOf(dir)) {
-      const name = displayKey(dir.slice(parentOf(dir).length));
+      const name = keyText(dir.slice(parentOf(dir).length));
       const href = keysLink({ key: dir, isPrefix: true, revision });
       path.unshift(dir === prefix ? name : h("a", { href }, name));
     }
@@ -84,9 +85,11 @@ export class PrefixPane {
     const bulk = () => import("./bulk.ts");
     const exportKeys = action(async () => (await bulk()).exportSelected(selected, revision));
     const copy = action(async () => (await bulk()).copyPrefix(prefix, revision, onChange));
-    const remove = action(async () => (await bulk()).deleteSelected(selected, onChange));
+    const remove = action(async () =>
+      (await import("./delete-dialog.ts")).deleteSelected(selected, onChange),
+    );
 
-    const mayCopy = permissions?.some(({ mayWrite }) => mayWrite) ?? true;
+    const mayCopy = mayWriteAny(permissions);
     const isWritable = covers(rangesIn(prefix, permissions, "mayWrite"), prefix);
     const mayDelete = isWritable && prefix !== "" && revision === 0;
     return h(
@@ -154,7 +157,7 @@ export class PrefixPane {
     } catch (error) {
       if (signal.aborted) return;
       this.#end("");
-      replace(this.#result, h("p", { class: "problem", role: "alert" }, messageOf(error)));
+      replace(this.#result, h("p", { class: "problem", role: "alert" }, errorText(error)));
     }
   }
 
@@ -186,7 +189,7 @@ export class PrefixPane {
   #link({ key, isBranch, size }: SizedEntry): HTMLElement {
     const { prefix, revision } = this.#options;
     const href = keysLink({ key, isPrefix: isBranch, revision });
-    const link = h("a", { class: "mono", href }, displayKey(nameOf({ key }, prefix)));
+    const link = h("a", { class: "mono", href }, keyText(nameOf({ key }, prefix)));
     return h("div", {}, link, size.keys === 0 && [" ", h("span", { class: "tag delete" }, "deleted")]);
   }
 }

@@ -1,56 +1,48 @@
 /** The Users view: users, roles and permissions. */
+
 import * as auth from "../../client/methods/auth.ts";
 import type { Method } from "../../client/methods/method.ts";
-import type { Permission } from "../../codec/gen/plain.ts";
 import { Permission_Type } from "../../codec/gen/services.ts";
 import type { PlainInit } from "../../codec/services.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import { messageOf } from "../../lib/caught.ts";
+import {
+  type Accounts,
+  changeAccounts,
+  checkName,
+  enableAuth,
+  type Role,
+  readAccounts,
+  root,
+  setPassword,
+  type User,
+} from "../accounts.ts";
 import { call } from "../api.ts";
-import { displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
-import { action, h, notify, replace, showDialog } from "../dom.ts";
+import { fromText, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
+import { cluster } from "../cluster.ts";
+import { action, type Field, h, notify, replace, showDialog } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { keyText } from "../key-texts.ts";
 import type { ViewFactory } from "../view.ts";
 
 /** In the order of their numbers. */
 const permissionTypes = Object.keys(Permission_Type);
 
-interface Role {
-  readonly name: string;
-  readonly permissions: readonly Permission[];
-}
-interface User {
-  readonly name: string;
-  readonly roles: readonly string[];
-}
-
-async function read(): Promise<{ isEnabled: boolean; users: User[]; roles: Role[] }> {
-  const { enabled } = await call(auth.authStatus, {});
-  const [{ users }, { roles }] = await Promise.all([call(auth.userList, {}), call(auth.roleList, {})]);
-  const [details, permissions] = await Promise.all([
-    Promise.all(users.map((name) => call(auth.userGet, { name }))),
-    Promise.all(roles.map((role) => call(auth.roleGet, { role }))),
-  ]);
-  return {
-    isEnabled: enabled,
-    users: users.map((name, i) => ({ name, roles: details[i]!.roles })),
-    roles: roles.map((name, i) => ({ name, permissions: permissions[i]!.perm })),
-  };
-}
+const nameText = (name: string): string => keyText(fromText(name));
 
 export const usersView: ViewFactory = () => {
   const body = h("div", {}, h("p", { class: "dim" }, "Loading…"));
   const load = async (): Promise<void> => {
-    const { isEnabled, users, roles } = await read();
-    replace(body, switchCard(isEnabled, change), usersCard(users, roles, change), rolesCard(roles, change));
+    const accounts = await readAccounts();
+    replace(body, switchCard(accounts, change), usersCard(accounts, change), rolesCard(accounts, change));
   };
   const quietly = () => {
     load().catch((error: unknown) =>
-      replace(body, h("p", { class: "problem", role: "alert" }, messageOf(error))),
+      replace(body, h("p", { class: "problem", role: "alert" }, errorText(error))),
     );
   };
   /** Makes a call, shows a confirmation and reloads the view. */
   const change: Change = async (method, request, done) => {
-    await call(method, request);
+    await changeAccounts(() => call(method, request));
     notify(done);
     quietly();
   };
@@ -64,23 +56,51 @@ type Change = <Request>(
   done: string,
 ) => Promise<void>;
 
-function switchCard(isEnabled: boolean, change: Change): HTMLElement {
-  const turn = action(() =>
-    showDialog({
-      title: isEnabled ? "Turn authentication off?" : "Turn authentication on?",
-      text: isEnabled
-        ? "All clients will have unrestricted access."
-        : "Requires a user named root with the role root. All clients will have to authenticate.",
-      button: isEnabled ? "Turn off" : "Turn on",
-      danger: isEnabled,
-      submit: () =>
-        change(
-          isEnabled ? auth.authDisable : auth.authEnable,
-          {},
-          isEnabled ? "Authentication is off." : "Authentication is on.",
-        ),
-    }),
-  );
+/** A typing error in root's password would lock everybody out, so it is typed twice. */
+function passwordFields(name: string, label = "Password"): Field[] {
+  const first: Field = { name: "password", label, type: "password", required: true };
+  return name === root ? [first, { ...first, name: "again", label: "Repeat it" }] : [first];
+}
+
+/** @throws Error if the entries of `passwordFields` differ. */
+function passwordIn({ password = "", again = password }: Readonly<Record<string, string>>): string {
+  if (again !== password) throw new Error("the two passwords differ");
+  return password;
+}
+
+/** The shell notices the change of the user at the poll, and recreates the view. */
+const showNewUser = () => cluster.poll(true).catch(() => {});
+
+function turnOn(hasRoot: boolean): Promise<void> {
+  const effect = hasRoot ? "This sets the password of the user root" : "This adds the user root";
+  return showDialog({
+    title: "Turn authentication on?",
+    text: ["All clients will have to authenticate.", `${effect}, grants it the role root, and logs you in.`],
+    fields: passwordFields(root, "Password of root"),
+    button: "Turn on",
+    submit: async (values) => {
+      await enableAuth(passwordIn(values));
+      notify("Authentication is on.");
+      void showNewUser();
+    },
+  });
+}
+
+function turnOff(change: Change): Promise<void> {
+  return showDialog({
+    title: "Turn authentication off?",
+    text: "All clients will have unrestricted access.",
+    button: "Turn off",
+    danger: true,
+    submit: async () => {
+      await change(auth.authDisable, {}, "Authentication is off.");
+      void showNewUser();
+    },
+  });
+}
+
+function switchCard({ isEnabled, users }: Accounts, change: Change): HTMLElement {
+  const turn = action(() => (isEnabled ? turnOff(change) : turnOn(users.some(({ name }) => name === root))));
   return h(
     "div",
     { class: "card row" },
@@ -89,7 +109,7 @@ function switchCard(isEnabled: boolean, change: Change): HTMLElement {
   );
 }
 
-function usersCard(users: readonly User[], roles: readonly Role[], change: Change): HTMLElement {
+function usersCard(accounts: Accounts, change: Change): HTMLElement {
   const add = action(() =>
     showDialog({
       title: "New user",
@@ -103,15 +123,13 @@ function usersCard(users: readonly User[], roles: readonly Role[], change: Chang
         },
       ],
       button: "Add",
-      submit: ({ name = "", password = "" }) =>
-        change(
-          auth.userAdd,
-          password === "" ? { name, options: { no_password: true } } : { name, password },
-          "Added.",
-        ),
+      submit: async ({ name = "", password = "" }) => {
+        const secret = password === "" ? { options: { no_password: true } } : { password };
+        await change(auth.userAdd, { name: checkName(name), ...secret }, "Added.");
+      },
     }),
   );
-  const rows = users.map((user) => userRow(user, roles, change));
+  const rows = accounts.users.map((user) => userRow(user, accounts, change));
   return h(
     "section",
     { class: "card" },
@@ -125,8 +143,11 @@ function usersCard(users: readonly User[], roles: readonly Role[], change: Chang
   );
 }
 
-function userRow({ name, roles: own }: User, roles: readonly Role[], change: Change): HTMLElement {
-  const others = roles.map((role) => role.name).filter((role) => !own.includes(role));
+function userRow({ name, roles: own }: User, { isEnabled, roles }: Accounts, change: Change): HTMLElement {
+  // The role root can be granted without having been added. It is last, so that it is not the default.
+  const grantable = [...roles.map((role) => role.name).filter((role) => role !== root), root];
+  const others = grantable.filter((role) => !own.includes(role));
+  const isRequired = isEnabled && name === root;
   const grant = action(() =>
     showDialog({
       title: `Grant a role to ${name}`,
@@ -138,32 +159,37 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
   const password = action(() =>
     showDialog({
       title: `Change the password of ${name}`,
-      fields: [{ name: "password", label: "Password", type: "password", required: true }],
+      fields: passwordFields(name),
       button: "Change",
-      submit: ({ password = "" }) => change(auth.userChangePassword, { name, password }, "Changed."),
+      submit: async (values) => {
+        await setPassword(name, passwordIn(values));
+        notify("Changed.");
+      },
     }),
   );
   const remove = action(() =>
     showDialog({
-      title: `Delete the user ${name}?`,
+      title: `Delete the user ${nameText(name)}?`,
       button: "Delete",
       danger: true,
       submit: () => change(auth.userDelete, { name }, "Deleted."),
     }),
   );
   const tags = own.map((role) =>
-    removableTag(role, `Revoke the role ${role} from ${name}`, () =>
-      change(auth.userRevokeRole, { name, role }, "Revoked."),
-    ),
+    isRequired && role === root
+      ? h("span", { class: "tag" }, role)
+      : removableTag(nameText(role), `Revoke the role ${role} from ${name}`, () =>
+          change(auth.userRevokeRole, { name, role }, "Revoked."),
+        ),
   );
   return h(
     "li",
     { class: "row wrap" },
-    h("strong", {}, name),
+    h("strong", {}, nameText(name)),
     h("span", { class: "row wrap tags" }, tags),
     others.length > 0 && h("button", { class: "small", onclick: grant }, "Grant a role"),
     h("button", { class: "small", onclick: password }, "Password"),
-    h("button", { class: "small danger", onclick: remove }, "Delete"),
+    !isRequired && h("button", { class: "small danger", onclick: remove }, "Delete"),
   );
 }
 
@@ -176,16 +202,16 @@ function removableTag(text: string, label: string, remove: () => Promise<void>):
   );
 }
 
-function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
+function rolesCard({ isEnabled, roles }: Accounts, change: Change): HTMLElement {
   const add = action(() =>
     showDialog({
       title: "New role",
       fields: [{ name: "name", label: "Name", required: true }],
       button: "Add",
-      submit: ({ name = "" }) => change(auth.roleAdd, { name }, "Added."),
+      submit: async ({ name = "" }) => change(auth.roleAdd, { name: checkName(name) }, "Added."),
     }),
   );
-  const rows = roles.map((role) => roleRow(role, change));
+  const rows = roles.map((role) => roleRow(role, isEnabled, change));
   return h(
     "section",
     { class: "card" },
@@ -199,7 +225,7 @@ function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
   );
 }
 
-function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
+function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Change): HTMLElement {
   const grant = action(() =>
     showDialog({
       title: `Grant a permission to ${name}`,
@@ -225,7 +251,7 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
   );
   const remove = action(() =>
     showDialog({
-      title: `Delete the role ${name}?`,
+      title: `Delete the role ${nameText(name)}?`,
       button: "Delete",
       danger: true,
       submit: () => change(auth.roleDelete, { role: name }, "Deleted."),
@@ -238,19 +264,19 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
       change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
     );
   });
-  const isRoot = name === "root";
+  const isRoot = name === root;
   return h(
     "li",
     { class: "row wrap" },
-    h("strong", {}, name),
+    h("strong", {}, nameText(name)),
     h("span", { class: "row wrap tags mono" }, isRoot ? h("span", { class: "dim" }, "everything") : tags),
     !isRoot && h("button", { class: "small", onclick: grant }, "Grant"),
-    h("button", { class: "small danger", onclick: remove }, "Delete"),
+    !(isRoot && isAuthEnabled) && h("button", { class: "small danger", onclick: remove }, "Delete"),
   );
 }
 
 function rangeText(key: string, end: string): string {
-  if (end === "") return displayKey(key);
-  if (end === "\0") return key === "\0" ? "all keys" : `${displayKey(key)} and later keys`;
-  return end === prefixEnd(key) ? `${displayKey(key)}*` : `${displayKey(key)} to ${displayKey(end)}`;
+  if (end === "") return keyText(key);
+  if (end === "\0") return key === "\0" ? "all keys" : `${keyText(key)} and later keys`;
+  return end === prefixEnd(key) ? `${keyText(key)}*` : `${keyText(key)} to ${keyText(end)}`;
 }

@@ -1,11 +1,11 @@
 /** Displays a value as text, JSON, Kubernetes YAML, a protobuf field tree or hex. */
 
 import { fromBinaryKey } from "../../lib/binary-key.ts";
-import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { textOf } from "../bytes.ts";
 import { type Format, formatsOf, guessFormat } from "../decode-value.ts";
 import { h, replace } from "../dom.ts";
+import { errorText } from "../error-text.ts";
 import { copyText, download } from "../files.ts";
 import { formatValue, hasManagedFields } from "../format-value.ts";
 import { decompress } from "../kubernetes/compression.ts";
@@ -93,7 +93,7 @@ export class ValuePane {
     this.#managed.element.hidden = format !== "kubernetes" || !hasManagedFields(value);
     const formatted = formatValue(format === "hex" ? this.#stored : value, format, this.#managed.box.checked);
     const text = await formatted.catch((error: unknown) =>
-      h("span", { class: "problem", role: "alert" }, messageOf(error)),
+      h("span", { class: "problem", role: "alert" }, errorText(error)),
     );
     if (draw !== this.#draws) return;
     this.#pre.className = format;

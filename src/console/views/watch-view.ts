@@ -1,47 +1,59 @@
-/** The Watch view, which shows events live. */
+/** The Watch view, which shows events live. It pauses in another view, and then catches up. */
 import { CompactedError } from "../../client/client-error.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import { messageOf } from "../../lib/caught.ts";
-import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
-import { h, replace, tableHead } from "../dom.ts";
+import { parseKey, prefixEnd } from "../bytes.ts";
+import { h, tableHead } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { keyText } from "../key-texts.ts";
+import { type KeysTarget, keysPath, parseKeysPath } from "../keys-link.ts";
 import { whileVisible } from "../live.ts";
-import { type Permission, timesOf, type Version, watch } from "../store.ts";
-import { clockTime, timeText } from "../times.ts";
+import { type Permission, watch } from "../store.ts";
 import type { View, ViewFactory } from "../view.ts";
-import { preview } from "./history.ts";
+import { EventRows, eventColumns, rowsMax } from "./event-rows.ts";
 
-/** Maximum number of rows kept; the oldest are dropped. */
-const rowsMax = 500;
+const views = new WeakMap<object, WatchView>();
 
-export const watchView: ViewFactory = ({ permissions }) => new WatchView(permissions);
+export const watchView: ViewFactory = ({ permissions, visit }) => {
+  const view = views.get(visit) ?? new WatchView(permissions);
+  views.set(visit, view);
+  return view;
+};
 
 const plain = { spellcheck: "false", autocapitalize: "off" };
+
+/** A watch that the user has started, and not stopped. */
+interface Started {
+  readonly target: KeysTarget;
+  /** The revision at which it continues; 0 until a watch from now has been created. */
+  next: number;
+}
 
 class WatchView implements View {
   readonly element: HTMLElement;
   readonly #prefix = h("input", { type: "text", placeholder: "all keys", ...plain });
   readonly #exact = h("input", { type: "checkbox" });
-  readonly #from = h("input", { type: "number", min: "0", placeholder: "now" });
+  readonly #from = h("input", { type: "number", min: "0", max: "999999999999999", placeholder: "now" });
   readonly #button = h("button", { class: "primary" }, "Watch");
   readonly #state = h("span", { class: "dim", role: "status" }, "Not watching.");
-  readonly #body = h("tbody", {});
-  #controller: AbortController | undefined;
+  readonly #omitted = h("p", { class: "stale" });
+  readonly #rows = new EventRows();
+  #started: Started | undefined;
+  #stream: AbortController | undefined;
   #seen = 0;
-  /** Rows to add in the next animation frame, oldest first. */
-  #undrawn: Row[] = [];
+  #hasGap = false;
 
   constructor(permissions: readonly Permission[] | undefined) {
     // A watch on all keys would be denied.
     const readable = permissions?.find(({ mayRead }) => mayRead);
     if (readable !== undefined && readable.key !== "\0") {
-      this.#prefix.value = displayKey(readable.key);
+      this.#prefix.value = keyText(readable.key);
       this.#exact.checked = readable.rangeEnd === "";
     }
 
     const toggle = (event: Event): void => {
       event.preventDefault();
-      if (this.#controller) this.#stop();
-      else void this.#start();
+      if (this.#started) this.#stop();
+      else this.#start(this.#typedTarget);
     };
     const form = h(
       "form",
@@ -51,136 +63,115 @@ class WatchView implements View {
       h("label", { class: "check" }, this.#exact, h("span", {}, "this key only")),
       this.#button,
     );
-    const table = h(
-      "table",
-      { class: "events" },
-      tableHead(["Time", "Revision", "Event", "Key", "Value"]),
-      this.#body,
-    );
+    const table = h("table", { class: "events" }, tableHead(eventColumns), this.#rows.element);
     this.element = h(
       "div",
       { class: "page" },
       form,
       h("p", {}, this.#state),
+      this.#omitted,
       h("div", { class: "card scroll" }, table),
     );
   }
 
   show(path: string): void {
-    if (path === "") return;
-    this.#prefix.value = displayKey(fromUrl(path));
-    this.#exact.checked = true;
-    this.#stop();
-    void this.#start();
+    const target = parseKeysPath(path);
+    const isStarted = this.#started !== undefined && keysPath(this.#started.target) === keysPath(target);
+    if (path !== "" && !isStarted) this.#start(target);
+    else if (this.#started) void this.#follow(this.#started);
   }
 
   leave(): void {
-    this.#controller?.abort();
+    this.#stream?.abort();
+  }
+
+  get #typedTarget(): KeysTarget {
+    const key = parseKey(this.#prefix.value);
+    return { key, isPrefix: key === "" || !this.#exact.checked, revision: Number(this.#from.value) };
   }
 
   #stop(): void {
-    this.#controller?.abort();
-    this.#controller = undefined;
-    this.#button.textContent = "Watch";
+    this.#stream?.abort();
+    this.#started = undefined;
+    this.#showForm();
     this.#state.textContent = `Stopped after ${this.#eventsSeen}.`;
   }
 
-  async #start(): Promise<void> {
-    const controller = new AbortController();
-    const { signal } = controller;
-    this.#controller = controller;
-    this.#button.textContent = "Stop";
-    replace(this.#body);
-    this.#undrawn = [];
+  #start(target: KeysTarget): void {
+    this.#started = { target, next: target.revision };
+    this.#prefix.value = keyText(target.key);
+    this.#exact.checked = !target.isPrefix;
+    this.#from.value = target.revision > 0 ? String(target.revision) : "";
+
+    this.#rows.clear();
     this.#seen = 0;
+    this.#hasGap = false;
+    this.#showOmitted();
+    void this.#follow(this.#started);
+  }
+
+  /** While a watch runs, the form and the URL describe it. */
+  #showForm(): void {
+    const target = this.#started?.target;
+    this.#button.textContent = target ? "Stop" : "Watch";
+    this.#prefix.readOnly = this.#from.readOnly = this.#exact.disabled = target !== undefined;
+    history.replaceState(null, "", target ? `#/watch/${keysPath(target)}` : "#/watch");
+  }
+
+  async #follow(started: Started): Promise<void> {
+    this.#stream?.abort();
+    this.#stream = new AbortController();
+    this.#showForm();
     this.#state.textContent = "Connecting…";
-    const key = parseKey(this.#prefix.value);
-    const range = { key, rangeEnd: this.#exact.checked ? "" : prefixEnd(key) };
-    let from = Number(this.#from.value || 0);
+
+    const { key, isPrefix } = started.target;
+    const range = { key, rangeEnd: isPrefix ? prefixEnd(key) : "" };
     const follow = async (visible: AbortSignal) => {
       let connectedAt: number | undefined;
-      for await (const { events, revision, next } of watch(range, from, visible)) {
-        from = next;
+      for await (const { events, revision, next } of watch(range, started.next, visible)) {
+        visible.throwIfAborted();
+        started.next = next;
         connectedAt ??= revision;
-        this.#add(events, connectedAt);
+        this.#seen += events.length;
+        this.#rows.addEvents(events, connectedAt);
+        this.#showOmitted();
         this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${revision}.`;
       }
     };
-    await whileVisible(signal, follow, (error) => {
-      if (hasReason(error, "permissionDenied")) {
-        this.#stop();
-        this.#state.textContent = "Permission denied. Watch a prefix that one of your roles may read.";
-        return;
-      }
+    await whileVisible(this.#stream.signal, follow, (error) => this.#onError(error, started));
+  }
 
-      if (error instanceof CompactedError) from = error.compactRevision ?? 0;
-      this.#state.textContent = `${messageOf(error)}. Retrying…`;
-    });
+  #onError(error: unknown, started: Started): void {
+    if (hasReason(error, "permissionDenied")) {
+      this.#stop();
+      this.#state.textContent = "Permission denied. Watch a prefix that one of your roles may read.";
+      return;
+    }
+
+    this.#state.textContent = `${errorText(error)}. Retrying…`;
+    if (!(error instanceof CompactedError)) return;
+
+    const { compactRevision } = error;
+    this.#rows.addGap(
+      compactRevision === undefined
+        ? `Changes are missing here: ${error.message}.`
+        : `Any changes of revisions ${started.next} to ${compactRevision - 1} are missing: they have been compacted.`,
+    );
+    started.next = compactRevision ?? 0;
+    this.#hasGap = true;
+    this.#showOmitted();
+  }
+
+  /** Names a gap too, because its row may be far down, or dropped. */
+  #showOmitted(): void {
+    const notes = [
+      this.#seen > rowsMax && `Only the latest ${rowsMax} events are shown.`,
+      this.#hasGap && "This watch has a gap.",
+    ];
+    this.#omitted.textContent = notes.filter(Boolean).join(" ");
   }
 
   get #eventsSeen(): string {
     return this.#seen === 1 ? "1 event" : `${this.#seen} events`;
   }
-
-  /**
-   * Adds rows for `events`. Events up to revision `connectedAt` are replayed history, so the current time
-   * does not apply to them.
-   */
-  #add(events: readonly Version[], connectedAt: number): void {
-    this.#seen += events.length;
-    if (events.length === 0) return;
-    const now = clockTime(Date.now());
-    const rows = events.slice(-rowsMax).map((event) => ({
-      event,
-      time: event.modRevision > connectedAt ? now : undefined,
-    }));
-    if (this.#undrawn.length === 0) requestAnimationFrame(() => this.#draw());
-    this.#undrawn = [...this.#undrawn, ...rows].slice(-rowsMax);
-  }
-
-  #draw(): void {
-    const past = new Map<number, HTMLElement[]>();
-    const drawn = this.#undrawn.reverse().map(({ event, time }) => {
-      const cell = h("td", { class: "dim num" }, time);
-      const { modRevision } = event;
-      if (time === undefined) past.set(modRevision, [...(past.get(modRevision) ?? []), cell]);
-      return rowOf(event, cell);
-    });
-    this.#undrawn = [];
-    for (const old of [...this.#body.children].slice(rowsMax - drawn.length)) old.remove();
-    this.#body.prepend(...drawn);
-    if (past.size > 0) void fillTimes(past);
-  }
-}
-
-interface Row {
-  readonly event: Version;
-  /** Undefined if the timestamp must be fetched from the server. */
-  readonly time: string | undefined;
-}
-
-/** Fetches timestamps for replayed events. The cells stay empty if the request is denied or fails. */
-async function fillTimes(cells: ReadonlyMap<number, readonly HTMLElement[]>): Promise<void> {
-  const times = await timesOf([...cells.keys()]).catch(() => undefined);
-  for (const [revision, some] of cells) {
-    for (const cell of some) cell.textContent = timeText(times?.get(revision));
-  }
-}
-
-function kindOf({ isDeleted, version }: Version): string {
-  if (isDeleted) return "delete";
-  return version === 1 ? "create" : "put";
-}
-
-function rowOf(event: Version, time: HTMLElement): HTMLElement {
-  const kind = kindOf(event);
-  return h(
-    "tr",
-    {},
-    time,
-    h("td", { class: "num" }, event.modRevision),
-    h("td", {}, h("span", { class: `tag ${kind}` }, kind)),
-    h("td", { class: "mono key" }, h("a", { href: `#/keys/${toUrl(event.key)}` }, displayKey(event.key))),
-    h("td", { class: "mono clip" }, event.isDeleted ? "" : preview(event.value)),
-  );
 }

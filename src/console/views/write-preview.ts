@@ -1,14 +1,14 @@
 /** The dialog that previews an import, a copy or an undo, and then writes the keys. */
+
 import { hasReason } from "../../codec/errors/etcd-error.ts";
-import { messageOf } from "../../lib/caught.ts";
 import type { KeyAndValue } from "../../provision/file/key-list.ts";
-import { displayKey } from "../bytes.ts";
 import { deletionsOf, type PastKeys, type TimedDeletion } from "../deletions.ts";
-import { h, notify, notifyUntilClosed, replace, showDialog } from "../dom.ts";
-import { countText, keysText, namesText } from "../key-texts.ts";
+import { h, notify, notifyUntilClosed, type Running, replace, showDialog } from "../dom.ts";
+import { errorText } from "../error-text.ts";
+import { countText, keysText, keyText, namesText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
 import { KeyWriter, planWrites, type SkipReason, type Write, type WritePlan } from "../write-keys.ts";
-import { DeletionChoice } from "./deletion-choice.ts";
+import { DeletionChoice, type Revisions } from "./deletion-choice.ts";
 
 const pastTense = { Import: "Imported", Copy: "Copied", Restore: "Restored" } as const;
 
@@ -21,65 +21,96 @@ export interface WriteRequest {
   readonly keys: readonly KeyAndValue[];
   /** Leased keys that were left out of `keys`, because a copy would get another name. */
   readonly leasedElsewhere?: readonly string[];
-  /** Set for an undo: where in the history `keys` were read. */
-  readonly undoes?: readonly PastKeys[];
-  /** The last revision of the mistake, if it is known. Default: the earliest deletion. */
-  readonly upTo?: number | undefined;
-  /** A further paragraph. */
-  readonly remark?: string | undefined;
+  /** Set for an undo whose deletions are not known yet: where in the history `keys` were read. */
+  readonly undoes?: PastKeys;
+  /** Set for an undo whose deletions are known, earliest first. */
+  readonly deletions?: readonly TimedDeletion[];
+  /** The deletions that are selected at first. Default: the earliest. */
+  readonly initial?: Revisions;
+  /** Deleted keys that were left out of `keys`, because their values have been compacted. */
+  readonly compacted?: readonly string[];
 }
 
 export interface Preview extends WriteRequest {
   readonly plan: WritePlan;
-  /** When the plan's absent keys were deleted. Empty unless this is an undo. */
+  /** When the keys were deleted. Empty unless this is an undo. */
   readonly deletions: readonly TimedDeletion[];
 }
 
-export async function preview(request: WriteRequest): Promise<Preview> {
-  const { keys, undoes } = request;
-  const plan = await planWrites(keys);
-  if (undoes === undefined) return { ...request, plan, deletions: [] };
+export async function preview(request: WriteRequest, { report }: Running): Promise<Preview> {
+  const { keys, undoes, deletions = [] } = request;
+  const onBatch = () => report(`Comparing ${keysText(keys.length)}…`);
+  onBatch();
+  const plan = await planWrites(keys, onBatch);
+  if (undoes === undefined) return { ...request, plan, deletions };
 
   // Only now does the history have the deletion of every key that the plan found absent.
+  report("Reading the deletions…");
   const absent = plan.absent.map(({ key }) => key);
   const names = keys.map(({ key }) => key);
   const found = await deletionsOf(names, absent, undoes).catch((error: unknown) =>
     explainCompacted(error, absent[0]!),
   );
-  return { ...request, plan, deletions: found.absent, upTo: request.upTo ?? found.firstRevision };
+  return { ...request, plan, deletions: found };
+}
+
+/** The part of a plan that the selected deletions cover. */
+interface Scope extends WritePlan {
+  /** Sentences about the keys that stay absent. */
+  readonly exclusions: readonly string[];
+}
+
+function scopeOf(plan: WritePlan, choice: DeletionChoice | undefined): Scope {
+  const { earlier = [], later = [] } = choice?.excluded ?? {};
+  const excluded = new Set([...earlier, ...later]);
+  const missing = new Set([...plan.absent.map(({ key }) => key), ...plan.leaseEnded]);
+  const stayAbsent = (keys: readonly string[], when: string) =>
+    absenceText(
+      keys.filter((key) => missing.has(key)),
+      when,
+    );
+
+  return {
+    ...plan,
+    absent: plan.absent.filter(({ key }) => !excluded.has(key)),
+    leaseEnded: plan.leaseEnded.filter((key) => !excluded.has(key)),
+    exclusions: [...stayAbsent(earlier, "earlier"), ...stayAbsent(later, "later")],
+  };
 }
 
 /** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
 export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
-  const { verb, plan, deletions, remark, upTo } = previewed;
+  const { verb, plan, deletions } = previewed;
   const hasWrites = plan.absent.length + plan.different.length > 0;
   const overwrite = overwriteChoice(plan.different);
   const writer = new KeyWriter();
   let isDone = false;
 
   const summary = h("div", {});
-  const later = h("p", { class: "stale", role: "status" });
-  const choice = deletions.length > 0 ? new DeletionChoice(deletions, upTo!, showSummary) : undefined;
+  const exclusions = h("p", { class: "stale", role: "status" });
+  const earliest = deletions[0]?.revision ?? 0;
+  const initial = previewed.initial ?? { first: earliest, last: earliest };
+  const choice = deletions.length > 0 ? new DeletionChoice(deletions, initial, showScope) : undefined;
+  let scope: Scope;
 
-  function chosenAbsent(): Write[] {
-    const laterKeys = new Set(choice?.laterKeys);
-    return plan.absent.filter(({ key }) => !laterKeys.has(key));
+  function showScope(): void {
+    scope = scopeOf(plan, choice);
+    replace(
+      summary,
+      paragraphsOf(previewed, scope).map((text) => h("p", {}, text)),
+    );
+    replace(exclusions, scope.exclusions.join(" "));
   }
 
-  function showSummary(): void {
-    const paragraphs = paragraphsOf(previewed, chosenAbsent()).map((text) => h("p", {}, text));
-    replace(summary, paragraphs);
-    replace(later, laterText(choice?.laterKeys ?? []));
-  }
-
-  showSummary();
+  showScope();
   await showDialog({
     title: hasWrites ? `${verb} these keys?` : `Nothing to ${verb.toLowerCase()}`,
-    body: h("div", {}, summary, choice?.element, later, remark && h("p", {}, remark), overwrite.element),
+    // The choice is first, so that it stays under the pointer when the summary changes its height.
+    body: h("div", {}, choice?.element, summary, exclusions, overwrite.element),
     button: verb,
+    isReady: () => scope.absent.length + overwrite.chosen().length > 0,
     submit: async (_, { signal, report }) => {
-      const wanted = [...chosenAbsent(), ...overwrite.chosen()];
-      const laterKeys = choice?.laterKeys.filter((key) => !writer.written.has(key)) ?? [];
+      const wanted = [...scope.absent, ...overwrite.chosen()];
       const progress = () => `${countText(writer.written.size)} of ${keysText(wanted.length)}`;
       const onBatch = () => {
         if (signal.aborted) throw new Error("cancelled");
@@ -88,16 +119,15 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
 
       await writer.write(wanted, onBatch).catch((error: unknown) => {
         const last = [...writer.written].at(-1);
-        const extent = last === undefined ? "" : `, up to ${displayKey(last)}`;
-        const text = `Stopped after writing ${progress()}${extent}: ${messageOf(error)}.`;
+        const extent = last === undefined ? "" : `, up to ${keyText(last)}`;
+        const text = `Stopped after writing ${progress()}${extent}: ${errorText(error)}.`;
         if (hasReason(error, "noSpace"))
           throw new Error(`${text} ${noSpaceAdvice(previewed)}`, { cause: error });
 
-        const doubt = signal.aborted ? "" : " The request that failed may have written more.";
-        throw new Error(`${text}${doubt} ${verb} again to write the rest.`, { cause: error });
+        throw new Error(`${text} ${verb} again to write the rest.`, { cause: error });
       });
       isDone = true;
-      reportResult(previewed, writer, laterKeys);
+      reportResult(previewed, scope, writer);
     },
   });
   return isDone;
@@ -111,8 +141,8 @@ function noSpaceAdvice({ verb, revision = 0 }: WriteRequest): string {
   return `${risk} ${first} Then reclaim space, and import the file.`;
 }
 
-function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview, absent: readonly Write[]): string[] {
-  const { different, sameCount, leaseEnded } = plan;
+function paragraphsOf({ source, leasedElsewhere = [], compacted = [] }: Preview, scope: Scope): string[] {
+  const { absent, different, sameCount, leaseEnded } = scope;
   const counts = `${countText(absent.length)} new, ${countText(sameCount)} unchanged`;
   const created = absent.map(({ key }) => key);
   const leased = [...absent, ...different].filter(({ lease }) => lease !== 0n).map(({ key }) => key);
@@ -122,13 +152,14 @@ function paragraphsOf({ source, plan, leasedElsewhere = [] }: Preview, absent: r
     ...listed("Attached to a lease, and deleted when it expires", leased),
     ...listed("Skipped, because their lease has ended", leaseEnded),
     ...listed("Skipped, because a leased key is not copied to another name", leasedElsewhere),
+    ...listed("Skipped, because their values have been compacted", compacted),
   ];
 }
 
-function laterText(keys: readonly string[]): string[] {
+function absenceText(keys: readonly string[], when: string): string[] {
   if (keys.length === 0) return [];
 
-  const predicate = keys.length === 1 ? "was deleted later, and stays" : "were deleted later, and stay";
+  const predicate = keys.length === 1 ? `was deleted ${when}, and stays` : `were deleted ${when}, and stay`;
   return [`${keysText(keys.length)} ${predicate} absent (${namesText(keys, 2)}).`];
 }
 
@@ -136,21 +167,17 @@ function laterText(keys: readonly string[]): string[] {
 const listed = (what: string, keys: readonly string[]): string[] =>
   keys.length === 0 ? [] : [`${what}: ${keysText(keys.length)} (${namesText(keys)}).`];
 
-function reportResult(
-  { verb, plan, leasedElsewhere = [] }: Preview,
-  writer: KeyWriter,
-  laterKeys: readonly string[],
-): void {
+function reportResult({ verb, leasedElsewhere = [] }: Preview, scope: Scope, writer: KeyWriter): void {
   const done = `${pastTense[verb]} ${keysText(writer.written.size)}.`;
   const keysWith = (reason: SkipReason) =>
     [...writer.skipped.keys()].filter((key) => writer.skipped.get(key) === reason);
   const skipped = [
     ...listed("Skipped, because they have changed since the preview", keysWith("changed")),
-    ...listed("Skipped, because their lease has ended", [...plan.leaseEnded, ...keysWith("leaseEnded")]),
+    ...listed("Skipped, because their lease has ended", [...scope.leaseEnded, ...keysWith("leaseEnded")]),
     ...listed("Skipped, because you may not write all keys of their lease", keysWith("leaseDenied")),
     ...listed("Skipped, because they need a larger --max-request-bytes", keysWith("tooLarge")),
     ...listed("Skipped, because they are leased", leasedElsewhere),
-    ...laterText(laterKeys),
+    ...scope.exclusions,
   ];
   if (skipped.length === 0) notify(done);
   else notifyUntilClosed([done, ...skipped].join(" "));
@@ -185,7 +212,7 @@ function overwriteChoice(different: readonly Write[]): { element: HTMLElement; c
   const list = h(
     "div",
     { class: "choices scroll mono" },
-    boxes.map(({ write, box }) => h("label", { class: "check" }, h("span", {}, displayKey(write.key)), box)),
+    boxes.map(({ write, box }) => h("label", { class: "check" }, h("span", {}, keyText(write.key)), box)),
     unlisted > 0 && h("p", { class: "dim" }, `and ${countText(unlisted)} more`),
   );
   const label = h("span", {}, `Overwrite ${keysText(different.length)} with a different value`);

@@ -248,7 +248,7 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await authCall("enable", {});
   const { page, close } = await openConsole(suite, server.url);
   await logIn(page, "alice", "wrong");
-  await page.getByText("authentication failed, invalid user ID or password").waitFor();
+  await page.getByText("wrong user or password").waitFor();
   await page.screenshot({ path: join(suite.pictures, "login.png") });
   await logIn(page, "alice", "wonder");
   await node(page, "/features/dark-mode").click();
@@ -272,11 +272,10 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await page.getByRole("button", { name: "Edit" }).click();
   await page.getByRole("textbox", { name: "Value" }).fill("saved late");
   await page.evaluate(`sessionStorage.setItem("etclite-token", "ended")`);
-  // The next poll prompts. A user who cannot log in can still reach the text.
-  await page.getByRole("dialog", { name: "Log in" }).getByRole("button", { name: "Cancel" }).click();
-  assert.equal(await typedText(page), "saved late");
   await page.getByRole("button", { name: "Save" }).click();
   await logIn(page, "root", "secret");
+  await page.getByRole("dialog", { name: "Edit the value" }).waitFor();
+  assert.equal(await typedText(page), "saved late");
   await page.getByRole("button", { name: "Save" }).click();
   await page.locator("pre", { hasText: "saved late" }).waitFor();
   await close();

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { postJson } from "../../framework/http.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import {
@@ -102,6 +103,26 @@ export async function checkLeases(suite: ConsoleSuite): Promise<void> {
   });
 
   await check(
+    "shows the time of a lease that is kept alive, and then that it has ended",
+    async (page, open) => {
+      await postJson(server.clientPort, "/v3/lease/grant", { ID: "9", TTL: "10" });
+      await open("leases");
+      const row = page.getByRole("row", { name: /^0{15}9/ });
+      const secondsLeft = async () => Number.parseInt(await row.locator(".left").innerText(), 10);
+
+      // Without the renewals, the countdown would have ended during the second round.
+      for (let round = 0; round < 3; round++) {
+        await eventually("the countdown runs", async () => (await secondsLeft()) <= 6, { timeoutMs: 20_000 });
+        await postJson(server.clientPort, "/v3/lease/keepalive", { ID: "9" });
+        await eventually("the renewal is shown", async () => (await secondsLeft()) > 6);
+      }
+
+      await revoke("9");
+      await row.getByRole("button", { name: "Revoke" }).waitFor({ state: "detached" });
+    },
+  );
+
+  await check(
     "lists only leases that it has looked up, and counts keys before a revocation",
     async (page, open) => {
       for (let id = 0x1000; id < 0x1000 + 230; id++) await grant(String(id));
@@ -113,8 +134,21 @@ export async function checkLeases(suite: ConsoleSuite): Promise<void> {
       await button(page, "Revoke").nth(229).waitFor();
 
       for (const key of ["a", "b", "c"]) await put(key, "", String(0x10e0));
-      await page.getByRole("row", { name: /^10e0/ }).getByRole("button").click();
-      await page.getByText("This also deletes its 3 keys: a, b, c.").waitFor();
+      await page
+        .getByRole("row", { name: /^0{12}10e0/ })
+        .getByRole("button")
+        .click();
+      await page.getByText("This also deletes its 3 keys:").waitFor();
+
+      for (const key of ["d", "e", "f"]) await put(key, "", String(0x10e0));
+      await pressInDialog(page, "Revoke");
+      const question = page.getByRole("dialog", { name: "The keys of the lease have changed" });
+      await question.getByRole("button", { name: "and 1 more" }).click();
+      await question.getByText("f", { exact: true }).waitFor();
+      await screenshots(suite, page, "revoke-changed");
+      await pressInDialog(page, "Revoke anyway");
+      await page.getByText("Revoked.").waitFor();
+      assert.equal(await leaseOf("f"), "absent");
     },
   );
 

@@ -60,7 +60,8 @@ export async function checkLive(suite: ConsoleSuite, server: ServerProcess): Pro
       await put("/live/open", "second");
       await value(page, "second").waitFor();
       await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
-      await page.getByText("the key was modified concurrently").waitFor();
+      await page.getByRole("button", { name: "Go back" }).click();
+      await page.getByText("not deleted: the key has changed").waitFor();
       await page.keyboard.press("Escape");
       await page.getByRole("button", { name: "Edit" }).click();
       await page.getByRole("textbox", { name: "Value" }).fill("typed");

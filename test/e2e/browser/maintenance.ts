@@ -35,7 +35,7 @@ export async function checkMaintenance(suite: ConsoleSuite): Promise<void> {
     "clears NOSPACE by compacting, defragmenting every member and disarming": noSpace,
     "moves the leader through a follower": moveLeader,
     "adds, promotes and removes a member": membership,
-    "shows the server's error to a user without the root role": withoutRoot,
+    "offers no action to a user without the root role": withoutRoot,
   };
   for (const [name, check] of Object.entries(checks)) {
     await report.check(
@@ -222,17 +222,11 @@ async function withoutRoot(scene: Scene): Promise<void> {
   await page.getByLabel("Password").fill("wonder");
   await page.getByRole("button", { name: "Log in" }).click();
   await page.getByRole("button", { name: "Log out" }).waitFor();
-  const buttons = ["Take snapshot", "Compact", "Defragment all", "Recovery points", "Add member"];
-  for (const button of [...buttons, `Make leader: ${home.name}`, `Remove: ${home.name}`]) {
-    await act(
-      scene,
-      button,
-      undefined,
-      button === "Add member" ? { name: "n9", urls: "http://127.0.0.1:1" } : {},
-    );
-    await page.getByRole("dialog").getByText("etcdserver: permission denied", { exact: true }).waitFor();
-    if (button === "Compact") await screenshots(suite, page, "permission-denied");
-    await page.getByRole("button", { name: "Cancel" }).click();
-    if (button === "Add member") await page.getByRole("button", { name: "Discard" }).click();
-  }
+  await page.getByText("Maintenance requires the role root.").waitFor();
+  await page.getByRole("article").nth(2).waitFor();
+  assert.equal(await page.locator("main").getByRole("button").count(), 0);
+  await screenshots(suite, page, "without-root");
+
+  await page.goto(`${home.url}/console#/users`);
+  await page.getByText("None of your roles has read permission.").waitFor();
 }

@@ -171,7 +171,8 @@ async function past(page: Page, { suite, server }: World): Promise<void> {
   await button(page, "Copy to…").click();
   await page.getByLabel("Target prefix").fill("/copy/");
   await pressInDialog(page, "Preview");
-  await page.getByRole("dialog", { name: "Nothing to copy" }).waitFor();
+  const nothing = page.getByRole("dialog", { name: "Nothing to copy" });
+  assert.ok(await nothing.getByRole("button", { name: "Copy" }).isDisabled());
   await pressInDialog(page, "Cancel");
 
   // A copy onto itself overwrites only the selected key.
@@ -189,8 +190,9 @@ async function past(page: Page, { suite, server }: World): Promise<void> {
   await page.getByRole("link", { name: "b", exact: true }).click();
   await page.locator("pre", { hasText: "first" }).waitFor();
   await screenshots(suite, page, "past-key");
-  await button(page, "Show now").click();
+  await button(page, "Show latest").click();
   await page.locator("pre", { hasText: "second" }).waitFor();
+  assert.equal(await page.getByText("Showing revision").count(), 0);
 }
 
 async function undoWithoutSpace(page: Page, { server }: World): Promise<void> {

@@ -1,4 +1,4 @@
-/** `npm run suite -- browser` runs a real Chromium directly against the server, without a proxy. */
+/** `npm run suite -- browser` runs a real Chromium, and Firefox, directly against the server, without a proxy. */
 import { join } from "node:path";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
@@ -6,14 +6,18 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { checkApiServer } from "./api-server.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
+import { checkExactActions } from "./exact-actions.ts";
 import { checkFaults } from "./faults.ts";
+import { checkFirefox } from "./firefox.ts";
 import { checkLeases } from "./leases.ts";
 import { checkMaintenance } from "./maintenance.ts";
 import { checkMutualTls } from "./mutual-tls.ts";
 import { checkPrefixes } from "./prefixes.ts";
 import { checkProtocols } from "./protocols.ts";
+import { checkSessions } from "./sessions.ts";
 import { checkSharedLog } from "./shared-log.ts";
 import { checkUndo } from "./undo.ts";
+import { checkUnknowns } from "./unknowns.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 import { checkWitness } from "./witness.ts";
 
@@ -34,6 +38,10 @@ await checkConsole({ ...suite, pictures });
 await checkLeases({ ...suite, pictures });
 await checkPrefixes({ ...suite, pictures });
 await checkUndo({ ...suite, pictures });
+await checkExactActions({ ...suite, pictures });
+await checkSessions({ ...suite, pictures });
+await checkUnknowns({ ...suite, pictures });
+await checkFirefox({ ...suite, pictures });
 await checkApiServer({ ...suite, pictures }, options["kube-bin"]);
 await checkWithoutQuorum({ ...suite, pictures });
 await checkSharedLog({ ...suite, pictures });

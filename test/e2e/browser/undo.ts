@@ -6,10 +6,8 @@ import { dateAndTime } from "../../../src/console/times.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
 import type { ClusterMember } from "../../framework/cluster/member.ts";
-import { postJson } from "../../framework/http.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import {
-  base64,
   button,
   type ConsoleSuite,
   keysOf,
@@ -17,6 +15,7 @@ import {
   pressInDialog,
   screenshots,
 } from "./console-page.ts";
+import { numbered, storeOf } from "./many-keys.ts";
 
 const timeoutMs = 300_000;
 
@@ -38,6 +37,7 @@ export async function checkUndo(suite: ConsoleSuite): Promise<void> {
   await check("an undo covers a mistake of thousands of requests, among 10,000 keys", longMistake);
   await check("the console's own undo revives no key that was deleted again", ownUndo);
   await check("a deleted prefix leads to its undo", deletedPrefix);
+  await check("the undo of a prefix restores the selected deletions, each with its last values", ownValues);
   await server.stop();
 
   await report.check("warns of a time at which the member was down", () => missedTime(suite), timeoutMs);
@@ -48,43 +48,6 @@ interface World {
   readonly server: ServerProcess;
   readonly store: ReturnType<typeof storeOf>;
 }
-
-function storeOf(port: number) {
-  interface Response {
-    readonly header: { readonly revision: string };
-    readonly count?: string;
-  }
-  const post = (path: string, body: unknown) => postJson<Response>(port, `/v3/kv/${path}`, body);
-  const rangeOf = (prefix: string) => ({ key: base64(prefix), range_end: base64(`${prefix}~`) });
-  const revisionOf = ({ header }: Response) => Number(header.revision);
-
-  return {
-    /** Resolves with the last revision. */
-    async put(keys: readonly string[]): Promise<number> {
-      let revision = 0;
-      for (let at = 0; at < keys.length; at += 100) {
-        const success = keys.slice(at, at + 100).map((key) => ({ request_put: { key: base64(key) } }));
-        revision = revisionOf(await post("txn", { success }));
-      }
-      return revision;
-    },
-    /** Sends one request per key. Resolves with the last revision. */
-    async removeEach(keys: readonly string[]): Promise<number> {
-      let revision = 0;
-      for (let at = 0; at < keys.length; at += 20) {
-        const calls = keys.slice(at, at + 20).map((key) => post("deleterange", { key: base64(key) }));
-        revision = Math.max(...(await Promise.all(calls)).map(revisionOf));
-      }
-      return revision;
-    },
-    removePrefix: async (prefix: string) => revisionOf(await post("deleterange", rangeOf(prefix))),
-    count: async (prefix: string) =>
-      Number((await post("range", { ...rangeOf(prefix), count_only: true })).count ?? 0),
-  };
-}
-
-const numbered = (prefix: string, count: number): string[] =>
-  Array.from({ length: count }, (_, at) => `${prefix}${String(at).padStart(5, "0")}`);
 
 async function openPreview(page: Page, { url }: ServerProcess, prefix: string, revision: number) {
   await page.goto(`${url}/console#/keys/${prefix}?prefix&revision=${revision}`);
@@ -192,12 +155,38 @@ async function deletedPrefix(page: Page, { suite, server, store }: World): Promi
   await screenshots(suite, page, "deleted-prefix");
 
   await button(page, "Undo the deletion").click();
-  await page.getByText(`Deleted at revision ${mistake}`).waitFor();
-  await page.getByText("Not included: 1 key deleted earlier.").waitFor();
+  await page.getByText(`5 keys at revision ${mistake}`).waitFor();
+  await page.getByText("1 key was deleted earlier, and stays absent").waitFor();
   await screenshots(suite, page, "deleted-prefix-preview");
   await pressInDialog(page, "Restore");
   await page.getByText("Restored 5 keys.").waitFor();
   assert.equal(await store.count("app/queue/"), 5);
+}
+
+async function ownValues(page: Page, { suite, server, store }: World): Promise<void> {
+  const { put, storedAt } = keysOf(server);
+  const lost = numbered("w/lost/", 300);
+  await store.put([...lost, ...numbered("w/tmp/", 400)]);
+  await store.removePrefix("w/tmp/");
+  await put(lost[0]!, "current");
+  const mistakeEnd = await store.removeEach(lost);
+  await store.put(["w/later"]);
+  await store.removeEach(["w/later"]);
+
+  await page.goto(`${server.url}/console#/keys/w/?prefix`);
+  await button(page, "Undo the deletion").click();
+  await page.getByText("700 keys were deleted earlier, and stay absent").waitFor();
+
+  await page.getByLabel("All deletions (701 keys)").check();
+  await page.getByLabel("400 keys at revision").uncheck();
+  await page.getByLabel("w/later").uncheck();
+  await page.getByText("300 new, 0 unchanged").waitFor();
+  assert.ok(Number(await page.getByLabel("up to revision").inputValue()) >= mistakeEnd);
+  await screenshots(suite, page, "undo-range");
+
+  await pressInDialog(page, "Restore");
+  await page.getByText("Restored 300 keys.").waitFor();
+  assert.deepEqual([await store.count("w/"), await storedAt(lost[0]!)], [300, "current"]);
 }
 
 async function missedTime(suite: ConsoleSuite): Promise<void> {
@@ -227,6 +216,8 @@ async function missedTime(suite: ConsoleSuite): Promise<void> {
     await page.getByText(`Showing revision ${before}`).waitFor();
     await warning.waitFor();
     await screenshots(suite, page, "missed-time");
+    await page.reload();
+    await warning.waitFor();
 
     await button(page, `Show revision ${missed}`).click();
     await page.getByRole("treeitem", { name: "missed/" }).waitFor();

@@ -9,6 +9,7 @@ import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { postJson } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import {
+  button,
   type ConsoleSuite,
   colorSchemes,
   covered,
@@ -16,6 +17,7 @@ import {
   openConsole,
   screens,
   screenshot,
+  screenshots,
 } from "./console-page.ts";
 import { createRootUser } from "./protocols.ts";
 import { writeSampleData } from "./sample-data.ts";
@@ -61,19 +63,24 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     await card.getByText("no response", { exact: true }).waitFor();
     assert.equal(await card.getByText(/leader|follower/).count(), 0);
     await screenshot(suite, page, "one-member-gone");
+
+    await button(page, `Remove: ${second.name}`).click();
+    await page.getByText("The quorum would be lost").waitFor();
+    assert.ok(await button(page, "Remove").isDisabled());
+    await screenshots(suite, page, "remove-quorum");
     await close();
   });
 
   await report.check("shows keys and members promptly without a leader", async () => {
     await Promise.all([second.kill(), third.kill()]);
     const { page, problems, close } = await openConsole(suite, url);
-    const bar = page.getByText(/The cluster has no leader since \d\d:\d\d:\d\d/);
+    const bar = page.getByText(/cannot reach a leader since \d\d:\d\d:\d\d/);
     await bar.waitFor();
     for (const { name, viewport } of screens) {
       for (const colorScheme of colorSchemes) {
         const startedMs = performance.now();
         const fresh = await openConsole(suite, url, { viewport, colorScheme });
-        await fresh.page.getByText("The cluster has no leader").waitFor();
+        await fresh.page.getByText(/cannot reach a leader since/).waitFor();
         await node(fresh.page, "features/").click();
         await node(fresh.page, "dark-mode").click();
         await fresh.page.locator("pre", { hasText: "on" }).waitFor();
@@ -92,7 +99,7 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     await page.goto(`${url}/console#/users`);
     await page.locator("main").getByText("requires a leader").waitFor();
     await cluster.startMember(second);
-    await page.getByText("A leader has been elected").waitFor();
+    await page.getByText("reaches a leader again").waitFor();
     await page.getByRole("button", { name: "Reload" }).click();
     await page.getByText("Authentication is off").waitFor();
     assert.deepEqual(problems, []);
@@ -115,11 +122,11 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
       await logIn(page);
       await node(page, "features/").waitFor();
       await Promise.all([second.kill(), third.kill()]);
-      await page.getByText("The cluster has no leader").waitFor();
+      await page.getByText(/cannot reach a leader since/).waitFor();
       await page.reload();
       await node(page, "features/").waitFor();
       const other = await openConsole(suite, url);
-      await other.page.getByText("Logging in is not possible until one is elected").waitFor();
+      await other.page.getByText("Logging in is not possible until it does").waitFor();
       await logIn(other.page);
       await other.page.getByText("requires a leader").waitFor();
       await other.close();
