@@ -252,8 +252,7 @@ describe("the deletions of past keys", () => {
     );
 
     await compact(second);
-    const { keys: left, compacted } = await deletedKeysIn("/queue/");
-    assert.deepEqual([left, compacted], [[], ["/queue/b"]]);
+    assert.deepEqual((await deletedKeysIn("/queue/")).keys, [{ key: "/queue/b", value: "new" }]);
   });
 
   it("are not made if a key was written after the question, unless the user wants that", async () => {

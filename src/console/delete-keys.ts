@@ -104,7 +104,10 @@ export class KeyDeleter {
 /** Returns the first deletion after `revision` that has left none of the selected keys. */
 async function findDeletion({ selected, revision }: PastKeys): Promise<Deletion | undefined> {
   // After this linearizable read, the member's history has every acknowledged write.
-  await countKeys(selected);
+  const now = await countKeys(selected);
+
+  // A watch that starts in the future gets no progress response, and would never end.
+  if (now.revision <= revision) return undefined;
 
   const revisions = new Set<number>();
   for await (const events of deletionsAfter({ selected, revision })) {

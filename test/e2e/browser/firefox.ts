@@ -1,67 +1,76 @@
-/**
- * Runs the main jobs in the system's Firefox (`ETCLITE_FIREFOX` or a standard path), over WebDriver BiDi.
- * Nothing is downloaded.
- */
+/** Runs the main jobs in the system's Firefox (`ETCLITE_FIREFOX` or a standard path). Nothing is downloaded. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { firefox } from "playwright-core";
+import { join } from "node:path";
 import { postJson } from "../../framework/http.ts";
 import { skip } from "../../framework/report.ts";
-import { button, type ConsoleSuite, logIn, node, pressInDialog, screenshot } from "./console-page.ts";
-import { inScene, type Scene } from "./own-server.ts";
+import { ServerProcess } from "../../framework/server-process.ts";
+import { openFirefox, type Tab } from "./bidi.ts";
+import { type ConsoleSuite, keysOf } from "./console-page.ts";
 import { createRootUser } from "./protocols.ts";
 
 const candidates = [process.env["ETCLITE_FIREFOX"], "/usr/bin/firefox-esr", "/usr/bin/firefox"];
-const name = "Firefox: edits, watches, deletes, undoes and logs in";
 
-export async function checkFirefox(suite: ConsoleSuite): Promise<void> {
-  const executablePath = candidates.find((path) => path !== undefined && existsSync(path));
+export function checkFirefox({ binary, dir, report }: ConsoleSuite): Promise<void> {
   const check = async () => {
-    if (executablePath === undefined) skip("Firefox not found: install firefox-esr, or set ETCLITE_FIREFOX");
+    const executable = candidates.find((path) => path !== undefined && existsSync(path));
+    if (executable === undefined) skip("Firefox not found: install firefox-esr, or set ETCLITE_FIREFOX");
 
-    const browser = await firefox.launch({ channel: "moz-firefox", executablePath });
-    await inScene({ ...suite, browser }, "firefox", mainJobs).finally(() => browser.close());
+    await using tab = await openFirefox(executable, join(dir, "firefox-profile"));
+    const server = await ServerProcess.ready({ binary, dir: join(dir, "firefox") });
+    await mainJobs(tab, server).finally(() => server.stop());
+    assert.deepEqual(tab.problems, []);
   };
-  await suite.report.check(name, check, 240_000);
+  return report.check("Firefox: edits, watches, deletes, undoes and logs in", check, 240_000);
 }
 
-async function mainJobs({ suite, server, page, keys, open }: Scene): Promise<void> {
-  await button(page, "New key").click();
-  await page.getByRole("textbox", { name: "Key" }).fill("app/config");
-  await page.getByRole("textbox", { name: "Value" }).fill("first");
-  await pressInDialog(page, "Put");
-  await node(page, "config").waitFor();
+async function mainJobs(tab: Tab, server: ServerProcess): Promise<void> {
+  const keys = keysOf(server);
+  const open = (path: string) => tab.goto(`${server.url}/console#/${path}`);
+  const fill = async (selector: string, text: string) => {
+    await tab.click(selector);
+    await tab.type(text);
+  };
 
-  await button(page, "Edit").click();
-  await page.getByRole("textbox", { name: "Value" }).fill("second");
-  await pressInDialog(page, "Save");
-  await button(page, "History").click();
-  await page.getByText("+ second").waitFor();
-  await screenshot(suite, page, "firefox");
+  await open("keys");
+  await tab.click("button", "New key");
+  await fill("[name=key]", "app/config");
+  await fill(".editor", "first");
+  await tab.click("dialog button", "Put");
+  await tab.waitFor(".tree", "config");
+
+  await tab.click("button", "Edit");
+  await fill(".editor", " and second");
+  await tab.click("dialog button", "Save");
+  await tab.waitFor("main pre", "first and second");
+  await tab.click("button", "History");
+  await tab.waitFor(".diff .added", "first and second");
 
   await open("watch/app/?prefix");
-  await page.getByText("Watching: 0 events").waitFor();
-  await postJson(server.clientPort, "/v3/lease/grant", { ID: "7", TTL: "600" });
+  await tab.waitFor("main", "Watching: 0 events");
+  await postJson(server.clientPort, "/v3/lease/grant", { ID: "7", TTL: "3600" });
   await keys.put("app/lock", "", "7");
-  await page.getByRole("link", { name: "app/lock" }).waitFor();
+  await tab.waitFor(".events", "app/lock");
   await open("leases");
-  await page.getByText(/^(9|10) min$/).waitFor();
+  await tab.waitFor(".leases", "app/lock");
 
   await open("keys/app/?prefix");
-  await button(page, "Delete").click();
-  await page.getByLabel("Export them").uncheck();
-  await pressInDialog(page, "Delete");
-  await button(page, "Undo the deletion").click();
-  await pressInDialog(page, "Restore");
-  await page.getByText("Restored 2 keys.").waitFor();
-  assert.equal(await keys.storedAt("app/config"), "second");
+  await tab.click("button", "Delete");
+  await tab.click("[name=save]");
+  await tab.click("dialog button", "Delete");
+  await tab.click("button", "Undo the deletion");
+  await tab.click("dialog button", "Restore");
+  await tab.waitFor(".notices", "Restored 2 keys.");
+  assert.equal(await keys.storedAt("app/config"), "first and second");
 
   await open("cluster");
-  await page.getByRole("heading", { name: "1 member, healthy" }).waitFor();
+  await tab.waitFor("h1", "1 member, healthy");
   await createRootUser(server.clientPort);
   await postJson(server.clientPort, "/v3/auth/enable", {});
-  await logIn(page, "root", "secret");
-  await button(page, "Log out").click();
-  await page.getByRole("dialog", { name: "Log in" }).waitFor();
-  assert.equal(await page.locator("main").textContent(), "");
+  await fill("[name=name]", "root");
+  await fill("[name=password]", "secret");
+  await tab.click("dialog button", "Log in");
+  await tab.click("button", "Log out");
+  await tab.waitFor("dialog", "Log in");
+  assert.equal(await tab.textOf("main"), "");
 }

@@ -19,7 +19,7 @@ export interface Scene {
 type Check = (scene: Scene) => Promise<void>;
 
 /** `name` is that of the server's directory. */
-export async function inScene(suite: ConsoleSuite, name: string, run: Check): Promise<void> {
+async function inScene(suite: ConsoleSuite, name: string, run: Check): Promise<void> {
   const server = await ServerProcess.ready({ binary: suite.binary, dir: join(suite.dir, name) });
   const { page, problems, close } = await openConsole(suite, server.url);
   const open = (path: string) => page.evaluate(`location.hash = ${JSON.stringify(`#/${path}`)}`);

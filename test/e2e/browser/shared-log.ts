@@ -49,7 +49,7 @@ export async function checkSharedLog(suite: ConsoleSuite): Promise<void> {
     await assertNoQuorum();
     await screenshots(suite, page, "shared-log-outage");
     await postgres.restart();
-    await page.getByText(/The shared log is available again|A leader has been elected/).waitFor();
+    await page.getByText(/The shared log is available again|reaches a leader again/).waitFor();
     assert.deepEqual(problems, []);
   });
   await close();

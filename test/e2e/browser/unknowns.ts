@@ -1,5 +1,6 @@
 /** Tests that the screen marks what it does not know or does not show. */
 import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { postJson } from "../../framework/http.ts";
 import { button, type ConsoleSuite, screenshots, setVisible } from "./console-page.ts";
 import { numbered } from "./many-keys.ts";
@@ -46,13 +47,17 @@ async function silentMember({ suite, server, page, open }: Scene): Promise<void>
   assert.match(await page.evaluate("String(getSelection())"), /127\.0\.0\.1/);
 
   await open("metrics");
-  const line = (pattern: string) =>
-    page.waitForFunction(`${pattern}.test(document.querySelector("path.line")?.getAttribute("d"))`);
-  await line("/L/");
+  const line = (shape: RegExp) =>
+    eventually(
+      `the line is like ${shape}`,
+      async () => shape.test(String(await page.locator("path.line").first().getAttribute("d"))),
+      { timeoutMs: 30_000 },
+    );
+  await line(/L/);
   await page.route("**/metrics", (route) => route.abort());
   await page.getByText("the member cannot be reached").waitFor();
   await page.unroute("**/metrics");
-  await line("/L.*M.*L/");
+  await line(/L.*M.*L/);
   await screenshots(suite, page, "metrics-gap");
 
   await open("cluster");

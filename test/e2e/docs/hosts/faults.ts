@@ -35,7 +35,7 @@ async function observe(site: GuideHosts, text: RegExp, inject: Step, remedy: Ste
   await page.locator("article .problem", { hasText: text }).first().waitFor();
   assert.equal(await page.locator(".headline.good").count(), 0);
   assert.match(String(await page.locator("article").first().textContent()), /Remedy: /);
-  assert.match(String(await page.locator("main").textContent()), /Remedy: [\s\S]*Compact/);
+  assert.match(String(await page.locator("main").textContent()), /Remedy: [\s\S]*Maintenance requires/);
   await remedy();
   await first.must(`${status} --wait 100s`);
   await page.locator(".headline.good").waitFor();
