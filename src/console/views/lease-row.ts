@@ -52,6 +52,12 @@ export class LeaseRow {
     return bottom > 0 && top < window.innerHeight;
   }
 
+  /** Makes the lease and its keys due. */
+  markStale(): void {
+    this.#readAt = Number.NEGATIVE_INFINITY;
+    this.#keysReadAt = Number.NEGATIVE_INFINITY;
+  }
+
   async read(): Promise<void> {
     const startedAt = performance.now();
     // A lease can have many thousands of keys.

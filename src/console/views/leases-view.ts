@@ -42,7 +42,7 @@ class LeasesView implements View {
 
   constructor() {
     const grant = h("button", { class: "primary", onclick: action(() => this.#grant()) }, "Grant a lease");
-    const reload = h("button", { onclick: () => this.#listSoon() }, "Reload");
+    const reload = h("button", { onclick: () => this.#reload() }, "Reload");
     const list = h("div", { class: "card scroll" }, this.#table, this.#footer);
     this.element = h(
       "div",
@@ -62,6 +62,11 @@ class LeasesView implements View {
   leave(): void {
     this.#left.abort();
     clearInterval(this.#tick);
+  }
+
+  #reload(): void {
+    this.#listSoon();
+    for (const row of this.#rows.values()) row.markStale();
   }
 
   #listSoon(): void {

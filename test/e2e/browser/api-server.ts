@@ -99,13 +99,14 @@ async function undoDeletion(suite: ConsoleSuite, page: Page, server: ServerProce
   let transactions = 0;
   await page.route("**/etcdserverpb.KV/Txn", (route) => {
     transactions++;
-    return transactions === 31 ? route.fulfill({ status: 502 }) : route.continue();
+    return transactions > 30 ? route.fulfill({ status: 502 }) : route.continue();
   });
   await pressInDialog(page, "Restore");
   await page.getByText("Stopped after writing 3,000 of 9,999 keys").waitFor();
   assert.equal((await stored()).size, 3_003);
   await screenshots(suite, page, "undo-failed");
 
+  await page.unroute("**/etcdserverpb.KV/Txn");
   await pressInDialog(page, "Restore");
   await page.getByText("Restored 9,998 keys. Skipped, because they have changed since the preview").waitFor();
   assert.deepEqual(await stored(), expected);
