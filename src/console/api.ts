@@ -5,10 +5,11 @@ import { ClientError, OutcomeUnknownError } from "../client/client-error.ts";
 import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
 import { WatchMultiplexer } from "../client/watch-multiplexer.ts";
+import { NetworkError } from "../client/web/grpc-web.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
 import { EtcdError, GrpcCode, hasReason } from "../codec/errors/etcd-error.ts";
 import type { PlainInit } from "../codec/services.ts";
-import { clientErrorText, unreachableText } from "./error-text.ts";
+import { clientErrorText } from "./error-text.ts";
 
 const tokenName = "etclite-token";
 const permissionsName = "etclite-permissions";
@@ -83,13 +84,18 @@ export const pending = (signal?: AbortSignal): AbortSignal =>
 /** Words an error of the client for the user. `signal` is the one that the call had. */
 export function explained(error: unknown, signal?: AbortSignal): unknown {
   if (signal?.aborted) return signal.reason;
+  if (error instanceof NetworkError) return unreachable(new ClientError(error));
   if (error instanceof EtcdError) return explained(new ClientError(error));
   if (!(error instanceof ClientError)) return error;
 
   const isUnreachable = error.reason === undefined && !connection().space.rpc.channel.isConnected;
-  const text = clientErrorText(error);
-  const lacksCause = isUnreachable && text !== unreachableText;
-  return reworded(error, lacksCause ? `${unreachableText}: ${text}` : text);
+  return isUnreachable ? unreachable(error) : reworded(error, clientErrorText(error));
+}
+
+/** A proxy's HTTP status helps the user, and the browser's own words do not. */
+function unreachable(error: ClientError): ClientError {
+  const [status] = /HTTP \d{3}/.exec(error.text) ?? [];
+  return reworded(error, `the member cannot be reached${status ? ` (${status})` : ""}`);
 }
 
 interface CallOptions {

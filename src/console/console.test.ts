@@ -185,7 +185,7 @@ describe("metrics", () => {
 });
 
 it("words the errors of browsers, sockets and etcd", () => {
-  assert.equal(errorText(new TypeError("Failed to fetch")), "the member cannot be reached");
+  assert.match(errorText(new TypeError("Failed to fetch")), /^a request has failed/);
   assert.equal(errorText(new ClientError(errors.futureRev())), "that revision does not exist yet");
   assert.equal(serverText("m2 failed: write EPIPE"), "m2 failed: the connection was closed");
 });

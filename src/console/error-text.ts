@@ -3,7 +3,6 @@ import { ClientError } from "../client/client-error.ts";
 import type { ErrorReason } from "../codec/errors/reasons.ts";
 import { messageOf } from "../lib/caught.ts";
 
-export const unreachableText = "the member cannot be reached";
 const loginText = "you were not logged in. Log in, and try again";
 
 /** The errors whose text in etcd does not tell a user what is wrong. */
@@ -43,19 +42,14 @@ export const serverText = (text: string): string =>
       (whole, code: string) => socketErrors[code] ?? whole,
     );
 
-/** How the browsers report a failed `fetch` or `import()`. Only the text identifies these errors. */
-const failedLoad =
-  /^(Failed to fetch|NetworkError|network error|Load failed|Error in input stream)|imported module|^Importing a module/;
-
-export function clientErrorText({ reason, text }: ClientError): string {
-  if (failedLoad.test(text)) return unreachableText;
-  return (reason && texts[reason]) ?? serverText(text);
-}
-
 /** Returns the text to show for any caught value. */
 export function errorText(error: unknown): string {
-  if (error instanceof TypeError && failedLoad.test(error.message)) return unreachableText;
+  // This is how browsers report a failed `fetch` or `import()`, each in its own words.
+  if (error instanceof TypeError) return "a request has failed. Reload the page once the member responds";
 
-  const isRaw = error instanceof ClientError && error.message.endsWith(error.text);
-  return isRaw ? clientErrorText(error) : messageOf(error);
+  const hasKnownReason = error instanceof ClientError && error.reason !== undefined;
+  return hasKnownReason ? clientErrorText(error) : messageOf(error);
 }
+
+export const clientErrorText = ({ reason, text }: ClientError): string =>
+  (reason && texts[reason]) ?? serverText(text);

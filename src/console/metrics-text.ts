@@ -31,7 +31,9 @@ export interface Samples {
 
 /** Scrapes /metrics from the member that serves the page. */
 export async function readMetrics(): Promise<Samples> {
-  const response = await fetch(`${serverUrl()}/metrics`, { signal: pending() });
+  const response = await fetch(`${serverUrl()}/metrics`, { signal: pending() }).catch((cause: unknown) => {
+    throw new Error("the member cannot be reached", { cause });
+  });
   if (!response.ok) throw new Error(`/metrics returned HTTP ${response.status}`);
   return parseMetrics(await response.text());
 }

@@ -84,7 +84,11 @@ export async function putIfUnchanged(
 export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
   // The client would retry several times a second.
   if (!cluster.hasLeader) throw new Error("the member cannot reach a leader");
-  const view = await View.open(connection().space, fromBinaryKey(key), { prefix: false, signal });
+  const view = await View.open(connection().space, fromBinaryKey(key), { prefix: false, signal }).catch(
+    (error: unknown) => {
+      throw explained(error, signal);
+    },
+  );
   const close = () => view.close();
   const unlisten = cluster.listen(() => view.isLive || close());
   try {

@@ -185,7 +185,7 @@ const voters = (): MemberState[] => (cluster.state?.members ?? []).filter(({ mem
 const silentAmong = (members: readonly MemberState[]): string[] =>
   members.filter(({ status }) => status === undefined).map(({ member }) => memberName(member));
 
-/** Explains why `remaining`, with `unstarted` more voters, would have no quorum. Undefined if they have one. */
+/** Explains why `remaining`, with `unstarted` more voters, would have no quorum. Undefined otherwise. */
 function quorumLoss(remaining: readonly MemberState[], unstarted = 0): string | undefined {
   const silent = silentAmong(remaining);
   const [count, responding] = [remaining.length + unstarted, remaining.length - silent.length];

@@ -1,4 +1,4 @@
-/** The questions before a deletion, and the offer to undo it. `onChange` is called after keys have changed. */
+/** The questions before a deletion, and the offer to undo it. `onChange` is called after each change. */
 import { KeyDeleter } from "../delete-keys.ts";
 import { type DialogOptions, notifyUntilClosed, type Running, showDialog, userConfirms } from "../dom.ts";
 import { errorText } from "../error-text.ts";

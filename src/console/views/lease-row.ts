@@ -5,7 +5,7 @@ import { haveSameKeys, type Lease, readLease, secondsLeft } from "../leases.ts";
 import { humanSeconds } from "../times.ts";
 import { keyList } from "./key-list.ts";
 
-/** A client can renew a lease at any time, so it is read again after a tenth of its TTL, within these limits. */
+/** A lease can be renewed at any time, so it is read again after a tenth of its TTL, within these limits. */
 const rereadMs = { min: 500, max: 15_000 } as const;
 
 export class LeaseRow {

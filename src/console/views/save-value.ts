@@ -37,7 +37,7 @@ export async function saveValue(
   }
 }
 
-/** Like `putIfUnchanged`, but finds its own write if the response to it was lost, now or at an earlier try. */
+/** Like `putIfUnchanged`, but finds its own write if the response was lost, now or at an earlier try. */
 async function put(key: string, value: string, expected: Version | undefined, lease: bigint) {
   const modRevision = expected?.modRevision ?? 0;
   const isOwn = (stored: Version | undefined) =>

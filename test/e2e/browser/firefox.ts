@@ -1,4 +1,4 @@
-/** Runs the main jobs in the system's Firefox (`ETCLITE_FIREFOX` or a standard path). Nothing is downloaded. */
+/** Runs the main jobs in the system's Firefox (`ETCLITE_FIREFOX` or a standard path). */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";

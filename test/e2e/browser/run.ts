@@ -1,4 +1,4 @@
-/** `npm run suite -- browser` runs a real Chromium, and Firefox, directly against the server, without a proxy. */
+/** `npm run suite -- browser` runs Chromium and Firefox directly against the server, without a proxy. */
 import { join } from "node:path";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
