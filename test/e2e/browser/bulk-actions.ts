@@ -92,7 +92,7 @@ export async function checkBulkActions(suite: ConsoleSuite, server: ServerProces
     await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Space");
     await page.getByText("2 selected").waitFor();
-    await page.getByRole("button", { name: "Delete" }).press("Enter");
+    await page.getByRole("button", { name: "Delete", exact: true }).press("Enter");
     const dialog = page.getByRole("dialog", { name: "Delete 2 keys?" });
     await dialog.getByText("/shop/item/24, /shop/item/240").waitFor();
     await page.keyboard.press("Escape");
