@@ -3,7 +3,7 @@
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { RevisionTime } from "../codec/gen/plain.ts";
 import { WatchCreateRequest_FilterType } from "../codec/gen/services.ts";
-import type { KeyAndValue } from "./key-file.ts";
+import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { rangeOf, type Selected, spanOf } from "./selection.ts";
 import { type PastEvent, pastEvents, retainedEvents, timesOf } from "./store.ts";
 
