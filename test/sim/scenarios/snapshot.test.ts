@@ -72,12 +72,16 @@ describe("a snapshot between members", () => {
   });
 
   for (const kind of ["power", "kill", "SIGTERM"] as const) {
-    const stepMs = kind === "kill" ? 3.5 : 1.5;
+    const stepMs = kind === "kill" ? 0.5 : 0.4;
     it(`survives a process exit (${kind}) at any point`, { timeout: limitMs }, async () => {
       let wasInstalled = false;
       let crashes = 0;
       for (let crashMs = 0; !wasInstalled; crashMs += stepMs) {
-        const { cluster, behind } = await withOneBehind();
+        let isSending = false;
+        const log = (line: string) => {
+          isSending ||= line.includes("sending merged snapshot");
+        };
+        const { cluster, behind } = await withOneBehind({ log });
         let isInstalled = false;
         const hub = behind.server!.watchHub;
         const restore = hub.restore.bind(hub);
@@ -86,6 +90,9 @@ describe("a snapshot between members", () => {
           restore(store);
         };
         cluster.network.heal();
+        // The transfer takes only a few milliseconds, and starts at the next heartbeat.
+        isSending = false;
+        while (!isSending) await cluster.run(stepMs);
         await cluster.run(crashMs);
         // The old store is removed some time after the installation, and that can be interrupted too.
         wasInstalled = isInstalled && crashMs > 400;
