@@ -12,13 +12,14 @@ const short: Readonly<Record<string, string>> = {
   "\v": "\\v",
 };
 
+/** The quote, the backslash, and what Go's `unicode.IsPrint` rejects. */
+const needsEscape = /["\\\p{C}]|(?! )\p{Z}/gu;
+
 export function goQuote(text: string): string {
-  let quoted = "";
-  for (const character of text) {
-    if (Object.hasOwn(short, character)) quoted += short[character];
-    else if (isPrintable(character)) quoted += character;
-    else quoted += escaped(character.codePointAt(0) as number);
-  }
+  const quoted = text.replace(
+    needsEscape,
+    (character) => short[character] ?? escaped(character.codePointAt(0)!),
+  );
   return `"${quoted}"`;
 }
 
@@ -26,8 +27,6 @@ export function goQuote(text: string): string {
 export function goQuoteList(texts: readonly string[]): string {
   return `[${texts.map(goQuote).join(" ")}]`;
 }
-
-const isPrintable = (character: string): boolean => character === " " || /[^\p{C}\p{Z}]/u.test(character);
 
 function escaped(code: number): string {
   const hex = (digits: number) => code.toString(16).padStart(digits, "0");

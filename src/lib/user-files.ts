@@ -1,5 +1,6 @@
 /** The files that people write or supply: their size limits, and the one way from their bytes to text. */
-import { getBOMEncoding } from "@exodus/bytes/encoding-browser.js";
+// The other entry points add 300 kB of tables to every start on Node.
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
 
 const mebibyte = 1024 * 1024;
 

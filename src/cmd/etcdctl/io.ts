@@ -9,6 +9,7 @@ import { Exit, ExitCode } from "./exit.ts";
 import { bytesOf, wordOf } from "./words.ts";
 
 export interface CtlIo {
+  /** The caller may reuse `data` afterwards. */
   out(data: string | Uint8Array): void;
   err(text: string): void;
   /**

@@ -58,6 +58,10 @@ describe("etclite's commands for looking at keys", () => {
       "   2   4.0 kB         17 kB         5  (total)",
       "",
     ]);
+    const json = JSON.parse((await run("ls", "--size", "--separator", ":", "app:", "-w", "json")).out);
+    const hot = { key: btoa("app:hot"), keys: 1, bytes: 4_000, history_bytes: 12_000, versions: 3 };
+    assert.deepEqual([json.entries.length, json.entries[0], json.total.versions], [3, hot, 5]);
+
     assert.match((await run("ls", "--size", "--separator", "123456789")).err, /9 bytes, expected 1 to 8/);
     assert.match((await run("ls", "--size", "--recursive")).err, /cannot be set at the same time/);
   });

@@ -66,6 +66,22 @@ await report.check("plain `npm pack` in the clone fails, and names the right com
   assert.match(stderr, /Build it with `npm run pack`/);
 });
 
+await report.check("the bundle of `ctl` reaches the offline commands, and never holds a store", async () => {
+  const etclite = join(modules, ".bin", "etclite");
+  const run = (...args: string[]) => mustExec(etclite, args, { cwd: dir });
+  const dataDir = scratchDir("unheld");
+  const snapshot = join(scratchDir("snapshot"), "saved.db");
+
+  await run("run", "--", etclite, "ctl", "snapshot", "save", snapshot);
+  assert.match((await run("etcdctl", "snapshot", "status", snapshot, "-w", "json")).stdout, /"totalKey"/);
+  await run("ctl", "snapshot", "restore", snapshot, "--data-dir", dataDir);
+  await run("ctl", "defrag", "--data-dir", dataDir);
+
+  // The modules of a holder are missing from this bundle.
+  const unheld = await exec(etclite, ["ctl", `--endpoints=dir://${dataDir}`, "get", "key"]);
+  assert.match(unheld.stderr, /^Error: cannot connect to the store .* has it open/);
+});
+
 await lintPackage(tarball, join(modules, "etclite"), report);
 await checkRuntimeFlags(report);
 if (options.quick) {

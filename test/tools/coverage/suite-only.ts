@@ -27,5 +27,5 @@ export const suiteOnly: readonly SuiteOnly[] = [
   },
   { suite: "systemd", needs: "root and systemd", paths: ["src/cmd/init/service-access.ts"] },
   { suite: "hosts", needs: "several hosts", paths: ["src/cmd/init/leave.ts"] },
-  { suite: "package", needs: "the built npm package", paths: ["src/cmd/npm/", "src/cmd/package-main.ts"] },
+  { suite: "package", needs: "the built npm package", paths: ["src/cmd/npm/", "src/cmd/package-"] },
 ];

@@ -6,7 +6,10 @@ import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
+import { type Json, jsonLine, messageJson } from "../print/go-json.ts";
+import type { Chunk } from "../print/results.ts";
 import { storedText } from "../print/stored-text.ts";
+import { writeChunks } from "../print/write-chunks.ts";
 import { bytesOf, parseInteger } from "../words.ts";
 
 export async function diff(call: CtlCall): Promise<undefined> {
@@ -32,28 +35,39 @@ function parseRevision(arg: string): bigint {
 
 type Rows = AsyncGenerator<KeyValue, undefined, undefined>;
 
-async function compare({ io }: CtlCall, older: Rows, newer: Rows): Promise<void> {
-  const line = (mark: string, ...chunks: readonly (Uint8Array | string)[]): void => {
-    const shown = chunks.map((chunk) => (typeof chunk === "string" ? chunk : storedText(io, chunk)));
-    io.out(Buffer.concat([mark, " ", ...shown, "\n"].map((chunk) => Buffer.from(chunk as string))));
+/** A key in the older and in the newer revision. At least one is defined. */
+type Change = readonly [before: KeyValue | undefined, after: KeyValue | undefined];
+
+function simpleLine({ io }: CtlCall, [before, after]: Change): Chunk[] {
+  const mark = before === undefined ? "+" : after === undefined ? "-" : "~";
+  const { key, value } = (before ?? after)!;
+  const newValue = before && after ? [" -> ", storedText(io, after.value)] : [];
+  return [mark, " ", storedText(io, key), " = ", storedText(io, value), ...newValue, "\n"];
+}
+
+function changeJson([before, after]: Change): Json {
+  return {
+    change: before === undefined ? "added" : after === undefined ? "deleted" : "modified",
+    kv: after && messageJson("KeyValue", after),
+    prev_kv: before && messageJson("KeyValue", before),
   };
+}
+
+async function compare(call: CtlCall, older: Rows, newer: Rows): Promise<void> {
+  const isJson = call.format === "json";
+  const print = (...change: Change): void =>
+    writeChunks(call.io, isJson ? [jsonLine(changeJson(change))] : simpleLine(call, change));
 
   let before = await nextOf(older);
   let after = await nextOf(newer);
   while (before !== undefined || after !== undefined) {
     const order = compareKeys(before, after);
-    if (order < 0) {
-      line("-", before!.key, " = ", before!.value);
-      before = await nextOf(older);
-    } else if (order > 0) {
-      line("+", after!.key, " = ", after!.value);
-      after = await nextOf(newer);
-    } else {
-      const isChanged = before!.mod_revision !== after!.mod_revision;
-      if (isChanged) line("~", before!.key, " = ", before!.value, " -> ", after!.value);
-      before = await nextOf(older);
-      after = await nextOf(newer);
-    }
+    if (order < 0) print(before, undefined);
+    else if (order > 0) print(undefined, after);
+    else if (before!.mod_revision !== after!.mod_revision) print(before, after);
+
+    if (order <= 0) before = await nextOf(older);
+    if (order >= 0) after = await nextOf(newer);
   }
 }
 

@@ -3,11 +3,12 @@ import { isUnimplemented } from "../../../client/client-error.ts";
 import { measureSizes, type SizeTable } from "../../../client/level-sizes.ts";
 import { listSizes } from "../../../client/methods/explore.ts";
 import { displayKey, prefixEnd } from "../../../console/bytes.ts";
-import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Size } from "../../../lib/level-sizes.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
+import { jsonLine } from "../print/go-json.ts";
 
 export async function lsSizes(call: CtlCall, under: Uint8Array, separator: Uint8Array): Promise<undefined> {
   if (call.flags.bool("recursive")) {
@@ -19,7 +20,22 @@ export async function lsSizes(call: CtlCall, under: Uint8Array, separator: Uint8
   const ranges = [{ key: prefix, rangeEnd: prefixEnd(prefix) }];
   const query = { prefix, separator: toBinaryKey(separator), ranges };
   const measured = measureSizes(query, (request) => client.unary(listSizes, request, call.timeout));
-  call.io.out(textOf(await orExit(measured.catch(explainUnavailable))));
+  const table = await orExit(measured.catch(explainUnavailable));
+  call.io.out(call.format === "json" ? jsonOf(table) : textOf(table));
+}
+
+function jsonOf({ entries, others, total }: SizeTable): string {
+  const sizeJson = ({ keys, bytes, historyBytes, versions }: Size) => ({
+    keys,
+    bytes,
+    history_bytes: historyBytes,
+    versions,
+  });
+  return jsonLine({
+    entries: entries.map(({ key, size }) => ({ key: fromBinaryKey(key), ...sizeJson(size) })),
+    others: others && sizeJson(others),
+    total: sizeJson(total),
+  });
 }
 
 function explainUnavailable(error: unknown): never {
