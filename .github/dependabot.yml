@@ -8,11 +8,8 @@ updates:
     cooldown:
       default-days: 7
     groups:
-      bundled:
-        dependency-type: production
-        update-types: [minor, patch]
-      tools:
-        dependency-type: development
+      packages:
+        patterns: ["*"]
         update-types: [minor, patch]
   - package-ecosystem: npm
     directory: /scripts/docs

@@ -39,6 +39,7 @@ On older hardware, build the npm package on another host with \`npm run pack\`, 
 async function run(command, args) {
   const child = spawn(command, args, {
     cwd: root,
+    env: { ...process.env, ETCLITE_INSTALLING: "1" }, // see prepare.mjs
     stdio: ["ignore", "ignore", "inherit"],
     shell: command === "npm" && process.platform === "win32",
   });
@@ -50,7 +51,11 @@ async function run(command, args) {
  * Fails if package-lock.json does not match package.json. `npm install` would choose versions that nobody has
  * tested.
  */
-const installWithNpm = () => run("npm", ["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
+function installWithNpm() {
+  // Under `prepare`, npm would inherit these settings from the user's own command.
+  const ownSettings = ["--prefix=.", "--global=false", "--dry-run=false", "--include=dev"];
+  return run("npm", ["ci", ...ownSettings, "--no-audit", "--no-fund", "--loglevel=error"]);
+}
 
 /**
  * Downloads and runs the pinned Bun, which installs the same tree as npm. Deno rejects the lock file's
@@ -68,7 +73,8 @@ async function installWithBun() {
 if (existsSync(join(modules, ".deno"))) rmSync(modules, { recursive: true });
 
 const isCurrent = (marker) => existsSync(marker) && statSync(marker).mtimeMs >= statSync(lockFile).mtimeMs;
-if (![npmMarker, bunMarker].some(isCurrent)) {
+// With NODE_ENV=production, `npm install` installs nothing, but may write its marker.
+if (![npmMarker, bunMarker].some(isCurrent) || !existsSync(join(modules, "bun"))) {
   // Progress goes to stderr, because stdout belongs to the script that runs next.
   const startedMs = Date.now();
   process.stderr.write("Installing dependencies, including Bun, into node_modules ");

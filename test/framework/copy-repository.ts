@@ -14,3 +14,14 @@ export async function copyRepository(target: string): Promise<void> {
     copyFileSync(join(repository, path), join(target, path));
   }
 }
+
+/** Makes such a copy the only commit of a new Git repository. */
+export async function commitCopy(target: string): Promise<void> {
+  const git = (...args: string[]) => mustExec("git", args, { cwd: target });
+  await copyRepository(target);
+  await git("init");
+  await git("add", "--all", "--force");
+
+  const author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+  await git(...author, "commit", "--no-gpg-sign", "--message=test");
+}

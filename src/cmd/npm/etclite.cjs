@@ -26,6 +26,12 @@ function enlargeThreadPool() {
 if (rankOf(version) < rankOf(oldest)) {
   process.stderr.write(`etclite needs ${title} ${oldest} or newer, and this is ${title} ${version}.\n`);
   process.exitCode = 1;
+} else if (!require("node:fs").existsSync(`${__dirname}/../../../dist/npm`)) {
+  process.stderr.write(
+    "etclite was installed from its sources, and the package manager did not build it.\n" +
+      "Run `npm pack` in a clone of etclite, and install the tarball that it writes.\n",
+  );
+  process.exitCode = 1;
 } else {
   if (title === "Node") enlargeThreadPool();
   // A separate file, because old Node versions cannot parse `import()`.

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { copyRepository } from "../../framework/copy-repository.ts";
+import { commitCopy } from "../../framework/copy-repository.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { Report } from "../../framework/report.ts";
 import { bun, deno, fetchBinary, type NpmBinary, node } from "../../framework/runtimes.ts";
@@ -65,18 +65,7 @@ if (options.help) {
 const dir = scratchDir("clone");
 const clone = join(dir, "etclite");
 const git = (...args: string[]) => mustExec("git", args, { cwd: clone });
-await copyRepository(clone);
-await git("init");
-await git("add", "--all", "--force");
-await git(
-  "-c",
-  "user.name=test",
-  "-c",
-  "user.email=test@example.com",
-  "commit",
-  "--no-gpg-sign",
-  "--message=test",
-);
+await commitCopy(clone);
 
 const report = new Report({ filter: new RegExp(options.only) });
 const hosts = await Promise.all(

@@ -60,12 +60,6 @@ await report.check("installs offline as a single package without install scripts
   assert.equal(scripts, undefined);
 });
 
-await report.check("plain `npm pack` in the clone fails, and names the right command", async () => {
-  const { status, stderr } = await exec("npm", ["pack", "--dry-run"], { cwd: repository });
-  assert.notEqual(status, 0);
-  assert.match(stderr, /Build it with `npm run pack`/);
-});
-
 await report.check("the bundle of `ctl` reaches the offline commands, and never holds a store", async () => {
   const etclite = join(modules, ".bin", "etclite");
   const run = (...args: string[]) => mustExec(etclite, args, { cwd: dir });
