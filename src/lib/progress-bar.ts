@@ -40,3 +40,36 @@ export function progressBar(screen: Screen, label: string): ProgressBar {
     },
   };
 }
+
+export interface Activity {
+  /** Erases the bar until it next moves, so that a line can be printed. */
+  erase(): void;
+  /** Erases the bar for good. */
+  end(): void;
+}
+
+const markerWidth = 6;
+
+/** Shows a moving bar and the elapsed time, for work whose total is unknown. */
+export function showActivity(screen: Screen, label: string): Activity {
+  if (!screen.isTerminal) return { erase() {}, end() {} };
+
+  const startMs = performance.now();
+  let step = 0;
+  const draw = (): void => {
+    const offset = step++ % (width - markerWidth + 1);
+    const bar = ("·".repeat(offset) + "━".repeat(markerWidth)).padEnd(width, "·");
+    screen.err(`\r${label} ${bar} ${Math.floor((performance.now() - startMs) / 1000)} s\x1b[K`);
+  };
+  const erase = (): void => screen.err("\r\x1b[K");
+
+  draw();
+  const timer = setInterval(draw, redrawIntervalMs).unref();
+  return {
+    erase,
+    end() {
+      clearInterval(timer);
+      erase();
+    },
+  };
+}

@@ -29,7 +29,10 @@ export async function connect(target: ConnectOptions | string | readonly string[
     const { origin, pathname } = endpointUrl(endpoint, scheme);
     return origin + pathname.replace(/\/$/, "");
   });
-  const expected = "a server that offers gRPC-web, such as etclite, and allows this page's origin (--cors)";
+  // A page gets the same error for each of these causes.
+  const expected =
+    "a running server that offers gRPC-web, such as etclite, has a certificate that the browser trusts if it " +
+    "uses TLS, and allows this page's origin (--cors); the browser's console shows which is missing";
   return openClient(
     (onChange) => new WebChannel(urls, onChange),
     options,

@@ -7,6 +7,7 @@ import type { ConnectionHints } from "./connection-hints.ts";
 import { Exit, ExitCode, orExit } from "./exit.ts";
 import { formats } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
+import type { Json } from "./print/go-json.ts";
 import type { Format, Results } from "./print/results.ts";
 
 export class CtlCall {
@@ -129,6 +130,11 @@ export class CtlCall {
 
   get format(): Format {
     return this.flags.string("write-out") as Format;
+  }
+
+  /** Prints the result of a command that etclite adds: `json` with `-w json`, and otherwise `text`. */
+  async report(text: string, json: Json): Promise<void> {
+    this.io.out(this.format === "json" ? (await import("./print/go-json.ts")).jsonLine(json) : text);
   }
 
   /** Prints a result in the --write-out format. */

@@ -71,22 +71,18 @@ const flags: readonly Flag[] = [
   },
 ];
 
-/** An etclite extension. It is not listed among etcdctl's flags. */
-const contextFlag: Flag = {
-  name: "context",
-  kind: "string",
-  default: "",
-  isHidden: true,
-  usage: "name of the context to use from the configuration file",
-};
-
-const secretFlag = text("cluster-secret-file", "connect as root, with certificates from this cluster secret");
+/** The flags that etclite adds. */
+const extensionFlags: readonly Flag[] = [
+  text("context", "name of the context to use from the configuration file"),
+  text("cluster-secret-file", "connect as root, with certificates from this cluster secret"),
+];
 
 /** The global flags, all hidden from help. `etcdctl options` lists them instead. */
-export const globalFlags: readonly Flag[] = [...flags, contextFlag, secretFlag].map((one) => ({
+export const globalFlags: readonly Flag[] = [...flags, ...extensionFlags].map((one) => ({
   ...one,
   isHidden: true,
 }));
 
 /** The flags that `etcdctl options` lists. */
-export const shownFlags: readonly Flag[] = flags;
+export const shownFlags = (showsExtensions: boolean): readonly Flag[] =>
+  showsExtensions ? [...flags, ...extensionFlags] : flags;

@@ -37,7 +37,7 @@ export function ctlCommands(
       ...kvCommands(run),
       ...maintenanceCommands(run, options),
       ...concurrencyCommands(run),
-      ...authCommands(run),
+      ...authCommands(run, showsExtensions),
       ...utilityCommands(run),
       ...extensionCommands(run).map((command) => ({ ...command, isHidden: !showsExtensions })),
     ],

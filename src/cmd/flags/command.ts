@@ -10,6 +10,8 @@ import { describeFlags, type Flag, FlagError, type FlagValues, parseArgv } from 
 export interface CommandOutput {
   out(text: string): void;
   err(text: string): void;
+  /** Whether `err` writes to a terminal that may show progress. */
+  readonly isTerminal?: boolean;
 }
 
 export interface Command {

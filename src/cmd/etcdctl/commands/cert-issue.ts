@@ -24,7 +24,7 @@ interface Order {
 }
 
 export async function issue(call: CtlCall): Promise<undefined> {
-  const { flags, args, io } = call;
+  const { flags, args } = call;
   const [user = ""] = args;
   if (args.length !== 1) badArguments("cert issue needs one user");
   checkUserName(user);
@@ -44,11 +44,13 @@ export async function issue(call: CtlCall): Promise<undefined> {
   const isOffline = flags.bool("offline");
   await orExit(isOffline ? issueOffline(order) : issueAndAdd(order, call));
 
-  const until = new Date(untilMs).toISOString().slice(0, 10);
-  io.out(`Wrote ca.crt, ${user}.crt, ${user}.key to ${dir}, valid until ${until}.\n`);
-  if (isOffline) io.out(`To make the cluster accept it: etclite ctl cert add ${join(dir, `${user}.crt`)}\n`);
+  const expires = new Date(untilMs).toISOString();
+  const lines = [`Wrote ca.crt, ${user}.crt, ${user}.key to ${dir}, valid until ${expires.slice(0, 10)}.\n`];
+  if (isOffline)
+    lines.push(`To make the cluster accept it: etclite ctl cert add ${join(dir, `${user}.crt`)}\n`);
   if (user !== "root")
-    io.out(`If the user does not exist yet: etclite ctl user add ${user} --no-password --grant PREFIX\n`);
+    lines.push(`If the user does not exist yet: etclite ctl user add ${user} --no-password --grant PREFIX\n`);
+  await call.report(lines.join(""), { user, dir, expires });
 }
 
 /** The name becomes part of a file name, beside ca.crt. */

@@ -52,7 +52,8 @@ export async function revoke(call: CtlCall): Promise<undefined> {
 
   await orExit(client.unary(revokeCertificate, { serial: found.serial }, call.timeout));
   const advice = `To issue another: etclite ctl cert issue ${shellWord(found.user)}`;
-  call.io.out(printableLines([`Certificate ${found.serial} of ${found.user} revoked. ${advice}`]));
+  const text = printableLines([`Certificate ${found.serial} of ${found.user} revoked. ${advice}`]);
+  await call.report(text, { serial: found.serial, user: found.user });
 }
 
 export async function add(call: CtlCall): Promise<undefined> {
@@ -62,7 +63,8 @@ export async function add(call: CtlCall): Promise<undefined> {
 
   for (const certificate of certificates) {
     await orExit(client.unary(addCertificate, { certificate }, call.timeout));
-    call.io.out(`Certificate ${certificate.serial} of ${printable(certificate.user)} added\n`);
+    const { serial, user } = certificate;
+    await call.report(`Certificate ${serial} of ${printable(user)} added\n`, { serial, user });
   }
 }
 

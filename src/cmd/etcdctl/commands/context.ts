@@ -6,7 +6,8 @@ import { writeContextFile } from "../context-document.ts";
 import { contextPath, readContexts } from "../context-file.ts";
 import { badArguments, Exit, ExitCode } from "../exit.ts";
 
-export async function context({ args, io }: CtlCall): Promise<undefined> {
+export async function context(call: CtlCall): Promise<undefined> {
+  const { args, io } = call;
   const path = contextPath(io);
   if (path === undefined || !existsSync(path)) {
     throw new Exit(ExitCode.error, `context file not found: ${path ?? "no home directory"}`);
@@ -14,7 +15,9 @@ export async function context({ args, io }: CtlCall): Promise<undefined> {
   const { document, contexts, current } = await readContexts(path);
   const [name] = args;
   if (name === undefined) {
-    for (const one of contexts.keys()) io.out(`${one === current ? "*" : " "} ${one}\n`);
+    const names = [...contexts.keys()];
+    const lines = names.map((one) => `${one === current ? "*" : " "} ${one}\n`);
+    await call.report(lines.join(""), { current: current || undefined, contexts: names });
     return;
   }
   if (args.length > 1) badArguments("context takes one name");
@@ -23,5 +26,5 @@ export async function context({ args, io }: CtlCall): Promise<undefined> {
 
   document.set("current-context", name);
   await writeContextFile(path, document);
-  io.out(`${name} is the current context\n`);
+  await call.report(`${name} is the current context\n`, { current: name });
 }

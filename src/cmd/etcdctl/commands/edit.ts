@@ -30,7 +30,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
     await orExit(runEditor(io.env, path));
     const value = readEdited(path, before);
     if (value === undefined) {
-      io.out("nothing changed\n");
+      await call.report("nothing changed\n", { changed: false });
       return;
     }
     const compare = [{ result: equal, target: modTarget, key, mod_revision: old?.mod_revision ?? 0n }];
@@ -38,7 +38,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
     const limits = { ...call.timeout, signal: untilSignal() };
     const { succeeded, header } = await orExit(client.unary(txn, { compare, success }, limits));
     if (!succeeded) throw new Exit(ExitCode.error, `${arg} was modified concurrently; nothing was written`);
-    io.out(`revision ${header?.revision}\n`);
+    await call.report(`revision ${header?.revision}\n`, { changed: true, revision: header?.revision });
   } catch (error) {
     isKept = existsSync(path) && readEdited(path, before) !== undefined;
     if (isKept) io.err(`your edits are saved in ${path}\n`);

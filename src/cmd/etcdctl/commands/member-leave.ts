@@ -3,6 +3,7 @@ import * as methods from "../../../client/methods/cluster.ts";
 import { printable } from "../../../lib/printable.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
+import { messageJson } from "../print/go-json.ts";
 
 export async function leave(call: CtlCall): Promise<undefined> {
   if (call.args.length > 0)
@@ -20,7 +21,7 @@ export async function leave(call: CtlCall): Promise<undefined> {
   const id = local.header!.member_id;
   // A retry after a lost response must succeed.
   if (!local.members.some(({ ID }) => ID === id)) {
-    call.io.out("This member has already left the cluster\n");
+    await call.report("This member has already left the cluster\n", messageJson("MemberListResponse", local));
     return;
   }
   const { members } = await listMembers(true);

@@ -12,6 +12,7 @@ import { diagnose } from "../diagnose.ts";
 import { downgradeProblem } from "../each-endpoint.ts";
 import { orExit } from "../exit.ts";
 import type { Screen } from "../io.ts";
+import { jsonLine, messageJson } from "../print/go-json.ts";
 import { untilSignal } from "../signals.ts";
 import { drawMembers, type MemberSample } from "../top-screen.ts";
 
@@ -45,11 +46,7 @@ export async function top(call: CtlCall): Promise<undefined> {
       const now = await pollAll(members, options, poll);
       if (signal.aborted) return;
 
-      const text = drawMembers(now, before, io.screen?.columns);
-      if (io.screen === undefined) io.out(text);
-      else {
-        io.out(`${refresh === 1 ? clear : home}${text.replaceAll("\n", `${clearLine}\n`)}${clearBelow}`);
-      }
+      show(call, now, before);
       before = now;
       if (refresh === count) return;
 
@@ -67,6 +64,24 @@ export async function top(call: CtlCall): Promise<undefined> {
     release();
     for (const member of watched.values()) member.close();
   }
+}
+
+/** `before` is empty at the first refresh. */
+function show({ io, format }: CtlCall, now: readonly MemberSample[], before: readonly MemberSample[]): void {
+  if (format === "json") {
+    const members = now.map(({ name, endpoint, status, problem }) => ({
+      name,
+      endpoint,
+      status: status && messageJson("StatusResponse", status),
+      problem: problem || undefined,
+    }));
+    io.out(jsonLine({ members }));
+    return;
+  }
+
+  const text = drawMembers(now, before, io.screen?.columns);
+  if (io.screen === undefined) io.out(text);
+  else io.out(`${before.length === 0 ? clear : home}${text.replaceAll("\n", `${clearLine}\n`)}${clearBelow}`);
 }
 
 /** Waits for `work`, but no longer than `refreshWaitMs`. */

@@ -13,8 +13,9 @@ export async function completion({ args, io }: CtlCall): Promise<undefined> {
 }
 
 /** `options`: lists the global flags. */
-export async function options({ io }: CtlCall): Promise<undefined> {
-  io.out(`The following options can be passed to any command:\n\n${describeFlags(shownFlags)}`);
+export async function options({ io, isNamedEtcdctl }: CtlCall): Promise<undefined> {
+  const flags = shownFlags(!isNamedEtcdctl);
+  io.out(`The following options can be passed to any command:\n\n${describeFlags(flags)}`);
 }
 
 export async function version({ io }: CtlCall): Promise<undefined> {

@@ -56,5 +56,6 @@ function stateOf({ solo, can_take_over }: WitnessView): string {
 export async function remove(call: CtlCall): Promise<undefined> {
   const { client, timeout } = await connect(call);
   await orExit(client.unary(removeWitness, {}, timeout));
-  call.io.out("Witness removed. Delete the witness settings of both members, or a restart adds it again.\n");
+  const text = "Witness removed. Delete the witness settings of both members, or a restart adds it again.\n";
+  await call.report(text, { removed: true });
 }

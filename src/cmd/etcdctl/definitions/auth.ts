@@ -5,7 +5,7 @@ import type { Runner } from "../define-command.ts";
 
 const group = "Authentication commands";
 
-export function authCommands(run: Runner): readonly Command[] {
+export function authCommands(run: Runner, showsExtensions: boolean): readonly Command[] {
   const load = () => import("../commands/auth.ts");
   return [
     {
@@ -24,7 +24,7 @@ export function authCommands(run: Runner): readonly Command[] {
       ],
     },
     role(run),
-    user(run),
+    user(run, showsExtensions),
   ];
 }
 
@@ -72,7 +72,7 @@ function role(run: Runner): Command {
   };
 }
 
-function user(run: Runner): Command {
+function user(run: Runner, showsExtensions: boolean): Command {
   const load = () => import("../commands/user.ts");
   return {
     use: "user <subcommand>",
@@ -92,9 +92,9 @@ function user(run: Runner): Command {
               "grant",
               "Also create a role with the user's name that may read and write this key prefix, or only read:PREFIX or write:PREFIX",
             ),
-            isHidden: true,
+            isHidden: !showsExtensions,
           },
-          { ...text("grant-key", "Like --grant, for a single key"), isHidden: true },
+          { ...text("grant-key", "Like --grant, for a single key"), isHidden: !showsExtensions },
         ],
         run: run(async () => (await load()).add),
       },

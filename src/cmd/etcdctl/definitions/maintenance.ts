@@ -54,7 +54,7 @@ export function maintenanceCommands(
 ): readonly Command[] {
   return [
     alarm(run),
-    defrag(run, offline),
+    defrag(run, offline, showsExtensions),
     downgrade(run),
     endpoint(run, showsExtensions),
     member(run, { ...leaveCommand(run), isHidden: !showsExtensions }),
@@ -82,14 +82,19 @@ export function maintenanceCommands(
   ];
 }
 
-function defrag(run: Runner, offline: OfflineCommands | undefined): Command {
+function defrag(run: Runner, offline: OfflineCommands | undefined, showsExtensions: boolean): Command {
   const online = run(async () => (await import("../commands/defrag.ts")).defrag);
   return {
     use: "defrag",
     short: "Defragments the storage of the etcd members with given endpoints",
     group,
     flags: offline
-      ? [{ ...text("data-dir", "Defragments a data directory that is not in use"), isHidden: true }]
+      ? [
+          {
+            ...text("data-dir", "Defragments a data directory that is not in use"),
+            isHidden: !showsExtensions,
+          },
+        ]
       : [],
     persistentFlags: [cluster],
     run(call) {
