@@ -8,6 +8,7 @@ import { type SnapshotResponse, SnapshotResponseSchema } from "../../../codec/ge
 import { concatBytes } from "../../../lib/bytes.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
+import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { OpenStreams } from "../../../server/auth/open-streams.ts";
 import { AuthState } from "../../../state/auth/auth-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../../state/snapshot/database-snapshot.ts";
@@ -98,7 +99,7 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
     logger: silentLogger,
     settings: { heldResponseBytesMax: 112 * 1024 * 1024 },
     auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
-    clock: { monotonicMs: () => 0 },
+    clock: new FakeClock(),
     maintenance: {
       openSnapshot: async (reader: SnapshotReader) => {
         test.reader = reader;
@@ -187,6 +188,22 @@ describe("Maintenance.Snapshot", () => {
 
     calls[1]!.drain(Number.POSITIVE_INFINITY);
     assert.deepEqual(await started(), [true, true, true, false, true, true]);
+  });
+
+  it("starts the next when a client has stopped reading", async () => {
+    const { source } = sourceOf(1000);
+    const handler = snapshotMethod.handler(source, noDependencies);
+    const calls = Array.from({ length: 4 }, () => new TestCall(1));
+    for (const call of calls) handler.onRequest(call as unknown as GrpcCall, new Uint8Array(0));
+    const lastHasStartedAfter = async (ms: number) => {
+      await new Promise((resolve) => setImmediate(resolve));
+      await (source.clock as FakeClock).advance(ms);
+      await new Promise((resolve) => setImmediate(resolve));
+      return calls[3]!.messages.length > 0;
+    };
+
+    assert.equal(await lastHasStartedAfter(29_000), false);
+    assert.equal(await lastHasStartedAfter(31_000), true);
   });
 
   it("fails when reading the snapshot fails", async () => {

@@ -2,8 +2,10 @@
  * Maintenance.Snapshot: streams the store as a database file followed by its SHA-256. Each chunk is generated
  * after the previous one is sent, so a slow client does not increase memory use.
  */
+
 import { createHash } from "node:crypto";
 import { encodeSnapshotResponse } from "../../../codec/snapshot.ts";
+import type { Clock, Timer } from "../../../lib/clock.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -32,6 +34,24 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
 /** A snapshot holds a few pages of history, and a copy of all leases, users and roles. */
 const bytesPerSnapshot = 32 * 1024 * 1024;
 const snapshotsWaitingMax = 1_024;
+const stallMs = 30_000;
+
+/** A client that has stopped reading, such as a suspended one, must not keep every later backup waiting. */
+function untilOverOrStalled(clock: Clock, over: Promise<void>, sending: SnapshotCall): Promise<void> {
+  return new Promise((resolve) => {
+    const checkLater = (sentBytes: number): Timer =>
+      clock.after(stallMs, () => {
+        if (sending.sentBytes === sentBytes) resolve();
+        else timer = checkLater(sending.sentBytes);
+      });
+
+    let timer = checkLater(sending.sentBytes);
+    void over.then(() => {
+      timer.cancel();
+      resolve();
+    });
+  });
+}
 
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
   const fitting = Math.floor(heldResponseBytesMax(server.settings) / bytesPerSnapshot);
@@ -51,8 +71,10 @@ function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
         if (call.cancelled) return;
 
         const snapshot = await server.maintenance.openSnapshot(reader);
-        await new Promise<void>((resolve) => new SnapshotCall(server, call, snapshot, resolve).start());
-        release();
+        const over = Promise.withResolvers<void>();
+        const sending = new SnapshotCall(server, call, snapshot, over.resolve);
+        sending.start();
+        await untilOverOrStalled(server.clock, over.promise.then(release), sending);
       };
       slots.run(send).catch((error: unknown) => call.fail(statusOf(error)));
     });
@@ -81,6 +103,10 @@ class SnapshotCall {
     this.#snapshot = snapshot;
     this.#version = encodeUtf8(server.status.versions.storage);
     this.#startMs = server.clock.monotonicMs();
+  }
+
+  get sentBytes(): number {
+    return this.#sentBytes;
   }
 
   start(): void {
