@@ -7,7 +7,6 @@ import { fromText, hexOf } from "../lib/binary-text.ts";
 
 export {
   displayKey,
-  fromBase64,
   fromText,
   prefixEnd,
   rangeStart,

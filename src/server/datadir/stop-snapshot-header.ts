@@ -6,7 +6,7 @@ import { assert } from "../../lib/assert.ts";
 import type { BackendPosition } from "../../storage/backend/backend.ts";
 
 /** The first line of the header, by which the file and its copies are recognized. */
-export const stopSnapshotTitle = "This is the snapshot of a stopped etclite member.";
+const stopSnapshotTitle = "This is the snapshot of a stopped etclite member.";
 
 /**
  * bbolt looks for a meta page at each power of two, so the header must not move one there. A multiple of 512

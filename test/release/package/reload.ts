@@ -109,9 +109,9 @@ export async function checkRuntimeFlags(report: Report): Promise<void> {
     const memory = 'import { Etcd } from "etclite";\nawait (await Etcd.start({ memory: true })).close();\n';
     write(cwd, { "memory.mjs": memory });
     const reads = [`--allow-fs-read=${cwd}`, `--allow-fs-read=${tmpdir()}`];
-    await mustExec(nodeBinary, ["--permission", ...reads, "memory.mjs"], { cwd });
+    await mustExec(nodeBinary, ["--permission", "--allow-net", ...reads, "memory.mjs"], { cwd });
 
-    const all = ["--allow-fs-read=*", "--allow-fs-write=*", "--allow-worker"];
+    const all = ["--allow-fs-read=*", "--allow-fs-write=*", "--allow-worker", "--allow-net"];
     const { stderr } = await exec(nodeBinary, ["--permission", ...all, "main.mjs"], { cwd });
     assert.match(stderr, /sync API is disabled when Permission Model is enabled/);
   });

@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { isWithin, unescapeMountField } from "./mounts.ts";
 
 /** Where Linux describes its disks and mounts. */
-export interface DiskTables {
+interface DiskTables {
   readonly sysfs: string;
   readonly mountinfo: string;
 }
