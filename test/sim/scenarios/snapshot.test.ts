@@ -14,6 +14,24 @@ function hashOf({ server }: SimMember): number {
 
 const indexOf = ({ server }: SimMember): number => server?.machine.appliedIndex ?? 0;
 
+/**
+ * The transfer takes only a few milliseconds, and starts at the first heartbeat after the network has healed.
+ */
+async function beforeTransfer() {
+  let isSending = false;
+  const log = (line: string) => {
+    isSending ||= line.includes("sending merged snapshot");
+  };
+  const { cluster, behind } = await withOneBehind({ log });
+
+  const healUntilSending = async () => {
+    isSending = false;
+    cluster.network.heal();
+    while (!isSending) await cluster.run(0.5);
+  };
+  return { cluster, behind, healUntilSending };
+}
+
 describe("a snapshot between members", () => {
   it("transfers keys, leases and members", { timeout: limitMs }, async () => {
     const lines: string[] = [];
@@ -77,11 +95,7 @@ describe("a snapshot between members", () => {
       let wasInstalled = false;
       let crashes = 0;
       for (let crashMs = 0; !wasInstalled; crashMs += stepMs) {
-        let isSending = false;
-        const log = (line: string) => {
-          isSending ||= line.includes("sending merged snapshot");
-        };
-        const { cluster, behind } = await withOneBehind({ log });
+        const { cluster, behind, healUntilSending } = await beforeTransfer();
         let isInstalled = false;
         const hub = behind.server!.watchHub;
         const restore = hub.restore.bind(hub);
@@ -89,10 +103,7 @@ describe("a snapshot between members", () => {
           isInstalled = true;
           restore(store);
         };
-        cluster.network.heal();
-        // The transfer takes only a few milliseconds, and starts at the next heartbeat.
-        isSending = false;
-        while (!isSending) await cluster.run(stepMs);
+        await healUntilSending();
         await cluster.run(crashMs);
         // The old store is removed some time after the installation, and that can be interrupted too.
         wasInstalled = isInstalled && crashMs > 400;
