@@ -29,8 +29,11 @@ const revisionsPerCall = 1_000;
  * Yields the deletions of the selected keys after `revision`. It may also yield those of keys between them.
  * @throws CompactedError if the history no longer reaches back that far.
  */
-export async function* deletionsAfter({ selected, revision }: PastKeys): AsyncGenerator<PastEvent[]> {
-  const options = { ...onlyDeletions, start_revision: BigInt(revision + 1) };
+export async function* deletionsAfter(
+  { selected, revision }: PastKeys,
+  withValues = false,
+): AsyncGenerator<PastEvent[]> {
+  const options = { ...onlyDeletions, prev_kv: withValues, start_revision: BigInt(revision + 1) };
   try {
     // The server reads the history once for each watch.
     yield* pastEvents([{ ...spanOf(selected), ...options }]);
@@ -75,12 +78,26 @@ export async function deletedKeysIn(prefix: string, onRead = (_count: number) =>
   const watch = { ...rangeOf({ key: prefix, isDirectory: true }), ...onlyDeletions, prev_kv: true };
   const events = [...(await latestByKey(retainedEvents(watch), onRead)).values()];
 
-  const versions = events.flatMap(({ previous }) => previous ?? []);
   return {
-    keys: versions.map(({ key, value, lease }) => ({ key, value, ...(lease !== 0n && { lease }) })),
+    keys: events.flatMap((event) => deletedVersionOf(event) ?? []),
     deletions: await byRevision(events),
     compacted: events.filter(({ previous }) => previous === undefined).map(({ key }) => key),
   };
+}
+
+/**
+ * Returns `keys`, each as it was just before its latest deletion if it has been deleted again since `since`.
+ */
+export async function withLastValues(keys: readonly KeyAndValue[], since: PastKeys): Promise<KeyAndValue[]> {
+  const later = await latestByKey(deletionsAfter(since, true));
+  return keys.map((one) => deletedVersionOf(later.get(one.key)) ?? one);
+}
+
+function deletedVersionOf(event: PastEvent | undefined): KeyAndValue | undefined {
+  if (event?.previous === undefined) return undefined;
+
+  const { key, value, lease } = event.previous;
+  return { key, value, ...(lease !== 0n && { lease }) };
 }
 
 async function latestByKey(

@@ -97,7 +97,14 @@ export const notices = h("div", { class: "notices", role: "status", "aria-live":
 export function notify(text: string, kind: "good" | "bad" = "good"): void {
   const notice = h("div", { class: `notice ${kind}` }, text);
   notices.append(notice);
-  setTimeout(() => notice.remove(), kind === "good" ? 3_000 : 8_000);
+
+  // The notifications are off the page while the user has to log in.
+  const removeLater = (): void => {
+    const wasShown = notices.isConnected;
+    const remove = () => (wasShown && notices.isConnected ? notice.remove() : removeLater());
+    setTimeout(remove, kind === "good" ? 3_000 : 8_000);
+  };
+  removeLater();
 }
 
 interface Offer {
@@ -238,6 +245,9 @@ export class DetailedError extends Error {
  * only after the user confirms that.
  */
 export function showDialog(options: DialogOptions): Promise<void> {
+  // An action that was still loading must not show its key above the login.
+  if (areDialogsSuspended && !options.mandatory) return Promise.resolve();
+
   const view = document.querySelector("main")?.lastElementChild;
   const closed = childController(options.signal);
   const { signal } = closed;
@@ -310,6 +320,7 @@ export function showDialog(options: DialogOptions): Promise<void> {
 }
 
 const openDialogs = new Map<HTMLDialogElement, { hasEdits(): boolean; close(): void }>();
+let areDialogsSuspended = false;
 
 export function closeDialogs(): void {
   for (const { close } of [...openDialogs.values()].reverse()) close();
@@ -317,6 +328,7 @@ export function closeDialogs(): void {
 
 /** Takes the dialogs with typed text off the page until `resumeDialogs`, and closes the others. */
 export function suspendDialogs(): void {
+  areDialogsSuspended = true;
   for (const [dialog, { hasEdits, close }] of [...openDialogs].reverse()) {
     dialog.close();
     dialog.remove();
@@ -325,6 +337,7 @@ export function suspendDialogs(): void {
 }
 
 export function resumeDialogs(): void {
+  areDialogsSuspended = false;
   for (const dialog of openDialogs.keys()) {
     if (dialog.isConnected) continue;
     document.body.append(dialog);

@@ -14,7 +14,8 @@ const texts: Readonly<Partial<Record<ErrorReason, string>>> = {
   authFailed: "wrong user or password",
   noPasswordUser: "this user has no password, and needs a client certificate",
   permissionDenied: "none of your roles permits this",
-  invalidAuthMgmt: "the user root and the role root must stay while authentication is on",
+  invalidAuthMgmt:
+    "a grant needs a key, and the user root and the role root must stay while authentication is on",
   futureRev: "that revision does not exist yet",
   compacted: "that revision has been compacted",
   noSpace: "the database has reached its quota, or its disk is full",
@@ -37,6 +38,7 @@ const socketErrors: Readonly<Record<string, string>> = {
 export const serverText = (text: string): string =>
   text
     .replace(/^(?:etcdserver|etclite): (?:mvcc: )?/, "")
+    .replace(/^bcrypt: password length exceeds/, "the password is longer than")
     .replaceAll(
       /\b(?:(?:read|write|connect|getaddrinfo) )?(E[A-Z]+)\b/g,
       (whole, code: string) => socketErrors[code] ?? whole,

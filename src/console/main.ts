@@ -224,6 +224,18 @@ function showAccount(): void {
   );
 }
 
+/** The same user still needs the report of an interrupted action, and its undo. */
+function forgetOtherUser(user: string): void {
+  const isOtherUser = shownUser !== "" && user !== "" && user !== shownUser;
+  if (isOtherUser) endVisit();
+
+  const mayBeOtherUser = isLocked && shownUser === "";
+  if (isOtherUser || mayBeOtherUser) {
+    visit = {};
+    replace(notices);
+  }
+}
+
 let isStarting = false;
 
 /** Finds out who the user is, and shows the view for that user. */
@@ -248,9 +260,7 @@ async function start(): Promise<void> {
   if (isLocked && !isUserKnown) return;
 
   const user = cluster.state?.user ?? "";
-  const isOtherUser = shownUser !== "" && user !== "" && user !== shownUser;
-  if (isOtherUser) endVisit();
-  if (isLocked || isOtherUser) replace(notices);
+  forgetOtherUser(user);
   shownUser = user;
   isLocked = false;
 

@@ -7,7 +7,7 @@ import { parseJson } from "../../provision/file/content.ts";
 import { fileLines, type KeyAndValue } from "../../provision/file/key-list.ts";
 import { parseKey } from "../bytes.ts";
 import type { Deletion } from "../delete-keys.ts";
-import { deletedKeysIn } from "../deletions.ts";
+import { deletedKeysIn, withLastValues } from "../deletions.ts";
 import { notify, notifyUntilClosed, type Running, showDialog, withProgress } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
 import { keysText, keyText } from "../key-texts.ts";
@@ -61,12 +61,13 @@ async function previewAndWrite(
 /** Previews the restore of what the console has deleted. Resolves to whether the keys were written. */
 export function undoDeletions(deletions: readonly Deletion[], onChange: () => void): Promise<boolean> {
   return previewAndWrite(async (running) => {
-    const keys: KeyAndValue[] = [];
-    for (const { selected, revision } of deletions) await readAll(selected, revision - 1, running, keys);
+    const deleted: KeyAndValue[] = [];
+    for (const { selected, revision } of deletions) await readAll(selected, revision - 1, running, deleted);
 
     const initial = { first: deletions[0]!.revision, last: deletions.at(-1)!.revision };
     const revision = initial.first - 1;
     const undoes = { selected: deletions.flatMap(({ selected }) => selected), revision };
+    const keys = await withLastValues(deleted, { ...undoes, revision: initial.last });
     const source = `Before revision ${initial.first}`;
     return preview({ verb: "Restore", source, keys, revision, undoes, initial }, running);
   }, onChange);

@@ -20,6 +20,9 @@ export const checkSessions = (suite: ConsoleSuite) =>
   checkEach(suite, {
     "session: a logout ends the watch, and clears the page": logout,
     "session: after a rejected token, only the same user gets the text and the watch back": rejectedToken,
+    "session: the undo of a deletion survives a rejected token, and gives a key its last value":
+      undoAfterLogin,
+    "session: a dialog that is still loading does not open after a logout": lateDialog,
     "session: turning authentication on and off locks nobody out": authSwitch,
   });
 
@@ -92,6 +95,47 @@ async function rejectedToken(scene: Scene): Promise<void> {
   await logIn(page, "other", "secret");
   await page.getByText("Not watching.").waitFor();
   assert.doesNotMatch(await page.content(), /secret\/|typed/);
+}
+
+async function undoAfterLogin(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  const post = await secure(scene);
+  const key = base64("secret/db");
+  await open("keys/secret/db");
+  await button(page, "Delete").click();
+  await pressInDialog(page, "Delete");
+  await page.getByText("Deleted 1 key.").waitFor();
+
+  await post("kv/put", { key, value: base64("later") });
+  await post("kv/deleterange", { key });
+  await post("auth/user/changepw", { name: "root", password: "secret" });
+  await assertLocked(page);
+  await logIn(page, "root", "secret");
+
+  await page.locator(".notice").getByRole("button", { name: "Undo" }).click();
+  await page.getByRole("dialog").getByText("All deletions").click();
+  await pressInDialog(page, "Restore");
+  await page.getByText("Restored 1 key").waitFor();
+  assert.match(JSON.stringify(await post("kv/range", { key })), new RegExp(base64("later")));
+}
+
+async function lateDialog(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  await secure(scene);
+  await open("keys/secret/db");
+  await page.getByText("hunter2").waitFor();
+
+  const loggedOut = Promise.withResolvers<void>();
+  await page.route("**/*.js", (route) => loggedOut.promise.then(() => route.continue()));
+  await button(page, "Edit").click();
+  await button(page, "Log out").click();
+  await assertLocked(page);
+  loggedOut.resolve();
+
+  // Logging in takes longer than loading the editor, which would then cover the page.
+  await logIn(page, "other", "secret");
+  await button(page, "Log out").waitFor();
+  assert.equal(await page.getByRole("dialog").count(), 0);
 }
 
 async function authSwitch({ suite, server, page, keys, open }: Scene): Promise<void> {
