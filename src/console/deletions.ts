@@ -4,7 +4,7 @@ import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { RevisionTime } from "../codec/gen/plain.ts";
 import { WatchCreateRequest_FilterType } from "../codec/gen/services.ts";
 import type { KeyAndValue } from "../provision/file/key-list.ts";
-import { rangeOf, type Selected, spanOf } from "./selection.ts";
+import { countKeys, rangeOf, type Selected, spanOf } from "./selection.ts";
 import { type PastEvent, pastEvents, retainedEvents, timesOf } from "./store.ts";
 
 /** Keys as they were at a past revision. */
@@ -89,6 +89,10 @@ export async function deletedKeysIn(prefix: string, onRead = (_count: number) =>
  * Returns `keys`, each as it was just before its latest deletion if it has been deleted again since `since`.
  */
 export async function withLastValues(keys: readonly KeyAndValue[], since: PastKeys): Promise<KeyAndValue[]> {
+  // A watch that starts in the future reports no progress.
+  const { revision } = await countKeys(since.selected.slice(0, 1));
+  if (revision <= since.revision) return [...keys];
+
   const later = await latestByKey(deletionsAfter(since, true));
   return keys.map((one) => deletedVersionOf(later.get(one.key)) ?? one);
 }
