@@ -41,7 +41,7 @@ function untilOverOrStalled(clock: Clock, over: Promise<void>, sending: Snapshot
   return new Promise((resolve) => {
     const checkLater = (sentBytes: number): Timer =>
       clock.after(stallMs, () => {
-        if (sending.sentBytes === sentBytes) resolve();
+        if (sending.sentBytes === sentBytes && sending.waitsForClient) resolve();
         else timer = checkLater(sending.sentBytes);
       });
 
@@ -107,6 +107,11 @@ class SnapshotCall {
 
   get sentBytes(): number {
     return this.#sentBytes;
+  }
+
+  /** On a slow host, reading the store can also take long between two chunks. */
+  get waitsForClient(): boolean {
+    return !this.#running || this.#reservation.isPaused;
   }
 
   start(): void {
