@@ -1,4 +1,4 @@
-import { UnusableFileError } from "./user-files.ts";
+import { UnusableFileError } from "./unusable-file-error.ts";
 
 /** Go's messages for OS error codes, which etcd operators search logs for. */
 const messages: Readonly<Record<string, string>> = {

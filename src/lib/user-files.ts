@@ -1,6 +1,8 @@
 /** The files that people write or supply: their size limits, and the one way from their bytes to text. */
 // The other entry points add 300 kB of tables to every start on Node.
+
 import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+import { UnusableFileError } from "./unusable-file-error.ts";
 
 const mebibyte = 1024 * 1024;
 
@@ -13,17 +15,6 @@ export const fileBytesMax = {
   /** Seeds and imports. V8 has no string of 512 MiB. */
   keys: 500 * mebibyte,
 } as const;
-
-/** A file is readable, but too large or not text. */
-export class UnusableFileError extends Error {
-  /** The message without the file's name. */
-  readonly reason: string;
-
-  constructor(name: string, reason: string) {
-    super(`${name}: ${reason}`);
-    this.reason = reason;
-  }
-}
 
 /** @throws UnusableFileError */
 export function checkFileSize(name: string, bytes: number, bytesMax: number): void {

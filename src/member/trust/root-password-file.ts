@@ -1,8 +1,10 @@
 /** Reads `--root-password-file`. */
+
 import { type Config, ConfigError } from "../../config/config.ts";
 import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
 import { readText } from "../../lib/runtime/files/read-user-file.ts";
-import { secretIn, UnusableFileError } from "../../lib/user-files.ts";
+import { UnusableFileError } from "../../lib/unusable-file-error.ts";
+import { secretIn } from "../../lib/user-files.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 export interface GivenPassword {

@@ -1,10 +1,12 @@
 /** Reads files of keys, roles and users, in JSON or YAML, and expands the variables in their passwords. */
+
 import type { Environment } from "../../config/environment.ts";
 import { expand } from "../../config/variables.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { readBytes, readStandardInput } from "../../lib/runtime/files/read-user-file.ts";
-import { checkFileSize, decodeText, fileBytesMax, UnusableFileError } from "../../lib/user-files.ts";
+import { UnusableFileError } from "../../lib/unusable-file-error.ts";
+import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 import { type Content, contentOf, type PasswordReader, parseJson } from "./content.ts";
 import { JsonSyntaxError } from "./json-node.ts";
