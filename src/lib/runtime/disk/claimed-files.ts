@@ -8,10 +8,10 @@ import {
   rename as plainRename,
   rm as plainRm,
   truncate as plainTruncate,
-  utimes as plainUtimes,
   writeFile as plainWriteFile,
 } from "node:fs/promises";
 import { claimOf } from "./dir-claim.ts";
+import { setFileTimes } from "./file-times.ts";
 
 /** Returns `use`, preceded by a check of the claim that covers its first argument. */
 export function claimed<Rest extends unknown[], Result>(
@@ -28,5 +28,5 @@ export const open = claimed(plainOpen);
 export const rename = claimed(plainRename);
 export const rm = claimed(plainRm);
 export const truncate = claimed(plainTruncate);
-export const utimes = claimed(plainUtimes);
+export const utimes = claimed(setFileTimes);
 export const writeFile = claimed(plainWriteFile);

@@ -6,7 +6,8 @@
  *
  * SQLite cannot open files with O_NOATIME, but `relatime` never updates an access time that is in the future.
  */
-import { statSync, utimesSync } from "node:fs";
+import { statSync } from "node:fs";
+import { setFileTimesBlocking } from "../../../../lib/runtime/disk/file-times.ts";
 
 const leadMs = 20 * 365 * 24 * 3600 * 1000;
 
@@ -15,7 +16,7 @@ export function suspendAccessTime(path: string): void {
   try {
     const { atimeMs, mtime } = statSync(path);
     const isSuspended = atimeMs > Date.now() + leadMs / 2;
-    if (!isSuspended) utimesSync(path, new Date(Date.now() + leadMs), mtime);
+    if (!isSuspended) setFileTimesBlocking(path, new Date(Date.now() + leadMs), mtime);
   } catch {
     // The file does not exist yet, or belongs to another user. Reads are correct either way.
   }
