@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { promisify } from "node:util";
 import { fileBytesMax } from "../../user-files.ts";
 import { readPem, readText } from "./read-user-file.ts";
 
@@ -52,7 +52,10 @@ describe("a file that people write", () => {
     const pipe = join(dir, "pipe");
     execFileSync("mkfifo", [pipe]);
     const long = text.repeat(10_000);
-    const [piped] = await Promise.all([readText(pipe), writeFile(pipe, long)]);
+    writeFileSync(path, long);
+    // Another process writes, because Deno's `writeFile` would block the thread that reads.
+    const written = promisify(execFile)("cp", [path, pipe]);
+    const [piped] = await Promise.all([readText(pipe), written]);
     assert.equal(piped, long);
     await assert.rejects(readText("/dev/zero"), /larger than the limit/);
   });
