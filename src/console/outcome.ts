@@ -4,7 +4,7 @@ import { pause } from "../client/waiting.ts";
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import { errorText } from "./error-text.ts";
 
-/** The delays before the attempts to look. A broken connection needs a moment to return. */
+/** The delays before the attempts to read the outcome. A broken connection needs time to recover. */
 const lookDelaysMs = [200, 1_000, 2_000] as const;
 
 /** A write that exceeds the quota has an unknown outcome too, but its error is what the user must see. */
@@ -13,7 +13,7 @@ export const isResponseLost = (error: unknown): boolean =>
 
 /**
  * Runs `write`. If its response is lost, `isApplied` decides whether it has succeeded.
- * @throws Error of `write`, or one that says what is known about the outcome.
+ * @throws Error of `write`, or one that reports what is known about the outcome.
  */
 export async function writeAndVerify(
   write: () => Promise<unknown>,
@@ -24,7 +24,7 @@ export async function writeAndVerify(
   } catch (error) {
     if (!isResponseLost(error)) throw error;
 
-    const outcome = await look(isApplied);
+    const outcome = await readOutcome(isApplied);
     if (outcome === true) return;
 
     const known = outcome === false ? "The change has not been made" : "The change may have been made";
@@ -33,7 +33,7 @@ export async function writeAndVerify(
 }
 
 /** Returns undefined if no attempt had an answer. */
-async function look(isApplied: () => Promise<boolean>): Promise<boolean | undefined> {
+async function readOutcome(isApplied: () => Promise<boolean>): Promise<boolean | undefined> {
   for (const delayMs of lookDelaysMs) {
     await pause(delayMs);
     const outcome = await isApplied().catch(() => undefined);

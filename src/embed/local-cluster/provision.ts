@@ -11,7 +11,7 @@ import { displayKey } from "../../lib/binary-text.ts";
 import { type AccountStore, planAccounts } from "../../provision/cluster/plan-accounts.ts";
 import type { Accounts } from "../../provision/file/content.ts";
 import type { FileKey } from "../../provision/file/key-list.ts";
-import { describePlace, FileError } from "../../provision/file/node.ts";
+import { describeLocation, FileError } from "../../provision/file/node.ts";
 import { accessTypes, byRange } from "../../provision/file/permissions.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { authEnable } from "../../state/requests/auth/enable.ts";
@@ -68,7 +68,7 @@ export async function writeSeed(server: EtcdServer, keys: readonly FileKey[]): P
     const written = propose(server, { kind: put, request: put.decode(bytes), bytes }).catch(
       (error: Error) => {
         throw new ConfigError(
-          `${describePlace(entry)}: cannot write entry ${index + 1} (${displayKey(key)}): ${error.message}`,
+          `${describeLocation(entry)}: cannot write entry ${index + 1} (${displayKey(key)}): ${error.message}`,
         );
       },
     );

@@ -41,10 +41,10 @@ export function withUsers(
   const users = new Map(seed?.users);
   for (const { name, password, grants } of given) {
     const seeded = users.get(name);
-    const place = seeded ?? { source: { name: "users" }, at: 0 };
+    const location = seeded ?? { source: { name: "users" }, at: 0 };
     const hasOwnRole = name === rootName || grants !== undefined || seeded === undefined;
     const otherRoles = seeded?.roles ?? currentRoles(name);
-    users.set(name, { ...place, password, roles: hasOwnRole ? [...otherRoles, name] : otherRoles });
+    users.set(name, { ...location, password, roles: hasOwnRole ? [...otherRoles, name] : otherRoles });
     if (name === rootName || !hasOwnRole) continue;
 
     const taken = roles.get(name);
@@ -53,7 +53,7 @@ export function withUsers(
     const permissions = (grants ?? allKeys).map(({ access, prefix }) =>
       prefixPermission(access, fromText(prefix)),
     );
-    roles.set(name, { source: place.source, at: place.at, permissions: byRange(permissions) });
+    roles.set(name, { source: location.source, at: location.at, permissions: byRange(permissions) });
   }
   return { roles, users };
 }

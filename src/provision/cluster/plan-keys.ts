@@ -186,7 +186,7 @@ type OtherKeyHandler = (key: string, kv: KeyValue) => void;
 
 const shownBytesMax = 200;
 
-/** Returns the error for a key, with its place if it is in a file. */
+/** Returns the error for a key, with its location if it is in a file. */
 export function keyError(key: string, wanted: FileKey | undefined, describe: (key: string) => string): Error {
   const problem = describe(
     key.length > shownBytesMax ? `${displayKey(key.slice(0, shownBytesMax))}...` : displayKey(key),

@@ -9,17 +9,17 @@ import {
   isScalar,
   itemsOf,
   membersOf,
-  type Place,
   type Source,
+  type SourceLocation,
   unknownMember,
 } from "./node.ts";
 import { byRange, type Permissions, permissionIn } from "./permissions.ts";
 
-export interface Role extends Place {
+export interface Role extends SourceLocation {
   readonly permissions: Permissions;
 }
 
-export interface User extends Place {
+export interface User extends SourceLocation {
   /** False for `no-password: true`. Undefined keeps the current password. */
   readonly password: string | false | undefined;
   /** Undefined keeps the current roles. */

@@ -13,7 +13,7 @@ import {
   type FileNode,
   isScalar,
   itemsOf,
-  type Place,
+  type SourceLocation,
   unknownMember,
 } from "./node.ts";
 
@@ -25,7 +25,7 @@ export interface KeyAndValue {
   readonly lease?: bigint | undefined;
 }
 
-export interface FileKey extends KeyAndValue, Place {}
+export interface FileKey extends KeyAndValue, SourceLocation {}
 
 type Fields = ReadonlyMap<string, FileNode>;
 

@@ -3,7 +3,7 @@ import { displayKey } from "../../lib/binary-text.ts";
 import { printable } from "../../lib/printable.ts";
 import type { Content, Role, User } from "./content.ts";
 import type { FileKey } from "./key-list.ts";
-import { describePlace, FileError, type Place } from "./node.ts";
+import { describeLocation, FileError, type SourceLocation } from "./node.ts";
 
 /** @throws FileError if two files define a key, a role or a user differently. */
 export function merge(contents: readonly Content[]): Content {
@@ -20,8 +20,11 @@ export function merge(contents: readonly Content[]): Content {
   return { keys: [...keys.values()], roles, users };
 }
 
-const conflict = (what: string, first: Place, second: Place): Error =>
-  new FileError(second, `${printable(what)} differs from that at ${describePlace(first)}, expected the same`);
+const conflict = (what: string, first: SourceLocation, second: SourceLocation): Error =>
+  new FileError(
+    second,
+    `${printable(what)} differs from that at ${describeLocation(first)}, expected the same`,
+  );
 
 function mergeKey(first: FileKey, second: FileKey): FileKey {
   if (first.value === second.value && first.lease === second.lease) return first;

@@ -7,13 +7,13 @@ export interface Source {
   readonly text?: string;
 }
 
-export interface Place {
+export interface SourceLocation {
   readonly source: Source;
   /** An offset in the text. */
   readonly at: number;
 }
 
-export interface FileNode extends Place {
+export interface FileNode extends SourceLocation {
   readonly kind: "map" | "list" | "string" | "number" | "boolean" | "null";
   /** A scalar as it was typed, without its quotes and escapes. A map or a list as JSON. */
   text(): string;
@@ -30,7 +30,7 @@ export interface FileNode extends Place {
 const depthMax = 100;
 
 /** Returns `NAME:LINE:COLUMN`, or the name of a source without a text. */
-export function describePlace({ source: { name, text }, at }: Place): string {
+export function describeLocation({ source: { name, text }, at }: SourceLocation): string {
   if (text === undefined) return name;
 
   let line = 1;
@@ -42,19 +42,19 @@ export function describePlace({ source: { name, text }, at }: Place): string {
   return `${name}:${line}:${at - lineStart + 1}`;
 }
 
-/** A mistake in a file. The message starts with its place. */
+/** A mistake in a file. The message starts with its location. */
 export class FileError extends Error {
-  constructor(place: Place, problem: string) {
-    super(`${describePlace(place)}: ${problem}`);
+  constructor(location: SourceLocation, problem: string) {
+    super(`${describeLocation(location)}: ${problem}`);
   }
 }
 
-export function checkDepth(place: Place, depth: number): void {
-  if (depth > depthMax) throw new FileError(place, `expected at most ${depthMax} levels of nesting`);
+export function checkDepth(location: SourceLocation, depth: number): void {
+  if (depth > depthMax) throw new FileError(location, `expected at most ${depthMax} levels of nesting`);
 }
 
-export const duplicateName = (place: Place): Error =>
-  new FileError(place, "duplicate key, expected each key of a map once");
+export const duplicateName = (location: SourceLocation): Error =>
+  new FileError(location, "duplicate key, expected each key of a map once");
 
 /** Returns a map or a list as JSON without spaces, in the order of the file. */
 export function collectionJson(node: FileNode): string {
