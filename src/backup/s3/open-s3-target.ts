@@ -14,7 +14,7 @@ import { loadTrustedCas, Transport } from "./transport.ts";
 type Profile = Readonly<Record<string, string | undefined>>;
 
 /**
- * Reads the environment and ~/.aws (docs/reference/backup.md lists the settings). Sends no request to S3.
+ * Reads the environment and ~/.aws (docs/operations/backup.md lists the settings). Sends no request to S3.
  * @throws Error if `url` names no bucket or a setting is invalid.
  */
 export async function openS3Target(url: string, { wait, isUnreferenced }: S3Options = {}): Promise<S3Target> {

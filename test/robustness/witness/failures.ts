@@ -1,5 +1,5 @@
 /**
- * One scenario for each row of the failure table in docs/reference/witness.md. The caller then checks that
+ * One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that
  * no write was lost.
  */
 import assert from "node:assert/strict";

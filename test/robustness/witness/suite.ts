@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- witness`: executes the failure table of docs/reference/witness.md, and measures the
+ * `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the
  * witness's traffic.
  */
 
@@ -111,7 +111,10 @@ const scenarios = {
 };
 
 it("every row of the failure table has a scenario", () =>
-  assert.deepEqual(Object.keys(failures), documentedFailures("docs/reference/witness.md")));
+  assert.deepEqual(
+    Object.keys(failures),
+    documentedFailures("docs/operations/witness.md", "Failure results"),
+  ));
 
 // The suite builds etcd and SeaweedFS, but takes MinIO from the PATH.
 const hasMinio = await exec("minio", ["--version"]).then(
