@@ -5,7 +5,8 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { EtcdOptions, User } from "../../../src/embed/index.ts";
-import { type LoadOptions, type Observation, type Revisions, readStored, runLoad } from "./load.ts";
+import type { Observation, Revisions } from "../../framework/ledger.ts";
+import { type LoadOptions, readStored, runLoad } from "./load.ts";
 
 export interface ApplicationOptions extends Pick<LoadOptions, "name"> {
   /** See `LoadOptions`. Default: the revision after that of the start. */

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { connect, type User } from "../../../src/client/entry/client.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { mustExec } from "../../framework/exec.ts";
+import { assertNothingLost, type Revisions } from "../../framework/ledger.ts";
 import type { Build } from "../../framework/released.ts";
 import { ServerProcess } from "../../framework/server-process.ts";
 import { connectTimeoutMs } from "./host.ts";
-import { assertNothingLost } from "./ledger.ts";
-import { type Revisions, readStored } from "./load.ts";
+import { readStored } from "./load.ts";
 
 export interface Restore {
   /** The version that restores the data and then serves it. */

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { assertNothingLost, Ledger } from "./ledger.ts";
-import type { Observation } from "./load.ts";
+import { assertNothingLost, Ledger, type Observation } from "./ledger.ts";
 
 /** Confirms 100 writes, after `change` has replaced each of their observations by any number of others. */
 function confirmWith(change: (observation: Observation) => Observation[]): Promise<void> {
@@ -18,7 +17,7 @@ function confirmWith(change: (observation: Observation) => Observation[]): Promi
 const confirmWithEvent = (change: (event: Observation) => Observation[]) =>
   confirmWith((seen) => (seen.kind === "watched put" && seen.revision === 50 ? change(seen) : [seen]));
 
-describe("the ledger of an upgrade", () => {
+describe("the ledger of a load", () => {
   it("accepts a complete history", () => confirmWith((seen) => [seen]));
 
   it("rejects a missing or repeated event", async () => {

@@ -1,12 +1,19 @@
 /** Checks what a load has observed, across any number of restarts. */
 import assert from "node:assert/strict";
-import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { expiringPrefix, type Observation, type Revisions } from "./load.ts";
+import { eventually } from "../../src/lib/testing/eventually.ts";
+
+/** Something that a load has seen. No key is put twice. */
+export interface Observation {
+  readonly kind: "acknowledged" | "watched put" | "watched delete";
+  readonly key: string;
+  readonly revision: number;
+}
+
+/** The revision of each key. */
+export type Revisions = Readonly<Record<string, number>>;
 
 /** The number of acknowledged writes that shows that a store serves. */
 const progressWrites = 100;
-
-const expires = (key: string): boolean => key.startsWith(expiringPrefix);
 
 export class Ledger {
   /** The first write to an empty store has revision 2. */
@@ -14,7 +21,13 @@ export class Ledger {
   readonly #acknowledged = new Map<string, number>();
   readonly #watched = new Map<string, number>();
   readonly #deleted = new Set<string>();
+  readonly #expires: (key: string) => boolean;
   #failure: unknown;
+
+  /** `expires` tells whether the load has put a key with a TTL. No other key may be deleted. */
+  constructor(expires: (key: string) => boolean = () => false) {
+    this.#expires = expires;
+  }
 
   get acknowledgedCount(): number {
     return this.#acknowledged.size;
@@ -22,7 +35,7 @@ export class Ledger {
 
   /** The writes that have been acknowledged so far, except for those that expire. */
   get permanent(): Revisions {
-    return Object.fromEntries([...this.#acknowledged].filter(([key]) => !expires(key)));
+    return Object.fromEntries([...this.#acknowledged].filter(([key]) => !this.#expires(key)));
   }
 
   add({ kind, key, revision }: Observation): void {
@@ -37,7 +50,7 @@ export class Ledger {
     this.watchFrom = revision + 1;
 
     if (kind === "watched put") this.#watched.set(key, revision);
-    else if (expires(key)) this.#deleted.add(key);
+    else if (this.#expires(key)) this.#deleted.add(key);
     else this.fail(new Error(`${key} was deleted at revision ${revision}`));
   }
 
@@ -57,7 +70,7 @@ export class Ledger {
     for (const [key, revision] of [...this.#acknowledged]) {
       await this.#until(`the watch reaches revision ${revision}`, () => this.watchFrom > revision);
       assert.equal(this.#watched.get(key), revision, `the watch lacks the acknowledged write of ${key}`);
-      if (expires(key)) await this.#until(`${key} expires`, () => this.#deleted.has(key));
+      if (this.#expires(key)) await this.#until(`${key} expires`, () => this.#deleted.has(key));
     }
   }
 
