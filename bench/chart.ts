@@ -1,9 +1,11 @@
-/** Draws the README's chart: a pair of bars per metric, each on its own scale. */
+/** Draws the chart of the performance page: a pair of bars per metric, each on its own scale. */
 import { format, isTie, type RecordedMetric } from "./results.ts";
 
 export interface Recording {
-  /** Sentences that name the builds, the host and the date. */
+  /** Sentences that name the servers, the host and the kind of build. */
   readonly source: readonly string[];
+  /** The commit of the binary and the day of the run. No page shows them. */
+  readonly origin?: { readonly commit: string | undefined; readonly date: string };
   readonly metrics: readonly RecordedMetric[];
   /** The samples of `--fastetcd`, which the chart omits. */
   readonly againstFastetcd?: readonly RecordedMetric[] | undefined;

@@ -140,7 +140,7 @@ function report(
     if (!isCompared) return medians;
 
     const values = row === meanRow ? "" : medians.join(" → ");
-    const ratio = results.ratio(metric)?.toFixed(2) ?? "";
+    const ratio = ratioText(results.ratio(metric), column);
     if (!showsSpread(column)) return [values, ratio];
 
     const workloads = row === meanRow ? completed : [row];
@@ -148,47 +148,25 @@ function report(
     return [values, `${ratio} (${spreadOf(context, metrics)})`];
   };
   const head = columns.flatMap(({ title, unit }) => [`${title}, ${unit}`, ...(isCompared ? ["ratio"] : [])]);
-  const rows = [...completed, meanRow].map((row) => [
-    row,
-    ...columns.flatMap((column) => cellsOf(row, column)),
-  ]);
-  const { baseline } = results;
-  const legend = isCompared ? ` Values are ${baseline} → etclite, and ratios are etclite / ${baseline}.` : "";
-  const spreadLegend = columns.some(showsSpread) ? " The range of the rounds' ratios is in parentheses." : "";
+  const names = completed.length > 1 ? [...completed, meanRow] : completed;
+  const rows = names.map((row) => [row, ...columns.flatMap((column) => cellsOf(row, column))]);
+  const corner = isCompared ? `${results.baseline} → etclite` : "workload";
   return [
     `### ${comparison.title}`,
-    `${comparison.settings}${legend}${spreadLegend}`,
-    table(["workload", ...head], rows),
+    comparison.settings,
+    table([corner, ...head], rows),
     failures.length > 0 ? `**Failed, and excluded from the means:** ${listFailures(failures)}.` : [],
-    isCompared ? listLosses(results, comparison, completed) : [],
   ]
     .flat()
     .join("\n\n");
 }
 
-/**
- * Lists, for each column, the workloads on which the baseline is better, starting with its largest lead, and
- * then the ties.
- */
-function listLosses(results: Results, comparison: Table, workloads: readonly string[]): string {
-  const lines = comparison.columns.map((column) => {
-    const outcomes = workloads.flatMap((workload) => {
-      const ratio = results.ratio(metricOf(comparison, workload, column));
-      if (ratio === undefined) return [];
-      return { workload, ratio, lead: column.isHigherBetter ? 1 / ratio : ratio };
-    });
-    const list = (chosen: typeof outcomes) =>
-      chosen.map(({ workload, ratio }) => `${workload} (${ratio.toFixed(2)})`).join(", ");
+/** Prints the ratio in bold if the baseline is better by more than a tie. */
+function ratioText(ratio: number | undefined, { isHigherBetter }: Column<string>): string {
+  if (ratio === undefined) return "";
 
-    const ties = outcomes.filter(({ ratio }) => isTie(ratio));
-    const losses = outcomes
-      .filter(({ ratio, lead }) => lead > 1 && !isTie(ratio))
-      .toSorted((a, b) => b.lead - a.lead);
-
-    const line = `- ${column.title}: ${list(losses) || "none"}`;
-    return ties.length === 0 ? line : `${line}; tied: ${list(ties)}`;
-  });
-  return `Where ${results.baseline} wins:\n\n${lines.join("\n")}`;
+  const isWorse = isHigherBetter ? ratio < 1 : ratio > 1;
+  return isWorse && !isTie(ratio) ? `**${ratio.toFixed(2)}**` : ratio.toFixed(2);
 }
 
 /** Describes the options that change a comparison, after `more`. Falsy entries are skipped. */

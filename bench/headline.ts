@@ -71,18 +71,14 @@ function scanRangeOf(recording: Recording): string {
   return `${Math.min(...ratios).toFixed(1)} to ${Math.max(...ratios).toFixed(1)}`;
 }
 
-/** The figure names its commit, so it stays valid beside a recording that omits the JIT build. */
+/** A recording that omits the JIT build leaves its figure as it is. */
 function withJitFigure(readme: string, recording: Recording): string {
-  const figure = /[\d.]+ times etcd's CPU time\]\((\S+)\) \(at commit \w+\)/;
+  const figure = /[\d.]+(?= times etcd's CPU time\])/;
   if (!figure.test(readme)) throw new Error("the README has no figure for the JIT build");
   if (!recording.metrics.some(({ title }) => title === jitTitle)) return readme;
 
   const { etcd, own } = comparisonOf(jitTitle, recording);
-  const commit = /Git SHA: (\w+)/.exec(recording.source.join("\n"))![1];
-  return readme.replace(
-    figure,
-    `${(own / etcd).toFixed(1)} times etcd's CPU time]($1) (at commit ${commit})`,
-  );
+  return readme.replace(figure, (own / etcd).toFixed(1));
 }
 
 /**

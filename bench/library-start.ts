@@ -83,8 +83,6 @@ async function measure(subject: Subject, workload: string): Promise<Sample> {
 
 const etcd: Subject = { name: "etcd", binary: await tool("etcd") };
 const etclite: Subject = { name: "etclite", binary: join(project, "node_modules", ".bin", "etclite") };
-const { stdout: version } = await mustExec(await fetchBinary(node), [etclite.binary, "--version"]);
-const commit = /^Git SHA: .*/m.exec(version)![0];
 const results = new Results(etcd.name);
 const rounds = Number(options.rounds);
 
@@ -108,8 +106,8 @@ The alternative is to spawn etcd and make a put. etcd has no in-memory mode, so 
 Its figures do not depend on the runtime, and omit loading a client. Most of its time is a random wait for its first
 election, which a lower \`--election-timeout\` shortens.
 
-This section has a recording of its own. Medians against etcd 3.7.5, ${describeHost()}.
-${commit}.
+Command: \`npm run pack && bun bench/library-start.ts\`.
+Medians against etcd 3.7.5, ${describeHost()}.
 
 ${results.markdown()}`;
 console.log(`\n${section}`);

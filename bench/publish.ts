@@ -1,6 +1,6 @@
 /**
- * Writes a run's results into the repository. `bun bench/publish.ts` updates the README from the recorded
- * run.
+ * Writes a run's results into the repository. `bun bench/publish.ts` updates the README and the chart
+ * from the recorded run.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { cpus } from "node:os";
@@ -13,21 +13,32 @@ const recordingPath = "bench/recorded.json";
 const chartPath = "docs/reference/performance.svg";
 const pagePath = "docs/reference/performance.md";
 const resultsHeading = "## Results\n";
+/** Starts the part of the page that no recording writes. */
+const othersHeading = "## Other measurements\n";
 
 const read = (path: string) => readFileSync(join(repository, path), "utf8");
 const write = (path: string, text: string) => writeFileSync(join(repository, path), text);
 
-/** Returns the end of a sentence that names this host and today's date. */
+/** Returns the end of a sentence that names this host. */
 export function describeHost(): string {
   const host = `${cpus().length} cores (${cpus()[0]?.model ?? "unknown"})`;
-  return `on ${host} that also generated the load, on ${new Date().toISOString().slice(0, 10)}`;
+  return `on ${host} that also generated the load`;
+}
+
+/** Returns a sentence that names the kind of build, from the output of `etclite --version`. */
+export function describeBuild(version: string): string {
+  return `${/^etclite Build: .*/m.exec(version)![0]}.`;
 }
 
 /** Saves the samples, and replaces the results on the performance page with `tables`. */
 export function record(recording: Recording, tables: string): void {
   write(recordingPath, `${JSON.stringify(recording, null, 2)}\n`);
-  const [introduction] = read(pagePath).split(resultsHeading);
-  write(pagePath, `${introduction}${resultsHeading}\n${recording.source.join("\n")}\n\n${tables}\n`);
+
+  const page = read(pagePath);
+  const [introduction] = page.split(resultsHeading);
+  const [, others = ""] = page.split(othersHeading);
+  const results = `${resultsHeading}\n${recording.source.join("\n")}\n\n${tables}\n`;
+  write(pagePath, `${introduction}${results}\n${othersHeading}${others}`);
 }
 
 /** Adds or replaces a section of the performance page. It precedes the results, so `record` keeps it. */
@@ -40,7 +51,7 @@ export function recordSection(title: string, text: string): void {
   write(pagePath, sections.toSpliced(resultsAt, 0, `${heading}\n${text}\n\n`).join(""));
 }
 
-/** Draws the README's chart, and updates its figures. */
+/** Draws the chart of the performance page, and updates the README's figures. */
 export function drawChart(): void {
   const recording: Recording = JSON.parse(read(recordingPath));
   write(chartPath, chartOf(recording));

@@ -15,7 +15,7 @@ import { coldNames } from "./cold.ts";
 import type { Context, Subject } from "./context.ts";
 import { shapes } from "./deployment.ts";
 import { growthNames } from "./growth.ts";
-import { describeHost, drawChart, record } from "./publish.ts";
+import { describeBuild, describeHost, drawChart, record } from "./publish.ts";
 import { Results } from "./results.ts";
 import { fastetcdNames, publishedNames, workloads } from "./workloads.ts";
 
@@ -66,7 +66,7 @@ ${commonHelp}
   --minutes N     duration of the quiet, aging or shared-log-size load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
-  --page          also record the results, and regenerate docs/reference/performance.md and the README's chart
+  --page          also record the results, and regenerate docs/reference/performance.md and the README's figures
   --json FILE     also write the results to FILE as JSON
 
 Options of cold and applications:
@@ -182,12 +182,11 @@ const goals = context.results.goals();
 console.log(options.goals ? goals.text : tables);
 if (options.page) {
   const { stdout } = await mustExec(etclite.binary, ["--version"]);
-  const build = stdout.match(/^(?:etclite Build|Git SHA): .*/gm)?.join(". ");
-  const run = `${build}. Rounds: ${context.rounds}.${options.quick ? " A smoke test, not a measurement." : ""}`;
-  record(
-    { source: [source, run], metrics: context.results.json(), againstFastetcd: againstFastetcd?.metrics },
-    tables,
-  );
+  const caveat = options.quick ? " A smoke test, not a measurement." : "";
+  const run = `${describeBuild(stdout)} Rounds: ${context.rounds}.${caveat}`;
+  const origin = { commit: /^Git SHA: (.*)/m.exec(stdout)?.[1], date: new Date().toISOString().slice(0, 10) };
+  const metrics = context.results.json();
+  record({ source: [source, run], origin, metrics, againstFastetcd: againstFastetcd?.metrics }, tables);
   // The page names a failed workload, but the chart's means would hide it.
   if (hasSucceeded) drawChart();
 }

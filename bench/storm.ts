@@ -12,7 +12,7 @@ import { commonOptions, scratchDir, serverBinary } from "../test/framework/scrat
 import { buildGoBinary, tool } from "../test/framework/tools.ts";
 import { compare } from "./comparison.ts";
 import type { Subject } from "./context.ts";
-import { describeHost, recordSection } from "./publish.ts";
+import { describeBuild, describeHost, recordSection } from "./publish.ts";
 import { Results } from "./results.ts";
 
 const { values: options } = parseArgs({
@@ -79,7 +79,6 @@ function totals(incident: Incident): string {
 }
 
 const { stdout: version } = await mustExec(etclite.binary, ["--version"]);
-const build = version.match(/^(?:etclite Build|Git SHA): .*/gm)!.join(". ");
 const results = new Results(etcd.name);
 const rounds = Number(options.rounds);
 
@@ -102,8 +101,8 @@ const section = `After a failover, all clients reconnect within seconds. Here th
 watch and reads a key. The slowest put is that of a client that was already connected. CPU time and RSS are the leader's.
 etcd uses all cores for handshakes and etclite uses one, so etcd should do better on a larger host.
 
-This section has a recording of its own. Medians against etcd 3.7.5, ${describeHost()}.
-${build}.
+Command: \`npm run compile && bun bench/storm.ts\`.
+Medians against etcd 3.7.5, ${describeHost()}. ${describeBuild(version)}
 
 ${results.markdown()}
 

@@ -6,7 +6,7 @@ export function table(head: readonly string[], rows: readonly (readonly Cell[])[
   const all = [head, ...rows].map((row) => row.map(String));
   const widths = head.map((_, i) => Math.max(3, ...all.map((row) => row[i]?.length ?? 0)));
   const isNumber = head.map(
-    (_, i) => rows.length > 0 && rows.every((row) => /^[\d.,-]+%?x?$/.test(String(row[i]))),
+    (_, i) => rows.length > 0 && rows.every((row) => /^\**[\d.,-]+%?x?\**$/.test(String(row[i]))),
   );
   const line = (row: readonly string[]) =>
     `| ${row.map((cell, i) => (isNumber[i] ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!))).join(" | ")} |`;

@@ -31,7 +31,7 @@ it("updates the README's range and its winners from another recording", () => {
   assert.notEqual(isEtcliteBold(after!), isEtcliteBold(before!));
 });
 
-it("updates the README's figure for the JIT build, and its commit, from a recording that has one", () => {
+it("updates the README's figure for the JIT build from a recording that has one", () => {
   const jit = {
     title: "JIT build under Kubernetes: three members with TLS, geometric mean, server CPU",
     unit: "ms",
@@ -39,8 +39,8 @@ it("updates the README's figure for the JIT build, and its commit, from a record
     etcd: { median: 100, figures: [] },
   };
   const metrics = [jit, ...recording.metrics];
-  const readme = withHeadline(read("README.md"), { source: ["Git SHA: abc123. Rounds: 3."], metrics });
-  assert.match(readme, /about 7\.2 times etcd's CPU time\]\(docs\S+\) \(at commit abc123\)/);
+  const readme = withHeadline(read("README.md"), { ...recording, metrics });
+  assert.match(readme, /7\.2 times etcd's CPU time\]/);
 });
 
 it("marks neither server in the README as the winner of a tie", () => {
