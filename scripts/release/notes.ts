@@ -50,11 +50,11 @@ An AOT build is compiled to machine code ahead of time. It needs less CPU time, 
 build compiles the same code at run time. Debian packages and container images contain the binary of the \`linux-amd64\` or \`linux-arm64\`
 archive. \`etclite --version\` reports the build.
 
-\`PROOF.md\` has the test results, and the SHA-256 of the binaries that were tested. The table in an archive's documentation is older.
+\`PROOF.md\` has the test results, and the SHA-256 of the binaries that were tested.
 
 ## Upgrading
 
-- From an earlier etclite: ${fromEtclite}.
+- Rolling upgrade from etclite: ${fromEtclite}. From an older version, upgrade through each release in between, or stop all members.
 - From etcd: ${fromEtcd}.
 - Rollback: ${back}.
 
