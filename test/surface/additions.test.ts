@@ -1,6 +1,6 @@
 /**
  * Makes every change of etclite's surface visible in a review. WRITE_TABLES=1 regenerates
- * docs/reference/additions.md.
+ * docs/internals/additions.md.
  */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { it } from "node:test";
 import { repository } from "../framework/paths.ts";
 import { additions } from "./additions.ts";
 
-const page = join(repository, "docs/reference/additions.md");
+const page = join(repository, "docs/internals/additions.md");
 const marker = "<!-- Generated. Update with: WRITE_TABLES=1 npx bun test ./test/surface -->\n";
 
 function sectionOf([title, items]: [string, readonly string[]]): string {
@@ -17,7 +17,7 @@ function sectionOf([title, items]: [string, readonly string[]]): string {
   return `\n## ${title} (${items.length})\n\n${lines.join("")}`;
 }
 
-it("adds to etcd exactly what docs/reference/additions.md lists", () => {
+it("adds to etcd exactly what docs/internals/additions.md lists", () => {
   const [introduction, listed] = readFileSync(page, "utf8").replaceAll("\r\n", "\n").split(marker);
   const found = Object.entries(additions).map(sectionOf).join("");
 
