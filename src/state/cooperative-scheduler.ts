@@ -19,8 +19,8 @@ const baseBudgetMs = 1;
 const startBudgetMinMs = 1;
 /**
  * Under load, reads get as much time as other work took, up to this limit, so that they do not starve. With
- * 400 concurrent transaction clients, this cut the median latency of small ranges from 512 ms to 165 ms and
- * raised that of creates from 60 ms to 112 ms.
+ * 400 concurrent transaction clients, this cuts the median latency of small ranges to a third, and almost
+ * doubles that of creates.
  */
 const shareMaxMs = 5;
 /** Time that a job may run before the next job is scheduled. */

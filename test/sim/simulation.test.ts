@@ -1,4 +1,4 @@
-/** A fixed set of seeds, and the seeds that once failed. */
+/** A fixed set of seeds, and the seeds of regression tests. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { planOf } from "./faults.ts";
@@ -9,7 +9,7 @@ import { Simulation, type SimulationReport } from "./simulation.ts";
 const limitMs = 120_000;
 const seeds = [1, 2, 3, 5, 8, 12, 101, 102];
 
-/** Seeds that once found a bug, with its description. */
+/** Seeds that guard against a bug, with its description. */
 const regressions = new Map([
   [92, "a paused leader reported a lease as gone that its successor had granted"],
   [145, "a member that joined and crashed before its first entry could not be started again"],

@@ -46,7 +46,7 @@ export function registerTransportMetrics(
 }
 
 /**
- * These hundreds of series are created only when scraped: creating them eagerly took 12 of the 47 ms of a
+ * These hundreds of series are created only when scraped. Creating them eagerly would take a quarter of a
  * first start.
  */
 function countCalls(metrics: Metrics, transport: TransportServer): void {

@@ -44,7 +44,7 @@ const seedsPerBug = 30;
 const slow = { timeout: 120_000 };
 
 describe("the operator's commands", () => {
-  // In seed 1, new hosts once took a record from the backup that the previous secret had forged.
+  // In seed 1, new hosts must reject a record in the backup that the previous secret has forged.
   for (const seed of [1, 3, 4]) {
     it(`keep trust, members, term and revision in seed ${seed}`, slow, () =>
       new OperatorSimulation({ seed }).run(),

@@ -32,7 +32,7 @@ const canUseDirectIo = process.platform === "linux" && process.versions["deno"] 
 /** The file systems on which the `power-cut` suite shows that `fdatasync` makes direct writes durable. */
 const directFileSystems: readonly FileSystem[] = ["ext4", "xfs", "btrfs", "f2fs", "overlayfs"];
 
-/** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
+/** The buffer of the last closed file, for reuse. Allocating one is a tenth of the total cost of a file. */
 let spareMemory: Uint8Array | undefined;
 
 interface Direct {

@@ -2,8 +2,8 @@
  * Durable writes of a few sectors without write amplification.
  *
  * Through the page cache, a 200-byte write sends a full 4096-byte page to the drive. With O_DIRECT, only the
- * affected sectors are sent. Measured on ext4 with 2,000 individually synced 160-byte records: 878 bytes per
- * record reached the device instead of 4448, at the same speed. This reduces flash wear per put.
+ * affected sectors are sent. On ext4, an individually synced record of 160 bytes then sends about 880 bytes
+ * to the device instead of 4,450, at the same speed. This reduces flash wear per put.
  *
  * Linux requires sector alignment for it, in the file and in memory. Where that is not supported, as on
  * drives with 4096-byte sectors, the kernel rejects the entire call, and the caller falls back to the page

@@ -2,7 +2,7 @@
  * The worker thread that hashes and compares passwords, one job at a time. bcrypt deliberately takes tens of
  * milliseconds, which is too long for the event loop.
  *
- * All runtimes use `bcryptjs`. Bun's built-in bcrypt was 10% faster, but unlike etcd it rejects empty
+ * All runtimes use `bcryptjs`. Bun's built-in bcrypt is 10% faster, but unlike etcd it rejects empty
  * passwords and pre-hashes long ones.
  *
  * The thread keeps the default priority. A lower one also yields to other processes, so logins time out on a

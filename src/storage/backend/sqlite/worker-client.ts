@@ -1,7 +1,7 @@
 /**
  * The main thread's client for the writer thread. Replies arrive in request order. Memtables are passed
  * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so
- * passing one back and forth caused a garbage collection for almost every memtable.
+ * passing one back and forth would cause a garbage collection for almost every memtable.
  */
 import { startWorker, type WorkerThread } from "../../../lib/runtime/start-worker.ts";
 import type { CheckResult, SealedMemtable } from "../backend.ts";

@@ -1,7 +1,7 @@
 /**
  * A Bloom filter of the stored keys, which avoids lookups of new keys. A miss is the most expensive read,
  * because both neighboring keys must be verified, and Kubernetes checks for existence before every create.
- * These misses took a fifth of the server's time for such creates.
+ * Without the filter, these misses take a fifth of the server's time for such creates.
  *
  * The writer thread scans all keys once, in time slices, and adds the keys that it writes. Both threads share
  * the memory. Deleted keys stay in the filter.

@@ -1,6 +1,6 @@
 /**
- * Prefetches `log` for full scans. Reading uncached rows from a busy disk blocked the main thread for up to
- * 140 ms, so the writer thread loads them into the page cache first.
+ * Prefetches `log` for full scans. Reading uncached rows from a busy disk can block the main thread for more
+ * than 100 ms, so the writer thread loads them into the page cache first.
  */
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import type { HistoryContent, HistoryPosition, HistoryPrefetcher } from "../../backend.ts";
