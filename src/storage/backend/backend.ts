@@ -1,5 +1,5 @@
 /**
- * The interface between `mvcc` and a storage engine (SQLite or memory). DESIGN.md explains how to add one;
+ * The interface between `mvcc` and a storage engine (SQLite or memory). DESIGN.md states the contract;
  * every implementation must pass `testing/contract-suite.ts`.
  *
  * `mvcc` buffers recent changes in an overlay of memtables, serves reads from the overlay and the backend

@@ -2,9 +2,9 @@
 import type { SqliteDriver, SqliteDriverName } from "./sqlite.ts";
 
 /**
- * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/storage/backend/DESIGN.md
- * compares it with node:sqlite), otherwise node:sqlite. better-sqlite3 is the fallback for a Node that was
- * built or started without node:sqlite.
+ * Loads the driver `name`, or the best available one: bun:sqlite on Bun (it binds parameters faster),
+ * otherwise node:sqlite. better-sqlite3 is the fallback for a Node that was built or started without
+ * node:sqlite.
  * @throws Error if no driver is available.
  */
 export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDriver> {

@@ -142,7 +142,7 @@ export interface Trial {
   readonly used: boolean;
   /**
    * Whether neither row checksums nor SQLite protect the byte, so that only `checkOnce` detects the change
-   * (see DESIGN.md).
+   * (see ../sqlite/read/DESIGN.md).
    */
   readonly isStructure: boolean;
   /** Whether `checkOnce` reported a problem. */

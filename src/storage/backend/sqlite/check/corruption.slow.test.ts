@@ -70,7 +70,7 @@ async function readAll(
 
 /**
  * The offsets that neither row checksums nor SQLite protect: cell counts and child pointers. Only
- * `checkStore` detects corruption there (see DESIGN.md).
+ * `checkStore` detects corruption there (see ../read/DESIGN.md).
  */
 function uncovered(bytes: Buffer): Set<number> {
   const offsets = new Set<number>();

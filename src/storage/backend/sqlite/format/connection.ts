@@ -1,5 +1,5 @@
 /**
- * Opens the read-write and read-only connections. See "Connections" in ../../DESIGN.md.
+ * Opens the read-write and read-only connections. See "Connections" in ../DESIGN.md.
  *
  * No other code in the process may open and close the database file or the -shm file: closing any descriptor
  * of a file releases all of the process's POSIX locks on it, including SQLite's.

@@ -1,6 +1,6 @@
 /**
  * Converts between keys and stored keys, which are short and sort in the same order. All tables hold stored
- * keys. See "Long keys" in ../../DESIGN.md.
+ * keys. See "Long keys" in DESIGN.md.
  *
  *   stored key = the first 256 bytes, then any number of (code, up to 32 bytes)
  *

@@ -1,5 +1,5 @@
 /**
- * The tables of the SQLite backend. See ../../DESIGN.md for a diagram and the rationale.
+ * The tables of the SQLite backend. See DESIGN.md for a diagram and the rationale.
  *
  * log        every retained version, in transaction order, with the seq of its key's previous version.
  * cur        one row per live key: the metadata of its latest version and that version's lineage.

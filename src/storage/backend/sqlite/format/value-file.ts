@@ -1,6 +1,6 @@
 /**
  * The format of `store.values`, which holds large values outside SQLite's pages, and reads from it. See
- * "Large values" in ../../DESIGN.md.
+ * "Large values" in DESIGN.md.
  *
  * The file is an array of blocks without headers. A row of `log` whose value is stored there has a reference
  * as its stored value: decimal numbers in ASCII, "length crc32 crc32c start end start end ...". Each pair is

@@ -1,6 +1,6 @@
 /**
  * Limits the main thread's reads by time, and detects that they wait for the disk. See "Cold reads" in
- * ../../DESIGN.md.
+ * ../read/DESIGN.md.
  */
 import type { Clock } from "../../../../lib/clock.ts";
 import type { CacheWarmer } from "./cache-warmer.ts";

@@ -1,6 +1,6 @@
 /**
  * Writes the -wal file, and a checkpoint's pages, to the disk in paced chunks before SQLite syncs them.
- * See "Pacing" in ../../DESIGN.md.
+ * See "Pacing" in DESIGN.md.
  * Where a file cannot be opened, as in a process without a free descriptor, the syncs write everything at
  * once.
  */

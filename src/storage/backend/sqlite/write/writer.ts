@@ -381,7 +381,7 @@ export class SqliteWriter {
     }
   }
 
-  /** See "Defragmentation" in ../../DESIGN.md. */
+  /** See "Defragmentation" in DESIGN.md. */
   *#defragmentSteps(erases: boolean): Generator<void> {
     if (erases) this.#db.exec("PRAGMA secure_delete = ON");
     try {
