@@ -19,7 +19,7 @@ type FaultTraits = Pick<Fault, "isSickState" | "closesPorts" | "holdsConnections
 /** The early clients of one library that use the victim. */
 const victimClientCount = 3;
 
-/** Returns the excess over etcd that is accepted. docs/reference/differences.md has the figures. */
+/** Returns the excess over etcd that is accepted. DESIGN.md has the reasons. */
 function allowanceOf(fault: FaultTraits, { library, counts }: LibraryResult, measure: Measure): number {
   const isFailure = measure.startsWith("failed");
   const isUnreachable = fault.closesPorts || fault.holdsConnections;
