@@ -27,7 +27,6 @@ export interface HealingBug extends Required<Pick<HealingOptions, "recovery" | "
 const lostWrite = /durable: /;
 const noBase = { kind: "unfit", reason: "no base was tried", hasCopied: false } as const;
 
-/** The first three are rules of 0.2.0, and the fifth and the sixth are rules of 0.3.0. */
 export const healingBugs: readonly HealingBug[] = [
   {
     name: "a restore ignores the WAL",

@@ -1,6 +1,6 @@
 /**
- * Decides what a member does about corruption in its own backend. docs/reference/data-loss.md states
- * the policy for operators.
+ * Decides what a member does about corruption in its own backend. src/server/DESIGN.md lists the
+ * conditions under which it stops for a repair.
  *
  * An error is a finding that lasts only while the failed operation keeps failing, so that operation is
  * repeated with backoff.

@@ -1,6 +1,6 @@
 /**
- * The reasons for which a recovery may lose a readable write, repeat a revision or need an operator. Each has
- * a row in docs/reference/data-loss.md. None of them excuses a state that the history never had.
+ * The reasons for which a recovery may lose a readable write, repeat a revision or need an operator. None of
+ * them excuses a state that the history never had. docs/reference/data-loss.md lists those of one fault.
  */
 
 /**
@@ -45,10 +45,15 @@ const ofSeveralFaults = [
   "lost disk",
   /**
    * An operator is needed if the voters lose entries while a member rejoins, because a learner cannot lead.
-   * In a pair, that also holds if the lost entries include its promotion.
+   * In a pair, that also holds if the lost entries include its promotion. If the voters continue without
+   * entries that the learner has, it waits until an operator moves its data aside.
    */
   "learner",
-  /** An operator is needed if the quorum depends on a member whose WAL continues no intact database. */
+  /**
+   * An operator is needed if the quorum depends on a member whose WAL continues no intact database, or only
+   * one that was never served. A database with a stale page is not replaced by a restore, or by a base that
+   * ends before it.
+   */
   "no base",
   /**
    * Revisions may repeat if a corrupt row blocks the bump of a cluster after a known loss. An operator is
@@ -57,7 +62,10 @@ const ofSeveralFaults = [
   "corrupt rows",
   /** An operator is needed if another fault has hit the one attempt for which a serving member stops. */
   "spent attempt",
-  /** If the disk loses the record that an entry was rejected for a corrupt row, a repair applies it. */
+  /**
+   * If the disk loses the record that an entry was rejected for a corrupt row, a repair applies it. The later
+   * writes then get higher revisions than they had.
+   */
   "lost rejection",
   /** An operator is needed to give up entries that a corrupt or empty backup should have had. */
   "corrupt backup",
