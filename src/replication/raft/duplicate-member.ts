@@ -7,6 +7,10 @@
  *
  * A copy that has stood in for its original may hold committed entries that the original lacks. It keeps
  * running while the original and a lagging voter could elect a leader without those entries.
+ *
+ * A member sends the request at its start, when its leader credits it with entries that it lacks, and when a
+ * peer closes a stream while no peer reaches it. With `auto`, a start omits it if a peer responds and none is
+ * connected to a process with the member's ID. A single or forced member never halts.
  */
 
 import { BootstrapError } from "../../lib/bootstrap-error.ts";

@@ -2,7 +2,8 @@
  * Detects a member that reaches its peers, but that none of them reaches: its address has changed, or a
  * firewall is in the way. Raft works over the connections that the member opens, so it can win an election.
  * But followers forward lease renewals to the leader's peer URL, so as the leader it would let renewed leases
- * expire. It therefore transfers leadership.
+ * expire. It therefore transfers leadership after two election timeouts, to a voter that has all committed
+ * entries and that the other connected voters reach. Without such a voter, it stays the leader.
  */
 
 import type { MemberId } from "../../lib/ids.ts";
