@@ -233,7 +233,7 @@ const lists: Case[] = [
 
 export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
 
-/** The stall that a case may cause instead of the usual one, in ms. limits.md states each. */
+/** The stall that a case may cause instead of the usual one, in ms. performance.md has each. */
 export const longerStallsMs: ReadonlyMap<string, number> = new Map([
   ["KV/Txn of the most puts with previous values", 500],
   ["KV/Txn of the most range deletions with previous values", 1000],
