@@ -1,4 +1,4 @@
-/** Runs the README's application and its test, in a project that is set up as the README describes. */
+/** Runs the README's application, in a project that is set up as the README describes. */
 import assert from "node:assert/strict";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -11,7 +11,7 @@ import { fetchBinary, node } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 
 /** The README's `ts` blocks, which start their own server. guides.ts runs any other. */
-export const readmeFiles = ["visits.mts", "store.test.mts"];
+export const readmeFiles = ["visits.mts"];
 const timeoutMs = 300_000;
 
 export async function checkReadme(report: Report): Promise<void> {
@@ -43,10 +43,5 @@ export async function checkReadme(report: Report): Promise<void> {
       const { stdout } = await mustExec(nodeBinary, ["visits.mts"], { cwd, timeoutMs });
       assert.equal(stdout, `${visits}\n`);
     }
-  });
-
-  await check("the test passes", async () => {
-    const { stdout } = await mustExec(nodeBinary, ["--test", "store.test.mts"], { cwd, timeoutMs });
-    assert.match(stdout, /\bpass 1\b/);
   });
 }

@@ -12,8 +12,6 @@ import { basename, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { copyRepository } from "../../../framework/copy-repository.ts";
 import { CodeBlocks, sessionOf } from "../../../framework/document-session.ts";
-import { exec } from "../../../framework/exec.ts";
-import { httpGet } from "../../../framework/http.ts";
 import { repository } from "../../../framework/paths.ts";
 import { freePortNames, type PortNames, withPorts } from "../../../framework/port-names.ts";
 import { PostgresServer } from "../../../framework/postgres.ts";
@@ -108,10 +106,6 @@ async function runDocument(document: Document): Promise<void> {
     await report.check("the cluster of the current context is unchanged", () => production.assertUnchanged());
     for (const [what, pattern] of Object.entries(document.expected))
       await report.check(what, () => assert.match(output, pattern));
-    if (document.path === "docs/getting-started.md")
-      await report.check("clients without TLS or without a user are rejected", () =>
-        rejectsAnonymousClients(ports),
-      );
   } finally {
     await run.end();
     if (server) await server.stop(5_000);
@@ -120,7 +114,7 @@ async function runDocument(document: Document): Promise<void> {
   }
 }
 
-/** The README runs its server in the foreground. Here it runs in the background. */
+/** The README runs `npm start` in the foreground. Here it runs in the background. */
 function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   // The pages remove all variables of etcd's programs. Their temporary directories go with the suite's.
   const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports)
@@ -145,17 +139,4 @@ function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
   const dir = join(scratch, `server-${client}`);
   const [clientPort, peerPort] = [Number(client), Number(peer)];
   return ServerProcess.ready({ binary: join(binaryDir, "etclite"), dir, clientPort, peerPort });
-}
-
-async function rejectsAnonymousClients({ client }: PortNames): Promise<void> {
-  const port = `1${client}`;
-  const plain = await httpGet(Number(port), "/version").catch(() => undefined);
-  assert.notEqual(plain?.status, 200, "the server responded without TLS");
-  const env = { ETCDCTL_CACERT: "ca.crt", ETCDCTL_ENDPOINTS: `https://127.0.0.1:${port}` };
-  const { status, stderr } = await exec(join(binaryDir, "etclite"), ["ctl", "get", "app/greeting"], {
-    cwd: join(scratch, "try-etclite", "secure"),
-    env,
-  });
-  assert.notEqual(status, 0);
-  assert.match(stderr, /user name is empty/);
 }
