@@ -1,5 +1,5 @@
 /**
- * Follows docs/operations/production-deployment.md to give Chromium a client certificate. The console can use
+ * Follows docs/operations/tls.md to give Chromium a client certificate. The console can use
  * it, and a page from another origin cannot.
  */
 import assert from "node:assert/strict";
@@ -138,7 +138,7 @@ async function withSite(
   const env = { PATH: process.env["PATH"]!, HOME: home };
   const shell = async (script: string) =>
     (await mustExec("bash", ["-ec", script], { cwd: home, env })).stdout;
-  const guide = new CodeBlocks("docs/operations/production-deployment.md");
+  const guide = new CodeBlocks("docs/operations/tls.md");
   // The options replace the password prompts.
   const install = guide
     .take("openssl pkcs12", "pk12util")

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { launchChromium } from "../../browser/chromium.ts";
 import { logIn } from "../../browser/console-page.ts";
-import { type GuideHosts, production, ready } from "./guide-hosts.ts";
+import { type GuideHosts, ready, tls } from "./guide-hosts.ts";
 import { installOwnCa, startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 
@@ -142,7 +142,7 @@ export const faults: Record<string, (site: GuideHosts) => Promise<void>> = {
   async "a certificate expires soon, and lacks the advertised host"(site) {
     const [, , third] = await site.configure();
     await installOwnCa(site);
-    const [peerTls] = /^peer-transport[\s\S]*/m.exec(production.take("allowed-cn"))!;
+    const [peerTls] = /^peer-transport[\s\S]*/m.exec(tls.take("allowed-cn"))!;
     const clientTls =
       "client-transport-security: { cert-file: /etc/etclite/member.crt, key-file: /etc/etclite/member.key }\n";
     await site.each(

@@ -6,6 +6,8 @@ import { CodeBlocks } from "../../../framework/document-session.ts";
 import { Host } from "./host.ts";
 
 export const production = new CodeBlocks("docs/operations/production-deployment.md");
+export const clustering = new CodeBlocks("docs/operations/clustering.md");
+export const tls = new CodeBlocks("docs/operations/tls.md");
 export const ready = "etclite ctl status --wait 1m";
 
 export class GuideHosts {

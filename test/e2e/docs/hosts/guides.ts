@@ -4,10 +4,12 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
-import { type GuideHosts, production, ready } from "./guide-hosts.ts";
+import { repository } from "../../../framework/paths.ts";
+import { type GuideHosts, production, ready, tls } from "./guide-hosts.ts";
 import { configFile, type Host } from "./host.ts";
 
 export const witness = new CodeBlocks("docs/operations/witness.md");
+export const device = new CodeBlocks("docs/operations/single-device.md");
 const onShare = (text: string) => text.replace("s3://my-bucket", "/mnt");
 const endpoints = (scheme: string) => `--endpoints ${[1, 2, 3].map((at) => `${scheme}://10.0.0.${at}:2379`)}`;
 const files = (dir: string, user = "app") =>
@@ -28,10 +30,10 @@ export async function startPair(site: GuideHosts): Promise<[Host, Host, Host]> {
 
 export async function installOwnCa(site: GuideHosts): Promise<void> {
   const [first] = site.hosts as [Host];
-  await first.must(production.take("openssl req -x509"));
+  await first.must(tls.take("openssl req -x509"));
   for (const [at, host] of site.hosts.entries()) {
     if (at > 0) copy(first, host, "");
-    await host.must(production.take("install -g etclite").replaceAll("node1", `node${at + 1}`));
+    await host.must(tls.take("install -g etclite").replaceAll("node1", `node${at + 1}`));
   }
 }
 
@@ -80,10 +82,26 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     assert.notEqual((await put("app")).status, 0);
   },
 
-  async "a single device"(site) {
+  async "a single device with a backup, and its replacement"(site) {
+    // `init` creates the backup's directory only on a host that has the unit.
+    const installUnit = `install -D -m 644 -t /etc/systemd/system '${repository}/deploy/systemd/etclite.service'`;
     const host = await site.host(1);
-    await host.must("etclite init; systemctl start etclite");
-    assert.match(await host.must("etclite ctl put a 1; etclite ctl status"), /^OK\n[\s\S]*No problems/);
+    await host.must(`${installUnit}\n${device.take("init --backup-to")}`);
+    await host.must(`cat >> ${configFile}`, device.take("memory-limit: 128MiB\nrecovery: automatic"));
+    assert.match(await host.must(device.take("systemctl start")), /^OK\n[\s\S]*No problems/);
+
+    const hasKey = async () => {
+      const { stdout } = await host.run(device.take("utl drill"));
+      return /^keys: 1$[\s\S]*^the drill has passed$/m.test(stdout);
+    };
+    await eventually("the drill restores the key", hasKey, { timeoutMs: 60_000 });
+    const token = await host.must(device.take("utl join-token"));
+    await host[Symbol.asyncDispose]();
+
+    const replacement = await site.host(1);
+    await replacement.must(`${installUnit}\n${device.take("--from-token")}`, token);
+    await replacement.must("etclite ctl status --wait 100s");
+    assert.equal(await replacement.must("etclite ctl get greeting --print-value-only"), "hello\n");
   },
 
   async "a pair with its hub"(site) {
@@ -177,7 +195,7 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     await installOwnCa(site);
     await site.each(
       `sed -i /^cluster-secret-file/d ${configFile}; cat >> ${configFile}; ${restart}`,
-      production.take("allowed-cn"),
+      tls.take("allowed-cn"),
     );
     await first.must(
       `${ready} ${files(".", "root")}; etclite ctl ${files(".", "root")} user add patroni:word; openssl verify -x509_strict -CAfile ca.crt node1.crt json.crt`,

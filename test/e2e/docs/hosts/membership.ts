@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
-import { type GuideHosts, production, ready } from "./guide-hosts.ts";
+import { clustering, type GuideHosts, ready } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 
@@ -165,7 +165,7 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     // The guide's example: the members keep running while the site moves to another network.
     for (const [at, host] of hosts.entries())
       await host.must(`ip address flush eth0; ip address add 10.1.0.${at + 1}/24 dev eth0`);
-    await first.must(production.take("node2=10.1.0.2"));
+    await first.must(clustering.take("node2=10.1.0.2"));
     const token = await tokenOf(first);
     await second.must("etclite join --address 10.1.0.2 --start", token);
     await third.must("etclite join --address 10.1.0.3 --start", token);

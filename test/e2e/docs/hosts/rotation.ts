@@ -5,12 +5,10 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
-import { CodeBlocks } from "../../../framework/document-session.ts";
-import { type GuideHosts, production, ready } from "./guide-hosts.ts";
+import { type GuideHosts, production, ready, tls } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
 import { configFile, type Host } from "./host.ts";
 
-const tls = new CodeBlocks("docs/operations/tls.md");
 const [rotate, issue, finish, evict] = [
   tls.take("etclite rotate\n"),
   tls.take("app-new"),

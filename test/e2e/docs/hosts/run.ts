@@ -10,7 +10,7 @@ import { setUpSuite } from "../../../framework/suite.ts";
 import { tool } from "../../../framework/tools.ts";
 import { faults } from "./faults.ts";
 import { GuideHosts, production } from "./guide-hosts.ts";
-import { guides, witness } from "./guides.ts";
+import { device, guides, witness } from "./guides.ts";
 import { prepareHosts } from "./host.ts";
 import { wholeLife } from "./life.ts";
 import { membership } from "./membership.ts";
@@ -65,11 +65,10 @@ for (const [group, checks] of Object.entries({ guide: guides, membership, rotati
   await report.check(life, () => wholeLife(site, { dir, binary, kubernetesDir }), 900_000);
 }
 if (options.only === "") {
-  // The browser suite runs these.
-  production.take("openssl pkcs12", "pk12util");
-  await report.check("every command of the guides has run", () =>
-    assert.deepEqual([...production.unusedCommands, ...witness.unusedCommands], []),
-  );
+  // These hosts have the executable and the user already.
+  device.take("npm run compile", "useradd");
+  const unused = [production, witness, device].flatMap((page) => page.unusedCommands);
+  await report.check("every command of the guides has run", () => assert.deepEqual(unused, []));
 }
 report.finish();
 process.exit();

@@ -12,6 +12,7 @@ const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/docker.md": "the docker suite runs it",
   "docs/operations/provisioning.md": "the docker suite runs it",
   "docs/operations/production-deployment.md": "the hosts suite runs it",
+  "docs/operations/single-device.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",
   "docs/operations/k0s.md": "the k0s suite runs it",
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",

@@ -43,16 +43,29 @@ for user in ada bob cy; do put /app/users/$user 10000; done
 put /app/jobs/1 50000
 etclite ctl del /app/jobs/1`;
 
+/** `npm start` still has the default ports, so the executable gets those of an example server. */
+function readme(page: CodeBlocks): string {
+  const executable = `unset ETCDCTL_ENDPOINTS
+${page.write("edge.yml", "# edge.yml")}cat >> edge.yml <<END
+listen-client-urls: http://localhost:2379
+advertise-client-urls: http://localhost:2379
+listen-peer-urls: http://localhost:8380
+END
+${page.take("--config-file edge.yml")}ls -d gateway-1.etcd/member`;
+  return page.take("npm start") + executable.replaceAll("2379", "8379");
+}
+
 /** The first three install the dependencies, and build the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
     path: "README.md",
     workDir: "clone",
-    script: (page) => page.take("npm start", "v3/kv/put"),
-    notRun: { "etclite init": "the hosts suite runs it", "npm run pack": "the package suite runs it" },
+    script: readme,
+    notRun: { "npm run pack": "the package suite runs it" },
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
+      "the executable uses the file's data directory": /^gateway-1\.etcd\/member$/m,
       "curl reads the key": /"key":"greeting",.*"value":"hello"/,
       "npm test passes": /^This was the fast tier.*\n(?:\d+ skipped\n)?[1-9]\d* passed, 0 failed$/m,
     },
@@ -66,13 +79,6 @@ export const documents: readonly Document[] = [
       "a key is written and read": /^OK\ngreeting\nhello$/m,
       "a watch reports past and new events": /^PUT\ngreeting\nhello\n(?:OK\n)?PUT\ngreeting\ngood morning$/m,
       "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
-      "Python writes and reads the key": /^b'hello from Python'$/m,
-      "three members respond": /(?:^n\d +(?:leader|follower) .*\n){3}\nNo problems\./m,
-      "two members accept a write": /^OK\nMEMBER .*\nn1 .*\nn2 .*\nn3 +no response /m,
-      "the stopped member counts once": /^Error: 1 problem\. One more failure/m,
-      "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
-      "a user is limited to the granted permissions":
-        /^Error: etcdserver: permission denied\ndenied, as expected$/m,
     },
   },
   {
@@ -93,6 +99,9 @@ export const documents: readonly Document[] = [
     path: "docs/operations/clustering.md",
     workDir: "empty",
     hasOwnServer: true,
+    script: (page) =>
+      page.write("n1.yml", "# n1.yml") + page.take("n3.yml", "member add", "member promote", "member remove"),
+    notRun: { "etclite join": "the hosts suite runs it" },
     expected: {
       "a learner is added": /^Member +\w+ added as learner to cluster/m,
       "the learner is promoted": /^Member +\w+ promoted in cluster/m,

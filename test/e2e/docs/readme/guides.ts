@@ -30,12 +30,13 @@ const certificates = (page: CodeBlocks): string =>
   page.take("openssl req -x509").replace("IP:10.0.0.$i", "$&,IP:127.0.0.1");
 
 function tls(page: CodeBlocks): string {
-  const script = `${certificates(new CodeBlocks("docs/operations/production-deployment.md"))}
+  const script = `${certificates(page)}
 for name in server member; do cp node1.crt $name.crt; cp node1.key $name.key; done
 ${page.take("--cert-file").trimEnd()} 2> server.log &
 export ETCDCTL_ENDPOINTS=https://etcd.example:2379 ETCDCTL_CACERT=ca.crt
 until etclite ctl --cert app.crt --key app.key put greeting hello; do kill -0 $!; sleep 0.2; done
-etclite ctl --command-timeout 2s get greeting || echo rejected`;
+etclite ctl --command-timeout 2s get greeting || echo rejected
+curl -sf http://etcd.example:2379/version || echo no plaintext`;
   return script.replaceAll("etcd.example", "127.0.0.1").replaceAll("//0.0.0.0", "//127.0.0.1");
 }
 
@@ -47,6 +48,8 @@ function tokens(page: CodeBlocks): string {
   const script = `${serverFunctions}umask 077
 start
 ${withPassword("old", setup)}
+etclite ctl --user alice:old put /elsewhere 1 || true
+etclite ctl get /app/greeting || true
 ${restart("--auth-token-persistent")}
 etclite ctl --user alice:old get /app/greeting
 ${restart("--auth-token=file:")}
@@ -277,13 +280,19 @@ export const guides: readonly Document[] = [
     path: "docs/operations/tls.md",
     workDir: "empty",
     script: tls,
-    notRun: Object.fromEntries(
-      ["etclite rotate\n", "app-new", "rotate --finish", "rotate --evict"].map((excerpt) => [
-        excerpt,
-        "the hosts suite runs it",
-      ]),
-    ),
-    expected: { "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m },
+    notRun: {
+      "etclite rotate\n": "the hosts suite runs it",
+      "app-new": "the hosts suite runs it",
+      "rotate --finish": "the hosts suite runs it",
+      "rotate --evict": "the hosts suite runs it",
+      "install -g etclite": "the hosts suite runs it",
+      "openssl pkcs12": "the browser suite runs it",
+      pk12util: "the browser suite runs it",
+    },
+    expected: {
+      "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m,
+      "a client without TLS is rejected": /^no plaintext$/m,
+    },
   },
   {
     path: "docs/operations/authentication.md",
@@ -291,6 +300,8 @@ export const guides: readonly Document[] = [
     script: tokens,
     expected: {
       "the user writes and reads its key": /^\/app\/greeting\nhello$/m,
+      "the user is limited to the granted permissions": /^Error: etcdserver: permission denied$/m,
+      "a client without a user is rejected": /user name is empty/,
       "the new root password works": /Password updated\nalice\nroot$/m,
     },
   },
