@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames, repeatedClassNames } from "./bans.ts";
-import { brokenLinks, missingFiles } from "./documents.ts";
+import { brokenCitations, brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, eagerServerImports, layerViolations } from "./imports.ts";
 import { longFiles, wideComments } from "./sizes.ts";
 import type { Source } from "./sources.ts";
@@ -25,6 +25,39 @@ it("documents must not link to a missing page or heading", () => {
       repo({ "docs/a/b.md": `[1](../c.md#tls-and-ca) [2](${link})`, "docs/c.md": "## TLS, and `CA`" }),
     );
   for (const link of ["c.md", "../c.md#tls", "#tls-and-ca"]) assertOneProblem(linking(link), /has no target/);
+});
+
+describe("pages that the product names", () => {
+  const citing = (text: string, path = "src/a.ts") =>
+    brokenCitations(repo({ [path]: text, "docs/b.md": "## Back (now)\n```sh\n# Comment\n```\n" }));
+
+  it("must exist", () => {
+    for (const path of ["src/a.ts", "deploy/postinst", "scripts/a.ts", "etcd-config.example.yml"])
+      assertOneProblem(citing("\nsee /usr/share/docs/c.md", path), /:2: page docs\/c\.md does not exist/);
+  });
+
+  it("must have the heading, also in an escaped or a wrapped string", () => {
+    const forms = [
+      'see "HEADING" in docs/b.md.',
+      '"see \\"HEADING\\" in docs/b.md"',
+      'read "HEADING" in etclite\'s docs/b.md',
+      '\'see "HEADING" \' +\n  "in docs/b.md"',
+      ' * "HEADING" in\n * docs/b.md',
+    ];
+    for (const form of forms) {
+      assert.deepEqual(citing(form.replace("HEADING", "Back (now)")), []);
+      assertOneProblem(citing(form.replace("HEADING", "Comment")), /has no heading "Comment"/);
+    }
+  });
+
+  it("must have the anchor", () => {
+    assertOneProblem(citing("docs/b.md#back-now, docs/b.md#back"), /has no anchor #back$/);
+  });
+
+  it("exclude those of other projects, and the samples of tests", () => {
+    assert.deepEqual(citing("https://example.com/x/docs/c.md"), []);
+    assert.deepEqual(citing("docs/c.md", "src/a.test.ts"), []);
+  });
 });
 
 describe("imports", () => {
