@@ -31,7 +31,7 @@ export function keepAliveOf(ports: Ports): KeepAlive {
   };
 }
 
-/** What docs/reference/limits.md promises on this runtime, where etcd waits for `idleSeconds`. */
+/** What docs/reference/platforms.md promises on this runtime, where etcd waits for `idleSeconds`. */
 export function expectedKeepAlive(idleSeconds: number): KeepAlive {
   if ("deno" in process.versions) {
     const intervalSeconds = sysctl("ipv4/tcp_keepalive_intvl");
