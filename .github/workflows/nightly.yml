@@ -51,6 +51,8 @@ jobs:
           go-version: stable
           cache: false
       - run: .ci/install-suite-tools
+      - if: startsWith(matrix.suite, 'k0s')
+        run: .ci/install-k0s
       - run: npm run compile
       - if: matrix.needsRelease
         run: npm run release -- --target linux-amd64

@@ -119,6 +119,7 @@ jobs:
           go-version: stable
           cache: false
       - run: .ci/install-suite-tools
+      - run: .ci/install-k0s
       - run: node scripts/ensure.mjs
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
