@@ -18,6 +18,8 @@ replicas: 3
 initialClusterState: auto
 # Token that distinguishes this cluster from others. Defaults to NAMESPACE.NAME. Do not change it after installation.
 initialClusterToken: ""
+# Release revision in which an upgrade may restart a member while another is down. It has no effect on other revisions.
+forceUpgradeRevision: 0
 # Replaces the object name that is derived from the release name and the chart name.
 fullnameOverride: ""
 # Namespace of all objects. Defaults to the release namespace.

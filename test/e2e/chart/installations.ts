@@ -18,6 +18,8 @@ import type { KubeClient, KubeObject } from "../../compat/kubernetes/kube-client
 import type { Report } from "../../framework/report.ts";
 import { goModule, tool } from "../../framework/tools.ts";
 import { chartDir, type Helm, type Values } from "./helm.ts";
+import { type Context, installs, podsOf, run, setReady, slow } from "./releases.ts";
+import { unreadyMemberChecks } from "./unready-members.ts";
 import { valueSets } from "./values.ts";
 
 /** Prerequisites that need Internet access or are slow to build. */
@@ -46,14 +48,6 @@ export interface InstallationSuite {
   readonly report: Report;
 }
 
-interface Context {
-  readonly helm: Helm;
-  readonly kubeconfig: string;
-  readonly client: KubeClient;
-}
-
-const slow = { timeoutMs: 60_000, intervalMs: 200 };
-
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
   const { helm, binary, dir, report } = suite;
   const { binaries, definitions } = suite.kubernetes;
@@ -77,6 +71,7 @@ export async function installationChecks(suite: InstallationSuite): Promise<void
   await report.check("volumes survive an uninstall, and the documented label selects them", () =>
     uninstalls(context),
   );
+  await unreadyMemberChecks(context, dir, report);
   await controllers.stop();
   await api.stop();
   await stopStore(members);
@@ -92,44 +87,6 @@ async function define(client: KubeClient, file: string): Promise<void> {
     );
   };
   await eventually(`${metadata.name} is established`, established, slow);
-}
-
-async function run(
-  { helm, kubeconfig }: Context,
-  namespace: string,
-  args: readonly string[],
-  values: Values,
-): Promise<string> {
-  const where = [`--kubeconfig=${kubeconfig}`, `--namespace=${namespace}`];
-  const { status, stdout, stderr } = await helm.run([...args, ...where], values);
-  if (status !== 0) throw new Error(stderr);
-  // For example "would violate PodSecurity".
-  assert.doesNotMatch(stderr, /warning/i);
-  return stdout;
-}
-
-const podsOf = async ({ client }: Context, namespace: string): Promise<Map<string, string>> => {
-  const { items } = await client.list(`/api/v1/namespaces/${namespace}/pods`);
-  return new Map(items.map(({ metadata }) => [metadata.name, String(metadata.uid)]));
-};
-
-/** Installs into a namespace that enforces the `restricted` Pod Security Standard. */
-async function installs(context: Context, namespace: string, values: Values): Promise<void> {
-  const labels = Object.fromEntries(
-    ["enforce", "warn"].map((what) => [`pod-security.kubernetes.io/${what}`, "restricted"]),
-  );
-  await context.client.create("/api/v1/namespaces", { metadata: { name: namespace, labels } });
-  await run(context, namespace, ["install", "etclite", chartDir], values);
-  const size = (values["replicas"] as number | undefined) ?? 3;
-  const names = Array.from({ length: size }, (_, i) => `etclite-${i}`).join();
-  let last = "";
-  const podsExist = async (): Promise<boolean> => {
-    last = [...(await podsOf(context, namespace)).keys()].toSorted().join();
-    return last === names;
-  };
-  await eventually(`the Pods ${names} exist`, podsExist, slow).catch((error) =>
-    assert.fail(`${error}: ${last}`),
-  );
 }
 
 /** Upgrades a release whose members run without `auto`. */
@@ -174,15 +131,9 @@ async function resizes(context: Context): Promise<void> {
   assert.deepEqual(await podsOf(context, "set-0"), before, "the other Pods are unchanged");
 }
 
-/** Marks a Pod ready, as the kubelet does when its probes succeed. */
-async function markReady({ client }: Context, name: string): Promise<void> {
-  const status = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
-  await client.patch(`/api/v1/namespaces/set-0/pods/${name}/status`, { status });
-}
-
 async function updates(context: Context): Promise<void> {
   const names = ["etclite-0", "etclite-1", "etclite-2"];
-  for (const name of names) await markReady(context, name);
+  for (const name of names) await setReady(context, "set-0", name);
   let before = await podsOf(context, "set-0");
   await upgrade(context, { extraArgs: ["--log-level=debug"] });
   for (const name of names.toReversed()) {
@@ -195,7 +146,7 @@ async function updates(context: Context): Promise<void> {
     const changed = names.filter((one) => now.get(one) !== before.get(one));
     assert.deepEqual(changed, [name], "the next Pod is not replaced until this one is ready");
     before = now;
-    await markReady(context, name);
+    await setReady(context, "set-0", name);
   }
 }
 
