@@ -55,6 +55,14 @@ ${page.take("--config-file edge.yml")}ls -d gateway-1.etcd/member`;
   return page.take("npm start") + executable.replaceAll("2379", "8379");
 }
 
+/** The watch runs in the background, so the script waits for its last event in the session's log. */
+function gettingStarted(page: CodeBlocks): string {
+  return `${page.take("--no-aot", "mkdir")}${page.write("etclite.yml", "# etclite.yml")}
+${page.take("ctl get greeting", "--rev=1")}
+until grep -qx 'good morning' "$OLDPWD/output.log"; do kill -0 $!; sleep 0.2; done
+${page.take("curl", "etclite run")}`;
+}
+
 /** The first three install the dependencies, and build the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
@@ -74,6 +82,7 @@ export const documents: readonly Document[] = [
     path: "docs/getting-started.md",
     workDir: "clone",
     hasOwnServer: true,
+    script: gettingStarted,
     expected: {
       "the binary prints its version": /^etclite Version: /m,
       "a key is written and read": /^OK\ngreeting\nhello$/m,
