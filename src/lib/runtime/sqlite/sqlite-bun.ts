@@ -1,4 +1,5 @@
 /** The bun:sqlite driver. */
+import { connectOnMacos } from "./apple-sqlite.ts";
 import {
   immutableUri,
   type OpenOptions,
@@ -22,6 +23,7 @@ const uriOf = (file: string): string => `file:${encodeURIComponent(file)}`;
 export async function openDriver(): Promise<SqliteDriver> {
   const { Database } = process.getBuiltinModule("bun:sqlite") as typeof import("bun:sqlite");
   const canBeExclusive = process.platform === "linux";
+  const isMacos = process.platform === "darwin";
   const connect = (file: string, { readOnly, ignoresWal, vfs }: OpenOptions) => {
     if (vfs && canBeExclusive)
       return new Database(vfsUri(file, vfs, readOnly), readOnly ? readOnlyUriFlags : readWriteUriFlags);
@@ -33,7 +35,9 @@ export async function openDriver(): Promise<SqliteDriver> {
     name: "bun:sqlite",
     canBeExclusive,
     open: (file, options): SqliteDatabase => {
-      const db = connect(file, options);
+      const db = isMacos
+        ? connectOnMacos(file, options, () => connect(file, options))
+        : connect(file, options);
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,

@@ -8,6 +8,7 @@ declare module "bun:sqlite" {
     );
     exec(sql: string): void;
     prepare(sql: string): import("./sqlite.ts").SqliteStatement;
+    fileControl(operation: number, argument: number): number;
     close(throwOnError?: boolean): void;
   }
 }
