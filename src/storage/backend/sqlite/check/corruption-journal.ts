@@ -4,12 +4,13 @@
  * replaced.
  */
 
+import { constants } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../../../lib/disk.ts";
 import { open } from "../../../../lib/runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
+import { nodeDisk, writeAll } from "../../../../lib/runtime/disk/disk.ts";
 import { syncHandle } from "../../../../lib/runtime/disk/drive-cache.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../../backend.ts";
 
@@ -70,17 +71,20 @@ function journalOf(dir: string, content: Content): CorruptionJournal {
   let { sizeBytes } = content;
 
   const write = async (record: CorruptionRecord): Promise<void> => {
-    const line = lineOf(record);
-    const handle = await open(file, "a", 0o600);
+    const line = Buffer.from(lineOf(record));
+    // Windows cannot truncate a file that was opened for appending.
+    const handle = await open(file, constants.O_WRONLY | constants.O_CREAT, 0o600);
+    const writeSome = async (bytes: Uint8Array, offset: number, position: number) =>
+      (await handle.write(bytes, offset, bytes.length - offset, position)).bytesWritten;
     try {
       await handle.truncate(sizeBytes);
-      await handle.appendFile(line);
+      await writeAll(writeSome, line, sizeBytes);
       await syncHandle(handle);
     } finally {
       await handle.close();
     }
     if (sizeBytes === 0) await nodeDisk.syncDir(dir);
-    sizeBytes += Buffer.byteLength(line);
+    sizeBytes += line.length;
   };
   let last: Promise<unknown> = Promise.resolve();
   return {
