@@ -83,7 +83,8 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     verify(db, file);
     if (isCheckpointed) verifyLength(db, file);
     suspendAccessTime(file);
-    // The process that created the file may have crashed before it synced the directory.
+    // The process that created the file may have crashed before it synced the directory. On macOS, this also
+    // flushes the checkpoint from the drive's cache.
     syncDirBlocking(dirname(file));
     return db;
   } catch (error) {
@@ -149,6 +150,22 @@ function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean
   }
   if (sync) syncWal(file);
   return false;
+}
+
+export type CheckpointMode = "RESTART" | "TRUNCATE";
+
+/**
+ * Returns false if a reader blocked the checkpoint.
+ * @param isRetry Retries follow every write, so they wait only briefly.
+ */
+export function runCheckpoint(db: SqliteDatabase, mode: CheckpointMode, isRetry: boolean): boolean {
+  const timeoutMs = pragmaValue(db, "busy_timeout");
+  if (isRetry) pragmaValue(db, "busy_timeout = 20");
+  try {
+    return pragmaValue(db, `wal_checkpoint(${mode})`) === 0;
+  } finally {
+    pragmaValue(db, `busy_timeout = ${timeoutMs}`);
+  }
 }
 
 /**

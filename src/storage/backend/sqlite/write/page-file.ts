@@ -10,7 +10,7 @@
 
 import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
 import { alignedMemory } from "../../../../lib/runtime/disk/aligned-memory.ts";
-import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
+import { flushDriveCacheBlocking, syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
 import { DirtyPages, type WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { toValueFileError } from "../format/value-file.ts";
@@ -64,6 +64,14 @@ export class PageFile {
   sync(dirty: DirtyPages): void {
     this.#writeBack?.write(this.#descriptor, dirty);
     syncDataBlocking(this.#descriptor);
+  }
+
+  /**
+   * Completes a sync that SQLite has made of any file on this drive. Apple's build only orders the writes to
+   * one drive (F_BARRIERFSYNC), and the Raft WAL may be on another.
+   */
+  flushDriveCache(): void {
+    flushDriveCacheBlocking(this.#descriptor);
   }
 
   /**

@@ -9,11 +9,13 @@ import { expandedBytesOf } from "../../range-tombstone.ts";
 import { spaceForCopy } from "../../space.ts";
 import {
   availableBytes,
+  type CheckpointMode,
   enableWal,
   hasSpaceForCheckpoint,
   openWriter,
   pragmaValue,
   retainLock,
+  runCheckpoint,
   setCacheSize,
   syncWal,
 } from "../format/connection.ts";
@@ -63,8 +65,6 @@ const walFraction = 1 / 8;
 const smallWalBytes = 256 * 1024;
 /** A compaction is behind once this many times `backlogBytes` have been written since it started. */
 const compactionBacklogs = 2;
-
-type CheckpointMode = "RESTART" | "TRUNCATE";
 
 /** How many failed rebuilds are remembered: far more than the operations that the server keeps repeating. */
 const lostRowsMax = 1024;
@@ -307,6 +307,8 @@ export class SqliteWriter {
       pragmaValue(this.#db, `synchronous = ${synchronous}`);
     }
 
+    if (count > 0) this.#completeSync();
+
     if (this.#lostRows.size === lostRowsMax) this.#lostRows.clear();
     if (count === 0) this.#lostRows.add(id);
     this.#rebuiltRows += count;
@@ -498,7 +500,9 @@ export class SqliteWriter {
     if (this.#fatalError || !hasSpaceForCheckpoint(this.#db, this.file)) return;
     try {
       this.#prepareCheckpoint(occasion);
-      if (this.#runCheckpoint(mode)) {
+      this.#isCheckpointBlocked = !runCheckpoint(this.#db, mode, this.#isCheckpointBlocked);
+      if (!this.#isCheckpointBlocked) {
+        this.#completeSync();
         this.#durable = this.#state;
         this.#idleWalBytes = 0;
         this.#seal.onCheckpoint();
@@ -538,18 +542,9 @@ export class SqliteWriter {
     });
   }
 
-  /**
-   * Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly.
-   */
-  #runCheckpoint(mode: CheckpointMode): boolean {
-    const timeoutMs = pragmaValue(this.#db, "busy_timeout");
-    if (this.#isCheckpointBlocked) pragmaValue(this.#db, "busy_timeout = 20");
-    try {
-      this.#isCheckpointBlocked = pragmaValue(this.#db, `wal_checkpoint(${mode})`) !== 0;
-    } finally {
-      pragmaValue(this.#db, `busy_timeout = ${timeoutMs}`);
-    }
-    return !this.#isCheckpointBlocked;
+  /** Makes durable what SQLite has synced itself. */
+  #completeSync(): void {
+    if (this.#options.sync) this.#guard(() => this.#pages.flushDriveCache());
   }
 
   /**
