@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../lib/logger.ts";
 import { exitProcess } from "../lib/runtime/process/stdio.ts";
+import { stopSignals } from "../lib/runtime/process/stop-signals.ts";
 
 export interface Stop {
   /** Resolves to the exit status when shutdown is requested. */
@@ -19,7 +20,12 @@ export interface Stop {
 }
 
 /** Go's signal descriptions, as they appear in etcd's log. */
-const signalDescriptions: Readonly<Record<string, string>> = { SIGTERM: "terminated", SIGINT: "interrupt" };
+const signalDescriptions: Readonly<Record<string, string>> = {
+  SIGTERM: "terminated",
+  SIGINT: "interrupt",
+  SIGBREAK: "interrupt",
+  SIGHUP: "terminated",
+};
 
 /**
  * npx forwards the SIGINT that the terminal has already sent to the process group, so one Ctrl+C arrives
@@ -48,8 +54,7 @@ export function untilStopped(logger: Logger): Stop {
     logger.warn("received signal; shutting down", { signal: signalDescriptions[signal] ?? signal });
     end(0);
   };
-  process.on("SIGTERM", onSignal);
-  process.on("SIGINT", onSignal);
+  for (const signal of stopSignals) process.on(signal, onSignal);
   return {
     requested,
     signal: stopping.signal,

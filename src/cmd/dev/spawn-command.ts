@@ -6,6 +6,7 @@ import { constants } from "node:os";
 import { isatty } from "node:tty";
 import { fatalSignals } from "../../lib/runtime/process/fatal-signals.ts";
 import { type Child, startChild } from "../../lib/runtime/process/start-child.ts";
+import { consoleSignals } from "../../lib/runtime/process/stop-signals.ts";
 
 /** A command that could not be started. */
 export class CommandError extends Error {
@@ -87,7 +88,7 @@ export async function spawnCommand(
   const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
   signals.to((signal) => {
     const isFromTerminal = hasTerminal && (signal === "SIGINT" || signal === "SIGQUIT");
-    if (!isFromTerminal) sendSignal(child.pid, signal);
+    if (!isFromTerminal && !consoleSignals.includes(signal)) sendSignal(child.pid, signal);
   });
 
   const exit = await child.exited;

@@ -4,6 +4,7 @@
  */
 
 import { createLogger } from "../../../lib/logger.ts";
+import { stopRequested } from "../../../lib/runtime/process/stop-signals.ts";
 import { openSystemdService } from "../../../lib/runtime/systemd/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
@@ -40,14 +41,11 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
   });
   const service = openSystemdService(logger);
   try {
-    const stopRequested = new Promise<void>((resolve) => {
-      process.once("SIGTERM", resolve);
-      process.once("SIGINT", resolve);
-    });
+    const requested = stopRequested();
     const proxy = await startProxy(flags, logger, environment);
     logger.info("started gRPC proxy", { address: flags.string("listen-addr") });
     service?.serving();
-    await stopRequested;
+    await requested;
     service?.stopping();
     await proxy.stop(stopGraceMs);
     return 0;

@@ -5,6 +5,7 @@ import { messageOf } from "../../../lib/caught.ts";
 import { goQuote } from "../../../lib/go-quote.ts";
 import { createLogger, type Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
+import { stopRequested } from "../../../lib/runtime/process/stop-signals.ts";
 import { openSystemdService } from "../../../lib/runtime/systemd/systemd-service.ts";
 import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
@@ -69,10 +70,7 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
     const proxy = await TcpProxy.listen({ ...listen, remotes, retryDelayMs, logger });
     logger.info("ready to proxy client requests", { endpoints: remotes.all.map(({ address }) => address) });
     service?.serving();
-    await new Promise<void>((resolve) => {
-      process.once("SIGTERM", resolve);
-      process.once("SIGINT", resolve);
-    });
+    await stopRequested();
     proxy.close();
     return 0;
   } catch (error) {

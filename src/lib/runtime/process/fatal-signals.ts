@@ -1,24 +1,51 @@
 /** The signals that request the termination of a process. */
+import { openLibcSync } from "../libc.ts";
 import { readOrEmpty } from "./reservation-limit.ts";
+import { consoleSignals, stopSignals } from "./stop-signals.ts";
 
 /** Their numbers are the same on all POSIX systems. */
 const numbers = { SIGHUP: 1, SIGINT: 2, SIGQUIT: 3, SIGTERM: 15 } as const;
-type FatalSignal = keyof typeof numbers;
+type PosixSignal = keyof typeof numbers;
 
-/** Linux's mask of the signals that the parent has ignored, for example with `nohup`. */
-const ignoredMask = BigInt(`0x${/^SigIgn:\s+(\w+)/m.exec(readOrEmpty("/proc/self/status"))?.[1] ?? 0}`);
+/** SIG_IGN in <signal.h>. */
+const ignore = 1n;
+/** More than any system needs for `struct sigaction`, which starts with the handler. */
+const actionBytes = 256;
 
-function isFatal(signal: FatalSignal): boolean {
-  if (process.platform === "win32") return signal !== "SIGQUIT";
+/**
+ * Returns a test for the signals that the parent has ignored, for example with `nohup`. Its result is
+ * undefined if the system does not reveal them.
+ */
+function readIgnored(): (signal: number) => boolean | undefined {
+  const mask = /^SigIgn:\s+(\w+)/m.exec(readOrEmpty("/proc/self/status"))?.[1];
+  if (mask !== undefined) return (signal) => ((BigInt(`0x${mask}`) >> BigInt(signal - 1)) & 1n) === 1n;
 
-  // A Go binary keeps ignoring only these two.
-  const canBeIgnored = signal === "SIGHUP" || signal === "SIGINT";
-  const isIgnored = ((ignoredMask >> BigInt(numbers[signal] - 1)) & 1n) === 1n;
-  return !(canBeIgnored && isIgnored);
+  // Node has given every signal its default action before it runs any script.
+  const isNode = !("bun" in process.versions || "deno" in process.versions);
+  if (isNode) return () => false;
+
+  // macOS has no /proc.
+  const libc = openLibcSync({ sigaction: { parameters: ["i32", "u64", "buffer"], result: "i32" } });
+  return (signal) => {
+    const action = Buffer.alloc(actionBytes);
+    const isRead = libc?.sigaction(signal, 0, action) === 0;
+    return isRead ? action.readBigUInt64LE() === ignore : undefined;
+  };
+}
+
+function fatalPosixSignals(): PosixSignal[] {
+  const isIgnored = readIgnored();
+  // A Go binary keeps ignoring only these two. If in doubt, `nohup` must keep its effect.
+  const staysIgnored: Partial<Record<PosixSignal, boolean>> = {
+    SIGHUP: isIgnored(numbers.SIGHUP) ?? true,
+    SIGINT: isIgnored(numbers.SIGINT) ?? false,
+  };
+  return (Object.keys(numbers) as PosixSignal[]).filter((signal) => !staysIgnored[signal]);
 }
 
 /** Omits the signals that were ignored at startup, because a listener would make them effective again. */
-export const fatalSignals = (Object.keys(numbers) as FatalSignal[]).filter(isFatal);
+export const fatalSignals: readonly NodeJS.Signals[] =
+  process.platform === "win32" ? stopSignals : fatalPosixSignals();
 
 /**
  * Gives the fatal signals their default action. That replaces an inherited ignored SIGTERM, and Bun's
@@ -47,7 +74,8 @@ export function cleanUpAtEnd(cleanUp: () => void): () => void {
   };
   const interrupt = (signal: NodeJS.Signals): void => {
     finish();
-    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
+    if (process.listenerCount(signal) > 0) return;
+    process.kill(process.pid, consoleSignals.includes(signal) ? "SIGTERM" : signal);
   };
 
   process.on("exit", finish);
@@ -70,7 +98,7 @@ export function exitOnSignalsAsProcessOne(): void {
   for (const signal of fatalSignals) {
     process.on(signal, () => {
       const hasOtherListener = process.listenerCount(signal) > 1;
-      if (!hasOtherListener) process.exit(128 + numbers[signal]);
+      if (!hasOtherListener) process.exit(128 + numbers[signal as PosixSignal]);
     });
   }
 }
