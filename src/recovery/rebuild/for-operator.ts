@@ -50,6 +50,9 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
   const result = await tryRebase(step, options, await options.sourcesOf(!step.isSingle));
   if (!("kind" in result)) return { report: result };
 
+  // The advice below gives up data, which may be intact.
+  if (result.obstacle !== undefined) throw result.obstacle;
+
   const problem = `found no database that the WAL continues (${result.reason})`;
   if (!step.isSingle) {
     throw new Error(

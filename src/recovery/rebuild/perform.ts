@@ -294,9 +294,7 @@ export async function tryRebase(
     });
   };
 
-  const result = await rebuilder
-    .withSite(rebaseOrInspect)
-    .catch((error) => failureOf(isUnfit(error) ? "unfit" : "blocked", messageOf(error)));
+  const result = await rebuilder.withSite(rebaseOrInspect).catch(rebaseFailureOf);
   if (!("kind" in result)) return result;
 
   const loadableRevision = old?.isLoadable ? old.position!.revision : undefined;
@@ -351,6 +349,13 @@ const withoutAuth =
   "the new database ends before authentication was enabled: enable it again before you admit clients";
 
 const failureOf = (kind: RebaseFailure["kind"], reason: string) => ({ kind, reason, hasCopied: false });
+
+function rebaseFailureOf(error: unknown): RebaseFailure {
+  if (isUnfit(error)) return failureOf("unfit", messageOf(error));
+
+  const isOwnObstacle = obstacles.some((obstacle) => error instanceof obstacle);
+  return { ...failureOf("blocked", messageOf(error)), ...(isOwnObstacle && { obstacle: toError(error) }) };
+}
 
 /** @throws if only an operator may install the candidate. */
 function requirePermitted({ isSingle }: RebaseStep, candidate: Candidate, old: OldState): void {

@@ -11,7 +11,7 @@ import { diskSpace } from "../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../lib/runtime/files/exists.ts";
 import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
-import { BackendClosedError, BackendCorruptError } from "../../storage/backend/errors.ts";
+import { BackendClosedError, BackendCorruptError, uncheckedError } from "../../storage/backend/errors.ts";
 import { databaseNames, incompleteMarker, names } from "./layout.ts";
 
 /**
@@ -101,7 +101,10 @@ export class FileBackendPair implements BackendPair {
       if (isFinding) return false;
       throw error;
     }
-    return this.current.checkAtOpen?.kind === "intact";
+
+    const result = this.current.checkAtOpen;
+    if (result?.kind === "not run") throw uncheckedError(this.displayName, result.problem);
+    return result?.kind === "intact";
   }
 
   async createNext(): Promise<Backend> {

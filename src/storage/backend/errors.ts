@@ -79,6 +79,10 @@ export class BackendIoError extends Error {
   }
 }
 
+/** The error for a store that must pass a check which could not run. It shows nothing about the data. */
+export const uncheckedError = (file: string, problem: string): BackendIoError =>
+  new BackendIoError(file, `cannot check the database (${problem})`, false);
+
 /**
  * Another version has written the database. It may be intact, so a recovery must not repair or replace it.
  */

@@ -69,12 +69,15 @@ export type SqliteDriverName = (typeof sqliteDriverNames)[number];
 
 /** The SQLite primary result codes that etclite handles. */
 export const SqliteCode = {
+  permission: 3,
   busy: 5,
+  noMemory: 7,
   readOnly: 8,
   ioError: 10,
   corrupt: 11,
   full: 13,
   cannotOpen: 14,
+  lockProtocol: 15,
   constraint: 19,
   notADatabase: 26,
   /** SQLITE_IOERR_SHMMAP, an extended code: the -shm file could not be memory-mapped. */
@@ -82,12 +85,15 @@ export const SqliteCode = {
 } as const;
 
 const codeOfName: ReadonlyMap<string, number> = new Map([
+  ["SQLITE_PERM", SqliteCode.permission],
   ["SQLITE_BUSY", SqliteCode.busy],
+  ["SQLITE_NOMEM", SqliteCode.noMemory],
   ["SQLITE_READONLY", SqliteCode.readOnly],
   ["SQLITE_IOERR", SqliteCode.ioError],
   ["SQLITE_CORRUPT", SqliteCode.corrupt],
   ["SQLITE_FULL", SqliteCode.full],
   ["SQLITE_CANTOPEN", SqliteCode.cannotOpen],
+  ["SQLITE_PROTOCOL", SqliteCode.lockProtocol],
   ["SQLITE_CONSTRAINT", SqliteCode.constraint],
   ["SQLITE_NOTADB", SqliteCode.notADatabase],
 ]);

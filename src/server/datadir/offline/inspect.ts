@@ -15,11 +15,8 @@ import { confStateFromJson, confStateKey, metaBucket } from "../../../state/memb
 import { formatId } from "../../../state/membership/member.ts";
 import { rowMismatches } from "../../../state/membership/raft-members.ts";
 import { Alarms, alarmBucket } from "../../../state/requests/alarm/alarms.ts";
-import {
-  checkStore,
-  type OnCheckProgress,
-  type StoreReport,
-} from "../../../storage/backend/sqlite/check/check.ts";
+import type { OnCheckProgress, StoreReport } from "../../../storage/backend/sqlite/check/check.ts";
+import { checkUnopened } from "../../../storage/backend/sqlite/check/check-at-open.ts";
 import { verifyWal, type WalReport } from "../../../storage/wal/verify.ts";
 import { hasEntry } from "../inventory.ts";
 import { databaseNames, incompleteMarker, names } from "../layout.ts";
@@ -68,7 +65,7 @@ export async function inspectDir(
     notes.push("this is the cache of a shared log: it has no WAL, and the shared log was not checked");
   const wal = isCache ? undefined : await inspectLog(log, problems, notes);
   const file = join(store, "store.db");
-  const found = await checkStore(store, undefined, onProgress);
+  const found = await checkUnopened(file, undefined, { onProgress });
   problems.push(
     ...found.problems.map((problem) => (problem.includes(file) ? problem : `${file}: ${problem}`)),
   );

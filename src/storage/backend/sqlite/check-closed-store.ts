@@ -9,7 +9,8 @@ import { exchange, workerPath } from "./worker-client.ts";
 
 /**
  * Checks the store in `dir` in another thread, and changes nothing. The store must not be open. The result is
- * "not run" if it is missing, in use or of another format, and "unreadable" also if it cannot be opened.
+ * "not run" if it is missing, in use, of another format or cannot be opened, and "unreadable" also if its
+ * header is corrupt.
  * @throws the signal's reason, or an error of the thread.
  */
 export async function checkClosedStore(dir: string, signal?: AbortSignal): Promise<CheckResult> {

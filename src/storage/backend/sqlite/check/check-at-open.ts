@@ -2,21 +2,21 @@
  * Decides whether a store must be checked before it opens, and checks it. Both precede the writer's
  * connection, which would checkpoint the -wal file into the database.
  */
-import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { isSameBoot } from "../../../../lib/runtime/boot.ts";
 import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import type { CheckResult } from "../../backend.ts";
-import { BackendCopyError, BackendCorruptError, inconsistencyError } from "../../errors.ts";
+import { BackendCopyError, BackendCorruptError, inconsistencyError, uncheckedError } from "../../errors.ts";
 import { openReader, pragmaValue, requireDiskSpace } from "../format/connection.ts";
-import { isCorrupt, throwIfLocked } from "../format/failures.ts";
-import { lengthOf } from "../format/file-length.ts";
+import { isCorrupt, throwIfUnavailable } from "../format/failures.ts";
 import { isCopy, sealedBoot, sealedOrigin } from "../format/seal.ts";
 import type { WorkerStart } from "../protocol.ts";
 import { checkStore, type StoreReport } from "./check.ts";
 import type { CheckControl, CheckReason } from "./check-control.ts";
+import { withoutTraces } from "./reader-files.ts";
+import type { CheckObserver } from "./store-check.ts";
 
 /** What the seal shows. */
 interface Provenance {
@@ -34,7 +34,7 @@ export interface OpenPlan extends Provenance {
 
 /**
  * Reads only the seal.
- * @throws BackendIoError if another process has the database open, or the disk has no space to open it.
+ * @throws BackendIoError if the database is in use or cannot be opened, or the disk has no space to open it.
  */
 export async function planOpen(start: WorkerStart): Promise<OpenPlan> {
   const { file, driver } = start;
@@ -56,7 +56,8 @@ function checkReasonOf(start: WorkerStart, { isNew, CopyError, boot }: Provenanc
 /**
  * A copy made after a crash or from a file system snapshot passes, and so does one whose only problems are
  * corrupt rows. Any other store passes unless it is inconsistent.
- * @throws BackendCorruptError if the store does not pass, or like `checkStore`.
+ * @throws BackendCorruptError if the store does not pass, BackendIoError if a copy cannot be checked, or like
+ * `checkStore`.
  */
 export async function checkBeforeOpen(
   { file, driver }: WorkerStart,
@@ -66,6 +67,7 @@ export async function checkBeforeOpen(
   const { result, hasOnlyCorruptRows } = await checkUnopened(file, driver, control);
   if (result.kind === "intact") return result;
 
+  if (CopyError !== undefined && result.kind === "not run") throw uncheckedError(file, result.problem);
   if (CopyError !== undefined && !hasOnlyCorruptRows) {
     throw new CopyError(
       file,
@@ -81,24 +83,9 @@ export async function checkBeforeOpen(
 export function checkUnopened(
   file: string,
   driver: SqliteDriverName | undefined,
-  { onProgress, onRead }: CheckControl,
+  { onProgress, onRead }: CheckObserver,
 ): Promise<StoreReport> {
   return withoutTraces(file, () => checkStore(dirname(file), driver, onProgress, onRead));
-}
-
-/** Passes `read` the size of the -wal file, or undefined if there is none. */
-async function withoutTraces<T>(
-  file: string,
-  read: (walBytes: number | undefined) => Promise<T>,
-): Promise<T> {
-  const walBytes = lengthOf(`${file}-wal`);
-  try {
-    return await read(walBytes);
-  } finally {
-    // A read-only connection leaves these files behind, and the next start would treat them as evidence of a
-    // crash.
-    if (walBytes === undefined) for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
-  }
 }
 
 async function readProvenance(
@@ -115,10 +102,10 @@ async function readProvenance(
     if (!isCopy(db, file, walBytes)) return { boot: sealedBoot(db) };
     return { CopyError: sealedOrigin(db, file) === "copy" ? BackendCopyError : BackendCorruptError };
   } catch (error) {
-    throwIfLocked(error, file);
+    throwIfUnavailable(error, file);
 
-    // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
-    // -wal file).
+    // Leave the error to the writer if it is another I/O error or if the database was closed cleanly (it has
+    // no -wal file).
     return walBytes !== undefined && isCorrupt(error) ? { CopyError: BackendCorruptError } : {};
   } finally {
     db?.close();

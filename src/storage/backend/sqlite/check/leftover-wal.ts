@@ -6,14 +6,15 @@ import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
 import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
-import { isCorrupt, throwIfLocked } from "../format/failures.ts";
+import { isCorrupt, throwIfUnavailable } from "../format/failures.ts";
 import { lengthOf } from "../format/file-length.ts";
 import { closedStateOf, continuesClosedFile, type FileOrigin, sealedOrigin } from "../format/seal.ts";
+import { withoutTraces } from "./reader-files.ts";
 
 /**
  * Whether `file` is a closed database, and the -wal file beside it was not written for it. If that is
  * unknown, it is false. Only an error that recurs counts, because either result can discard transactions.
- * @throws BackendIoError if another process has the database open.
+ * @throws BackendIoError if the database is in use or cannot be opened.
  */
 export async function hasLeftoverWal(file: string): Promise<boolean> {
   if (!lengthOf(`${file}-wal`)) return false;
@@ -35,23 +36,25 @@ export async function hasLeftoverWal(file: string): Promise<boolean> {
     });
   };
   return confirmRead(isLeftover).catch((error: unknown) => {
-    throwIfLocked(error, file);
+    throwIfUnavailable(error, file);
     return isCorrupt(error);
   });
 }
 
 /**
  * Whether `file` was last written where it is, or was copied there afterwards. Undefined if that is unknown.
- * @throws BackendIoError if another process has the database open.
+ * @throws BackendIoError if the database is in use or cannot be opened.
  */
 export async function originOf(file: string): Promise<FileOrigin | undefined> {
+  if (lengthOf(file) === undefined) return undefined;
+
   const driver = await sqliteDriver();
   const readOrigin = async () => {
     requireDiskSpace(driver, file);
     return readOnce(openReader(driver, file, 0), (db) => sealedOrigin(db, file));
   };
-  return confirmRead(readOrigin).catch((error: unknown) => {
-    throwIfLocked(error, file);
+  return withoutTraces(file, () => confirmRead(readOrigin)).catch((error: unknown) => {
+    throwIfUnavailable(error, file);
     return undefined;
   });
 }

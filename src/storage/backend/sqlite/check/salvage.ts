@@ -4,7 +4,6 @@
  * index tables are rebuilt by the copy. Any page may be stale, so the result is compared with the seal.
  */
 
-import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
@@ -44,6 +43,7 @@ import { emptyState, readState, type State, toPosition } from "../format/state.t
 import { hasLargeValue, referenceOf, ValueReader } from "../format/value-file.ts";
 import { intactLogRow, keyName } from "../format/verify-row.ts";
 import { confirmStoreRead } from "./confirm.ts";
+import { removeReaderFiles } from "./reader-files.ts";
 import { type Census, RowCensus } from "./row-census.ts";
 import { attempt, IndexSalvager, LogSalvager, scanMilestones } from "./salvage-reader.ts";
 
@@ -670,11 +670,6 @@ class ImportBatch {
     const revision = versions.at(-1)!.modRevision;
     return { ...toPosition(emptyState), meta: [], versions, revision, isImport: true, importContinues: true };
   }
-}
-
-/** A read-only connection leaves these files behind, and they would look like those of a server. */
-function removeReaderFiles(file: string): void {
-  for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
 }
 
 function isIntactMeta({ bucket, key, value, row_check }: BucketRow): boolean {

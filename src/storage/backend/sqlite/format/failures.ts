@@ -65,6 +65,19 @@ export function throwIfLocked(error: unknown, file: string): void {
   if (sqliteCodeOf(error) === SqliteCode.busy) throw toBackendError(error, file);
 }
 
+/**
+ * Call it before an error counts as the answer to a question about the database, because a later attempt to
+ * open that may succeed. A full disk is left to the writer, whose caller waits for space.
+ * @throws BackendIoError if the database is locked, or one of its files cannot be opened.
+ */
+export function throwIfUnavailable(error: unknown, file: string): void {
+  throwIfLocked(error, file);
+  if (sqliteCodeOf(error) !== SqliteCode.cannotOpen) return;
+
+  const converted = toBackendError(error, file);
+  if (!isOutOfSpace(converted)) throw converted;
+}
+
 /** Whether `error`, from SQLite or from the backend, reports corruption or a failed read. */
 export const isCorrupt = (error: unknown): boolean =>
   toBackendError(error, "") instanceof BackendCorruptError;
@@ -97,7 +110,7 @@ export function toBackendError(error: unknown, file: string): Error {
       return new BackendIoError(file, isShmGrowthError(error) ? shmGrowthText : fullText, true, error);
     case SqliteCode.readOnly:
     case SqliteCode.cannotOpen: {
-      const accessError = diagnoseDatabaseAccess(file);
+      const accessError = file === "" ? undefined : diagnoseDatabaseAccess(file);
       return new BackendIoError(
         accessError?.path ?? file,
         accessError?.reason ?? error.message,
@@ -105,6 +118,10 @@ export function toBackendError(error: unknown, file: string): Error {
         error,
       );
     }
+    case SqliteCode.permission:
+    case SqliteCode.noMemory:
+    case SqliteCode.lockProtocol:
+      return new BackendIoError(file, error.message, false, error);
     case SqliteCode.shmMap:
       return noSharedMemory(file, error);
     case SqliteCode.ioError:
