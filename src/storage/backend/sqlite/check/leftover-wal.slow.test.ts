@@ -1,14 +1,25 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { BackendIoError } from "../../errors.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openReader } from "../format/connection.ts";
 import { openSqliteBackend } from "../sqlite-backend.ts";
 import { checkOnce } from "./check.ts";
-import { hasLeftoverWal } from "./leftover-wal.ts";
+import { planOpen } from "./check-at-open.ts";
+import { hasLeftoverWal, originOf } from "./leftover-wal.ts";
 
 // The name has characters that are special in a URI.
 const root = mkdtempSync(join(tmpdir(), "etclite-leftover #%41-"));
@@ -54,6 +65,26 @@ describe("a -wal file", { skip: driver.name === "better-sqlite3" && "cannot igno
 
     writeFileSync(file, (await closedStore("second", "x".repeat(1000))).closedFile);
     assert.equal(await hasLeftoverWal(file), true);
+  });
+
+  it("that cannot be opened answers no question about the database", {
+    skip: process.platform === "win32" && "needs a link that SQLite does not follow",
+  }, async () => {
+    const { dir, history, closedFile } = await closedStore("linked");
+    const file = fileIn(await crashAfterWrite(dir, history));
+    writeFileSync(file, closedFile);
+    renameSync(`${file}-wal`, `${file}.frames`);
+    symlinkSync(`${file}.frames`, `${file}-wal`);
+
+    await assert.rejects(hasLeftoverWal(file), BackendIoError);
+    await assert.rejects(originOf(file), BackendIoError);
+    await assert.rejects(planOpen({ file } as never), BackendIoError);
+  });
+
+  it("is not left behind by the test for a copy", async () => {
+    const { dir } = await closedStore("asked");
+    assert.equal(await originOf(fileIn(dir)), "original");
+    assert.deepEqual(readdirSync(dir), ["store.db"]);
   });
 
   it("survives a check beside an empty database file", async () => {
