@@ -193,7 +193,6 @@ ${page.take("alarm list", "alarm disarm", "endpoint hashkv", "utl hashkv", "utl 
     workDir: "clone",
     needsNewNode: true,
     expected: {
-      "a test replaces the leader": /^m\d replaced m\d\nblue$/m,
       "a Hono application serves the store": /"value":"hello"\}\],"count":"1"\}/,
       "a job runs in one worker, and then in another": /^(process \d+ runs the job\n){3}/m,
       "a member runs in a worker thread": /^revision 2$/m,

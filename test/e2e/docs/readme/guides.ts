@@ -236,6 +236,7 @@ function testing(page: CodeBlocks): string {
     .take("npm run pack")
     .replaceAll("my-app", "my-tests");
   return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
+${page.write("failover.mjs", "// failover.mjs")}${page.take("node failover.mjs")}
 ${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
 mkdir go python java
 (cd go; ${page.write("greeting_test.go", "package greeting")}${page.take("go mod init")})
@@ -422,6 +423,7 @@ export const guides: readonly Document[] = [
       "the cluster survives the loss of its leader":
         /^m\d is killed\nm\d\ngreeting\nhello\nall members are restored$/m,
       "the JavaScript test passes": /^\S+ pass 1$/m,
+      "a test replaces the leader": /^m\d replaced m\d\nblue$/m,
       "the Go test passes": /^ok\s+greeting\s/m,
       "the Python test passes": / 1 passed/,
       "the Java test passes": /Tests run: 1, Failures: 0, Errors: 0/,
