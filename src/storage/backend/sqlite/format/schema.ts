@@ -20,8 +20,8 @@
  * A link refers to a missing row only if compaction removed it (see past.ts).
  *
  * Parameters outside VALUES and SET are written `+?`. With a bare `?` in a comparison or LIMIT, the planner
- * inspects the value and SQLite (3.54) re-prepares the statement on every execution, which raised a point
- * read from 2.5 us to 12 us.
+ * inspects the value and SQLite (3.54) re-prepares the statement on every execution, which makes a point
+ * read about five times as slow.
  */
 
 /** PRAGMA application_id of an etclite database: "etcl". */
