@@ -115,11 +115,14 @@ export function encodeKeyValue(kv: KeyValue): Uint8Array {
 }
 
 /**
- * Decodes a KeyValue. `key` and `value` are views into `bytes`.
+ * Decodes the KeyValue in the bytes [from, to). `key` and `value` are views into `bytes`.
  * @throws DecodeError if the input is malformed.
  */
-export function decodeKeyValue(bytes: Uint8Array): KeyValue {
+export function decodeKeyValue(bytes: Uint8Array, from = 0, to = bytes.length): KeyValue {
   const reader = new Reader(bytes);
+  reader.at = from;
+  reader.end = to;
+
   let key = noBytes;
   let createRevision = 0;
   let modRevision = 0;

@@ -3,52 +3,56 @@
  * which is fast in JavaScript. An attacker cannot construct collisions without the key.
  */
 
-/** The four words of the state. */
-let v0 = 0;
-let v1 = 0;
-let v2 = 0;
-let v3 = 0;
+/** The two words of a key. */
+export type HashKey = readonly [number, number];
 
-function rounds(count: number): void {
-  for (let i = 0; i < count; i++) {
-    v0 = (v0 + v1) | 0;
-    v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;
-    v0 = (v0 << 16) | (v0 >>> 16);
-    v2 = (v2 + v3) | 0;
-    v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2;
-    v0 = (v0 + v3) | 0;
-    v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0;
-    v2 = (v2 + v1) | 0;
-    v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2;
-    v2 = (v2 << 16) | (v2 >>> 16);
-  }
-}
-
-function absorb(word: number): void {
-  v3 ^= word;
-  rounds(2);
-  v0 ^= word;
+export function randomHashKey(): HashKey {
+  const [first, second] = crypto.getRandomValues(new Uint32Array(2));
+  return [first!, second!];
 }
 
 /** Writes the two unsigned 32-bit halves of the hash to `into`. */
-export function halfSipHash(bytes: Uint8Array, key: readonly [number, number], into: Uint32Array): void {
-  const [k0, k1] = key;
-  v0 = k0 | 0;
-  v1 = k1 ^ 0xee;
-  v2 = 0x6c796765 ^ k0;
-  v3 = 0x74656462 ^ k1;
-  const { length } = bytes;
-  const alignedLength = length & ~3;
-  for (let at = 0; at < alignedLength; at += 4) {
-    absorb(bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24));
+export function halfSipHash(bytes: Uint8Array, key: HashKey, into: Uint32Array): void {
+  // The state is local, because the AOT compiler cannot infer that a variable of the module is an integer.
+  let v0 = key[0] | 0;
+  let v1 = key[1] ^ 0xee;
+  let v2 = key[0] ^ 0x6c796765;
+  let v3 = key[1] ^ 0x74656462;
+
+  // One step for each word of the input, and then one for each half of the output.
+  const words = (bytes.length >>> 2) + 1;
+  for (let step = 0; step < words + 2; step++) {
+    const isInput = step < words;
+    const word = isInput ? wordAt(bytes, 4 * step) : 0;
+    v3 ^= word;
+    if (step === words) v2 ^= 0xee;
+    if (step > words) v1 ^= 0xdd;
+
+    for (let rounds = isInput ? 2 : 4; rounds > 0; rounds--) {
+      v0 = (v0 + v1) | 0;
+      v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;
+      v0 = (v0 << 16) | (v0 >>> 16);
+      v2 = (v2 + v3) | 0;
+      v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2;
+      v0 = (v0 + v3) | 0;
+      v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0;
+      v2 = (v2 + v1) | 0;
+      v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2;
+      v2 = (v2 << 16) | (v2 >>> 16);
+    }
+
+    v0 ^= word;
+    if (!isInput) into[step - words] = v1 ^ v3;
   }
+}
+
+/** The last word has the remaining bytes, and the input's length. */
+function wordAt(bytes: Uint8Array, at: number): number {
+  const { length } = bytes;
+  if (at + 4 <= length)
+    return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+
   let last = length << 24;
-  for (let at = alignedLength; at < length; at++) last |= bytes[at]! << (8 * (at - alignedLength));
-  absorb(last);
-  v2 ^= 0xee;
-  rounds(4);
-  into[0] = v1 ^ v3;
-  v1 ^= 0xdd;
-  rounds(4);
-  into[1] = v1 ^ v3;
+  for (let i = at; i < length; i++) last |= bytes[i]! << (8 * (i - at));
+  return last;
 }

@@ -5,19 +5,18 @@
  * Versions superseded by a compaction are excluded even if their rows still exist. After a compaction, an
  * extra pass over the history finds the older versions that are still current.
  */
-import { randomInt } from "node:crypto";
 import { errors } from "../../codec/errors/table.ts";
-import { decodeKeyValue } from "../../codec/key-value.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { crc32c } from "../../lib/crc32c.ts";
+import { crc32c, crc32cOfView } from "../../lib/crc32c.ts";
 import type { Disk } from "../../lib/disk.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { metaBucket } from "../../state/membership/conf-state-row.ts";
 import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
 import { readPosition } from "../../state/snapshot/file-position.ts";
-import { decodeRevisionKey, describeInvalidRevision } from "../../state/snapshot/revision-key.ts";
+import { keyValueOfRow, revisionOfRow } from "../../state/snapshot/history-rows.ts";
 import { type BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
-import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import type { NodePage } from "../../storage/bbolt/node-page.ts";
+import { readBuckets, readLeafPages } from "../../storage/bbolt/read-rows.ts";
 import { LiveKeys } from "./live-keys.ts";
 
 export interface HashKv {
@@ -40,16 +39,6 @@ export async function hashFile(disk: Disk, path: string, revision: number): Prom
   }
 }
 
-interface HistoryRow {
-  /** The row's zero-based position in the history. */
-  readonly ordinal: number;
-  readonly main: number;
-  readonly isTombstone: boolean;
-  readonly row: Uint8Array;
-  readonly value: Uint8Array;
-  readonly key: () => Uint8Array;
-}
-
 class FileHasher {
   readonly #file: DatabaseFile;
   #root: BucketRoot | undefined;
@@ -68,73 +57,61 @@ class FileHasher {
     const compacted = Math.max(position.scheduledCompaction, position.finishedCompaction);
     if (compacted > 0) this.#compactRevision = compacted;
 
-    for await (const { main } of this.#history()) this.#latestRevision = main;
-    this.#latestRevision = Math.max(this.#latestRevision, this.#compactRevision);
-
+    const hash = await this.#hashUpTo(requested === 0 ? Number.POSITIVE_INFINITY : requested);
+    const latestRevision = Math.max(this.#latestRevision, this.#compactRevision);
     if (requested > 0 && requested < this.#compactRevision) throw errors.compacted();
-    if (requested > this.#latestRevision) throw errors.futureRev();
+    if (requested > latestRevision) throw errors.futureRev();
 
-    const hashRevision = requested === 0 ? this.#latestRevision : requested;
-    const hash = await this.#hashUpTo(hashRevision);
+    const hashRevision = requested === 0 ? latestRevision : requested;
     return { hash, hashRevision, compactRevision: this.#compactRevision };
   }
 
+  /** Reads the history to its end, and so finds the latest revision too. */
   async #hashUpTo(revision: number): Promise<number> {
     const kept = this.#compactRevision > 0 ? await this.#keptAt(revision) : undefined;
 
     let hash = crc32c(encodeUtf8(keyBucket));
-    for await (const { ordinal, main, isTombstone, row, value } of this.#history()) {
-      if (main > revision) break;
+    let ordinal = 0;
+    for await (const leaf of this.#leaves()) {
+      const view = leaf.view();
+      for (let row = 0; row < leaf.count; row++, ordinal++) {
+        const { main, isTombstone } = revisionOfRow(this.#file, leaf, row);
+        this.#latestRevision = main;
 
-      const isSuperseded = main <= this.#compactRevision && kept !== undefined && !kept.has(ordinal);
-      if (isSuperseded) continue;
+        const isSuperseded = main <= this.#compactRevision && kept !== undefined && !kept.has(ordinal);
+        // Older etcd versions remove the tombstones at the compact revision, and newer ones do not.
+        const isOptional = main === this.#compactRevision && isTombstone;
+        if (main > revision || isSuperseded || isOptional) continue;
 
-      // Skip tombstones at the compact revision: older etcd versions remove them and newer ones do not.
-      if (main === this.#compactRevision && isTombstone) continue;
-
-      hash = crc32c(value, crc32c(row, hash));
+        hash = crc32cOfView(view, leaf.keyAt(row), leaf.valueEnd(row), hash);
+      }
     }
     return hash;
   }
 
   /**
-   * Returns the ordinals of the rows up to the compact revision that are still current at `revision`. Returns
-   * undefined if no key exists at `revision`, in which case etcd hashes all rows.
+   * Returns the positions in the history of the rows up to the compact revision that are still current at
+   * `revision`. Returns undefined if no key exists at `revision`, in which case etcd hashes all rows.
    */
   async #keptAt(revision: number): Promise<Set<number> | undefined> {
-    const live = new LiveKeys([randomInt(2 ** 32), randomInt(2 ** 32)]);
+    const live = new LiveKeys();
     const latest = new Map<string, number>();
-    for await (const { ordinal, main, isTombstone, key } of this.#history()) {
-      if (main > revision) break;
-      const bytes = key();
-      live.set(bytes, !isTombstone);
-      if (main <= this.#compactRevision && !isTombstone) latest.set(toBinaryKey(bytes), ordinal);
-      else latest.delete(toBinaryKey(bytes));
+    let ordinal = 0;
+    for await (const leaf of this.#leaves()) {
+      for (let row = 0; row < leaf.count; row++, ordinal++) {
+        const { main, isTombstone } = revisionOfRow(this.#file, leaf, row);
+        if (main > revision) break;
+
+        const { key } = keyValueOfRow(this.#file, leaf, row);
+        live.set(key, !isTombstone);
+        if (main <= this.#compactRevision && !isTombstone) latest.set(toBinaryKey(key), ordinal);
+        else latest.delete(toBinaryKey(key));
+      }
     }
     return live.count === 0 ? undefined : new Set(latest.values());
   }
 
-  async *#history(): AsyncGenerator<HistoryRow, void, undefined> {
-    if (this.#root === undefined) return;
-    let ordinal = 0;
-    for await (const { page, rows } of readLeaves(this.#file, this.#root)) {
-      for (const { key: row, value } of rows) {
-        const revisionKey = decodeRevisionKey(row);
-        if (revisionKey === undefined)
-          this.#file.fail(
-            page,
-            describeInvalidRevision(row, "a row of bucket key has no revision for its key"),
-          );
-        const { main, sub, isTombstone } = revisionKey;
-        const key = (): Uint8Array => {
-          try {
-            return decodeKeyValue(value).key;
-          } catch {
-            return this.#file.fail(page, `row ${main}_${sub} of bucket key cannot be read`);
-          }
-        };
-        yield { ordinal: ordinal++, main, isTombstone, row, value, key };
-      }
-    }
+  #leaves(): AsyncIterable<NodePage> | Iterable<NodePage> {
+    return this.#root === undefined ? [] : readLeafPages(this.#file, this.#root);
   }
 }

@@ -3,13 +3,13 @@
  * using 16 to 32 bytes per key. With ten million keys the collision probability is 1 in 300,000, and
  * collisions cannot be crafted without the seed.
  */
-import { halfSipHash } from "../../lib/half-siphash.ts";
+import { type HashKey, halfSipHash, randomHashKey } from "../../lib/half-siphash.ts";
 
 /** Initial capacity. The table grows to keep its load factor at or below 0.5. */
 const startSlots = 1024;
 
 export class LiveKeys {
-  readonly #seed: readonly [number, number];
+  readonly #seed: HashKey;
   /**
    * Two 32-bit words per slot, both zero if it is empty. The lowest bit of the second word is set if the key
    * exists.
@@ -19,7 +19,7 @@ export class LiveKeys {
   readonly #hash = new Uint32Array(2);
   count = 0;
 
-  constructor(seed: readonly [number, number]) {
+  constructor(seed: HashKey = randomHashKey()) {
     this.#seed = seed;
   }
 

@@ -1,16 +1,14 @@
 /** Computes the values that `etcdutl snapshot status` reports for a database file. */
-import { randomInt } from "node:crypto";
-import { decodeKeyValue } from "../../codec/key-value.ts";
-import { toBinaryKey } from "../../lib/binary-key.ts";
-import { crc32c } from "../../lib/crc32c.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { crc32c, crc32cOfView } from "../../lib/crc32c.ts";
 import type { Disk } from "../../lib/disk.ts";
-import { encodeUtf8 } from "../../lib/utf8.ts";
 import { metaBucket } from "../../state/membership/conf-state-row.ts";
 import { keyBucket, positionKeys } from "../../state/snapshot/etcd-buckets.ts";
-import { decodeRevisionKey, describeInvalidRevision } from "../../state/snapshot/revision-key.ts";
+import { keyValueOfRow, revisionOfRow } from "../../state/snapshot/history-rows.ts";
 import { checkFile } from "../../storage/bbolt/check-file.ts";
-import { type BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
-import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { DatabaseFile } from "../../storage/bbolt/database-file.ts";
+import type { NodePage } from "../../storage/bbolt/node-page.ts";
+import { readBuckets } from "../../storage/bbolt/read-rows.ts";
 import { LiveKeys } from "./live-keys.ts";
 
 export interface SnapshotStatus {
@@ -30,11 +28,17 @@ export interface SnapshotStatus {
 export async function readStatus(disk: Disk, path: string): Promise<SnapshotStatus> {
   const file = await DatabaseFile.open(disk, path);
   try {
-    const { problems, count } = await checkFile(file);
+    const reader = new StatusReader(file);
+    const { problems, count } = await checkFile(file, (leaf, buckets) => {
+      if (buckets.length === 1) reader.add(buckets[0]!, leaf);
+    });
     if (count > 0) {
       throw new Error(`snapshot file integrity check failed. ${count} errors found.\n${problems.join("\n")}`);
     }
-    return await new StatusReader(file).read();
+
+    // This rejects a row outside the buckets.
+    await readBuckets(file);
+    return reader.result();
   } finally {
     await file.close();
   }
@@ -42,17 +46,33 @@ export async function readStatus(disk: Disk, path: string): Promise<SnapshotStat
 
 class StatusReader {
   readonly #file: DatabaseFile;
-  readonly #live = new LiveKeys([randomInt(2 ** 32), randomInt(2 ** 32)]);
+  readonly #live = new LiveKeys();
+  #bucket: string | undefined;
   #hash = 0;
   #revision = 0;
   #version = "";
+  /** The first invalid row. The integrity check continues after it, because its problems take precedence. */
+  #failure: unknown;
 
   constructor(file: DatabaseFile) {
     this.#file = file;
   }
 
-  async read(): Promise<SnapshotStatus> {
-    for (const [name, root] of await readBuckets(this.#file)) await this.#readBucket(name, root);
+  /** Takes the leaves of all buckets, in order. */
+  add(bucket: string, leaf: NodePage): void {
+    if (bucket !== this.#bucket) this.#hash = crc32c(fromBinaryKey(bucket), this.#hash);
+    this.#bucket = bucket;
+
+    try {
+      if (this.#failure === undefined) this.#readRows(bucket, leaf);
+    } catch (error) {
+      this.#failure = error;
+    }
+  }
+
+  /** @throws BboltCorruptError if a row was invalid. */
+  result(): SnapshotStatus {
+    if (this.#failure !== undefined) throw this.#failure;
     return {
       hash: this.#hash,
       revision: this.#revision,
@@ -62,30 +82,24 @@ class StatusReader {
     };
   }
 
-  async #readBucket(name: string, root: BucketRoot): Promise<void> {
-    this.#hash = crc32c(encodeUtf8(name), this.#hash);
-    for await (const { page, rows } of readLeaves(this.#file, root)) {
-      for (const { key, value, isBucket } of rows) {
-        this.#hash = crc32c(key, this.#hash);
-        if (isBucket) continue;
-        this.#hash = crc32c(value, this.#hash);
-        if (name === keyBucket) this.#readVersion(page, key, value);
-        else if (name === metaBucket && toBinaryKey(key) === positionKeys.storageVersion) {
-          this.#version = toBinaryKey(value);
-        }
+  #readRows(bucket: string, leaf: NodePage): void {
+    const view = leaf.view();
+    for (let row = 0; row < leaf.count; row++) {
+      const isBucket = leaf.isBucket(row);
+      const end = isBucket ? leaf.keyEnd(row) : leaf.valueEnd(row);
+      this.#hash = crc32cOfView(view, leaf.keyAt(row), end, this.#hash);
+      if (isBucket) continue;
+
+      if (bucket === keyBucket) this.#readVersion(leaf, row);
+      else if (bucket === metaBucket && toBinaryKey(leaf.key(row)) === positionKeys.storageVersion) {
+        this.#version = toBinaryKey(leaf.value(row));
       }
     }
   }
 
-  #readVersion(page: number, key: Uint8Array, value: Uint8Array): void {
-    const revisionKey = decodeRevisionKey(key);
-    if (revisionKey === undefined)
-      this.#file.fail(page, describeInvalidRevision(key, "a row of bucket key has no revision for its key"));
-    this.#revision = revisionKey.main;
-    try {
-      this.#live.set(decodeKeyValue(value).key, !revisionKey.isTombstone);
-    } catch {
-      this.#file.fail(page, `row ${revisionKey.main}_${revisionKey.sub} of bucket key cannot be read`);
-    }
+  #readVersion(leaf: NodePage, row: number): void {
+    const { main, isTombstone } = revisionOfRow(this.#file, leaf, row);
+    this.#revision = main;
+    this.#live.set(keyValueOfRow(this.#file, leaf, row).key, !isTombstone);
   }
 }

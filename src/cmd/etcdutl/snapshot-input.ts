@@ -1,12 +1,10 @@
 /** Finds out what kind of file was passed as a snapshot. */
 
-import { ageMagic } from "../../backup/keys.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
 import { guardTitle } from "../../server/datadir/etcd-guard-file.ts";
 import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../server/datadir/stop-snapshot-header.ts";
 import type { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
-import { verifyHash } from "./hash-trailer.ts";
 
 export interface SnapshotInput {
   /** Shows the file as etcd's tools would have saved it. */
@@ -32,8 +30,12 @@ export async function inspectSnapshot(
   await file.close();
 
   rejectNonSnapshot(path, head);
-  if (!isStopSnapshot(head))
-    return { disk, checksums: verifiesHash ? await verifyHash(disk, path) : undefined };
+  const hasHeader = isStopSnapshot(head);
+  if (!hasHeader && !verifiesHash) return { disk, checksums: undefined };
+
+  // Loading `node:crypto` would be a fifth of the cost of a small file's status.
+  const { verifyHash } = await import("./hash-trailer.ts");
+  if (!hasHeader) return { disk, checksums: await verifyHash(disk, path) };
 
   const afterHeader: Disk = {
     ...disk,
@@ -66,7 +68,7 @@ function rejectNonSnapshot(path: string, head: Buffer): void {
   if (head.toString("latin1", 257, 262) === "ustar")
     throw new Error(`${path} is a tar archive: extract the snapshot from it first`);
 
-  if (ageMagic.equals(head.subarray(0, ageMagic.length))) {
+  if (head.toString("latin1").startsWith("age-encryption.org/")) {
     throw new Error(
       `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,
     );

@@ -90,6 +90,18 @@ describe("etcdutl snapshot status", () => {
     });
   });
 
+  it("reports an invalid row, but first the problems of the integrity check", async () => {
+    const bytes = readFileSync(await validSnapshot());
+    const at = bytes.indexOf("\x0a\x04gone");
+    bytes[at + 1] = 0x7f;
+    const invalid = await utl("snapshot", "status", saved(bytes));
+    assert.equal(invalid.status, 1);
+    assert.match(invalid.err, /page \d+: cannot decode row \d+_0 of bucket key/);
+
+    bytes[5 * 4096] = 99;
+    assert.match((await utl("snapshot", "status", saved(bytes))).err, /integrity check failed/);
+  });
+
   it("reports invalid files", async () => {
     const bytes = readFileSync(await validSnapshot());
     const cut = await utl("snapshot", "status", saved(bytes.subarray(0, 30_000)));

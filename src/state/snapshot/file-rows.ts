@@ -1,8 +1,6 @@
-/** Validates the rows of a database file and converts them to rows of the store. */
+/** Special and small rows of a database file. history-rows.ts reads the others. */
 
-import { decodeKeyValue } from "../../codec/key-value.ts";
 import { decodeLeaseRow, leaseIdOfRowKey } from "../../codec/lease-row.ts";
-import { DecodeError } from "../../codec/protowire-read.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
@@ -16,10 +14,6 @@ import { leaseBucket } from "../lease/lessor.ts";
 import { Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
 import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
-import { decodeRevisionKey, describeInvalidRevision, type RevisionKey } from "./revision-key.ts";
-
-/** The store keeps sub-revisions in 32 bits. */
-const subMax = 0xffff_ffff;
 
 /**
  * Returns the row that etcdutl writes to bump the revision: the empty key, which no client can write, without
@@ -35,50 +29,6 @@ export function bumpedTo(revision: Revision): Version {
     lease: noLease,
     value: noBytes,
   };
-}
-
-/**
- * Decodes a row of the "key" bucket.
- * @throws BboltCorruptError
- */
-export function versionOf(file: DatabaseFile, page: number, { key, value }: Row): Version {
-  const revisionKey =
-    decodeRevisionKey(key) ??
-    file.fail(page, describeInvalidRevision(key, "a row of bucket key has an invalid revision key"));
-  const { main, sub, isTombstone } = revisionKey;
-  const revision = main as Revision;
-  if (sub > subMax) file.fail(page, `${nameOf(revisionKey)} has a sub-revision that exceeds 32 bits`);
-  if (value.length === 0 && !isTombstone) return { ...bumpedTo(revision), sub };
-  const kv = decoded(file, page, revisionKey, value);
-  const metadata = { key: toBinaryKey(kv.key), modRevision: revision, sub };
-  if (isTombstone) {
-    const emptyFields = { createRevision: 0 as Revision, version: 0, lease: noLease, value: noBytes };
-    return { ...metadata, ...emptyFields };
-  }
-  const { createRevision, version, lease } = kv;
-  if (kv.modRevision !== main)
-    file.fail(page, `${nameOf(revisionKey)} has mismatched mod revision ${kv.modRevision}`);
-  if (!(version > 0 && createRevision > 0 && createRevision <= main && Number.isSafeInteger(version))) {
-    file.fail(
-      page,
-      `${nameOf(revisionKey)} has version ${version} and was created at revision ${createRevision}`,
-    );
-  }
-  return { ...metadata, createRevision: createRevision as Revision, version, lease, value: kv.value };
-}
-
-function decoded(file: DatabaseFile, page: number, revisionKey: RevisionKey, value: Uint8Array) {
-  try {
-    return decodeKeyValue(value);
-  } catch (error) {
-    if (error instanceof DecodeError)
-      file.fail(page, `cannot decode ${nameOf(revisionKey)}: ${error.message}`);
-    throw error;
-  }
-}
-
-function nameOf({ main, sub }: RevisionKey): string {
-  return `row ${main}_${sub} of bucket key`;
 }
 
 /**

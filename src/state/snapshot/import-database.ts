@@ -8,12 +8,13 @@ import { type RaftIndex, type Revision, type Term, termAfterJump } from "../../l
 import type { Backend, MetaChange, SealedMemtable, Version } from "../../storage/backend/backend.ts";
 import type { BucketRoot, DatabaseFile } from "../../storage/bbolt/database-file.ts";
 import type { Row } from "../../storage/bbolt/database-source.ts";
-import { readBuckets, readLeaves } from "../../storage/bbolt/read-rows.ts";
+import { readBuckets, readLeafPages, readLeaves } from "../../storage/bbolt/read-rows.ts";
 import { isFirstRevision } from "../auth/auth-state.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
 import { keyBucket, plainBuckets } from "./etcd-buckets.ts";
 import { checkStorageVersion, type FilePosition, isPositionKey, readPosition } from "./file-position.ts";
-import { bumpedTo, checkPlainRow, versionOf } from "./file-rows.ts";
+import { bumpedTo, checkPlainRow } from "./file-rows.ts";
+import { versionOfRow } from "./history-rows.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 
 /** Approximate limits of one batch. Larger ones are no faster, and exceed the smallest memory limit. */
@@ -148,9 +149,9 @@ async function importRows(
 }
 
 async function importVersions(file: DatabaseFile, root: BucketRoot, writer: BatchWriter): Promise<void> {
-  for await (const { page, rows } of readLeaves(file, root)) {
-    for (const row of rows) {
-      const backpressure = writer.addVersion(versionOf(file, page, row));
+  for await (const leaf of readLeafPages(file, root)) {
+    for (let row = 0; row < leaf.count; row++) {
+      const backpressure = writer.addVersion(versionOfRow(file, leaf, row));
       if (backpressure !== undefined) await backpressure;
     }
   }

@@ -38,13 +38,13 @@ export function writeRevisionKey(
   return at + tombstoneKeyBytes;
 }
 
-/** Returns undefined if the key is malformed or a number is not a safe integer. */
-export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
-  const isTombstone = bytes.length === tombstoneKeyBytes;
-  if (!isTombstone && bytes.length !== revisionKeyBytes) return undefined;
-  if (bytes[8] !== separator || (isTombstone && bytes[17] !== tombstoneMarker)) return undefined;
-  const main = readNumber(bytes, 0);
-  const sub = readNumber(bytes, 9);
+/** Decodes the bytes [from, to). Returns undefined if the key is malformed or a number is not a safe integer. */
+export function decodeRevisionKey(bytes: Uint8Array, from = 0, to = bytes.length): RevisionKey | undefined {
+  const isTombstone = to - from === tombstoneKeyBytes;
+  if (!isTombstone && to - from !== revisionKeyBytes) return undefined;
+  if (bytes[from + 8] !== separator || (isTombstone && bytes[to - 1] !== tombstoneMarker)) return undefined;
+  const main = readNumber(bytes, from);
+  const sub = readNumber(bytes, from + 9);
   return Number.isSafeInteger(main) && Number.isSafeInteger(sub) ? { main, sub, isTombstone } : undefined;
 }
 
@@ -71,7 +71,9 @@ export function decodeNumber(bytes: Uint8Array): number | undefined {
 }
 
 function readNumber(bytes: Uint8Array, at: number): number {
-  let value = 0;
-  for (let i = at; i < at + 8; i++) value = value * 0x100 + bytes[i]!;
-  return value;
+  return readWord(bytes, at) * 2 ** 32 + readWord(bytes, at + 4);
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }

@@ -2,6 +2,7 @@
  * Reads ranges of a file through a small block cache. A bucket's pages are mostly consecutive, so one read
  * usually serves sixteen pages.
  */
+import { unclearedBytes } from "../../lib/arena.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 
 export const blockBytes = 64 * 1024;
@@ -48,7 +49,7 @@ export class FileBlockCache {
   }
 
   async #readFile(position: number, length: number): Promise<Uint8Array> {
-    const bytes = new Uint8Array(length);
+    const bytes = unclearedBytes(length);
     const count = await this.#file.read(bytes, position);
     if (count < length) throw new Error(`unexpected end of file at offset ${position + count}`);
     return bytes;

@@ -25,19 +25,23 @@ export class BlockChecksums {
 
   /** Returns the added part of `file`. Its reads reject if a block repeatedly differs from what was added. */
   verifying(file: DiskFile, disk: Disk, path: string): Pick<DiskFile, "read" | "size" | "close"> {
-    const readBlock = async (start: number) => {
-      const block = new Uint8Array(Math.min(blockBytes, this.#sizeBytes - start));
-      await file.read(block, start);
-      if (crc32(block, 0) === this.#sums[start / blockBytes]) return block;
+    const readBlock = async (block: Uint8Array, start: number) => {
+      const count = await file.read(block, start);
+      if (count === block.length && crc32(block, 0) === this.#sums[start / blockBytes]) return;
       throw new Error(`checksum mismatch at offset ${start} of ${path}; check the disk`);
     };
 
     const read = async (into: Uint8Array, position: number) => {
       const end = Math.min(position + into.length, this.#sizeBytes);
       for (let start = position - (position % blockBytes); start < end; start += blockBytes) {
-        const block = await confirmRead(() => readBlock(start), {
-          dropCaches: () => disk.dropCache?.(path, start),
-        });
+        const blockEnd = Math.min(start + blockBytes, this.#sizeBytes);
+        const isWhollyWanted = start >= position && blockEnd <= end;
+        const block = isWhollyWanted
+          ? into.subarray(start - position, blockEnd - position)
+          : new Uint8Array(blockEnd - start);
+        await confirmRead(() => readBlock(block, start), { dropCaches: () => disk.dropCache?.(path, start) });
+        if (isWhollyWanted) continue;
+
         const from = Math.max(start, position);
         into.set(block.subarray(from - start, end - start), from - position);
       }

@@ -4,7 +4,7 @@
  * two bits of memory per page.
  */
 
-import { compareBytes } from "../../lib/bytes.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import { BboltCorruptError, PageFlag, pageHeaderBytes } from "./format.ts";
 import type { NodePage } from "./node-page.ts";
@@ -19,28 +19,41 @@ export interface FileCheck {
   readonly count: number;
 }
 
-/** Checks the file and returns any corruption as problems. Rejects only on I/O errors. */
-export async function checkFile(file: DatabaseFile): Promise<FileCheck> {
-  const checker = new Checker(file);
+/** Receives each valid leaf in key order, with the names of the nested buckets that contain it. */
+export type LeafVisitor = (leaf: NodePage, buckets: readonly string[]) => void;
+
+/** Checks the file and returns any corruption as problems. Rejects only on I/O errors, or if `visit` throws. */
+export async function checkFile(file: DatabaseFile, visit: LeafVisitor = () => {}): Promise<FileCheck> {
+  const checker = new Checker(file, visit);
   await checker.run();
   return { problems: checker.problems, count: checker.count };
 }
 
+/** A key of a branch. */
+interface Bound {
+  readonly node: NodePage;
+  readonly index: number;
+}
+
 /** Bounds for the keys of a subtree: [from, to). */
 interface Range {
-  readonly from: Uint8Array | undefined;
-  readonly to: Uint8Array | undefined;
+  readonly from: Bound | undefined;
+  readonly to: Bound | undefined;
 }
 
 class Checker {
   readonly problems: string[] = [];
   count = 0;
   readonly #file: DatabaseFile;
+  readonly #visit: LeafVisitor;
   readonly #reachable: BitSet;
   readonly #free: BitSet;
+  /** The names of the buckets that contain the current page. */
+  readonly #path: string[] = [];
 
-  constructor(file: DatabaseFile) {
+  constructor(file: DatabaseFile, visit: LeafVisitor) {
     this.#file = file;
+    this.#visit = visit;
     const { pageCount } = file.meta;
     this.#reachable = new BitSet(pageCount);
     this.#free = new BitSet(pageCount);
@@ -100,7 +113,7 @@ class Checker {
   }
 
   async #tree(root: BucketRoot, depth: number): Promise<void> {
-    if ("inline" in root) await this.#buckets(root.inline, depth);
+    if ("inline" in root) await this.#leaf(root.inline, depth);
     else await this.#page(root.page, { from: undefined, to: undefined }, depth);
   }
 
@@ -115,7 +128,7 @@ class Checker {
     if (node === undefined) return;
     for (let page = id + 1; page <= id + node.overflow; page++) if (this.#markVisited(page)) return;
     this.#checkRange(node, range);
-    if (node.isLeaf) await this.#buckets(node, depth);
+    if (node.isLeaf) await this.#leaf(node, depth);
     else await this.#children(node, range, depth);
   }
 
@@ -130,26 +143,31 @@ class Checker {
 
   #checkRange(node: NodePage, { from, to }: Range): void {
     if (node.count === 0) return;
-    if (from !== undefined && compareBytes(node.key(0), from) < 0) {
+    if (from !== undefined && node.compareKey(0, from.node, from.index) < 0) {
       this.#problem(`page ${node.id}: the first key is less than its key in the parent branch`);
     }
-    if (to !== undefined && compareBytes(node.key(node.count - 1), to) >= 0) {
+    if (to !== undefined && node.compareKey(node.count - 1, to.node, to.index) >= 0) {
       this.#problem(`page ${node.id}: the last key is not less than the next key in the parent branch`);
     }
   }
 
   async #children(node: NodePage, range: Range, depth: number): Promise<void> {
     for (let i = 0; i < node.count; i++) {
-      const to = i + 1 < node.count ? node.key(i + 1) : range.to;
-      await this.#page(node.child(i), { from: node.key(i), to }, depth + 1);
+      const to = i + 1 < node.count ? { node, index: i + 1 } : range.to;
+      await this.#page(node.child(i), { from: { node, index: i }, to }, depth + 1);
     }
   }
 
-  async #buckets(node: NodePage, depth: number): Promise<void> {
+  async #leaf(node: NodePage, depth: number): Promise<void> {
+    this.#visit(node, this.#path);
     for (let i = 0; i < node.count; i++) {
       if (!node.isBucket(i)) continue;
       const root = await this.#guard(() => this.#file.bucketRoot(node.id, node.value(i)));
-      if (root !== undefined) await this.#tree(root, depth + 1);
+      if (root === undefined) continue;
+
+      this.#path.push(toBinaryKey(node.key(i)));
+      await this.#tree(root, depth + 1);
+      this.#path.pop();
     }
   }
 }

@@ -2,7 +2,7 @@
  * A leaf or branch page, fully validated before use: every key and value is within the page, no key is empty,
  * and keys are in ascending order.
  */
-import { compareBytes } from "../../lib/bytes.ts";
+import { compareRanges } from "../../lib/bytes.ts";
 import { bucketRowFlag, elementBytes, PageFlag, pageHeaderBytes } from "./format.ts";
 
 export interface PageHeader {
@@ -13,12 +13,11 @@ export interface PageHeader {
 }
 
 export function readPageHeader(bytes: Uint8Array): PageHeader {
-  const view = viewOf(bytes);
   return {
-    id: Number(view.getBigUint64(0, true)),
-    flags: view.getUint16(8, true),
-    count: view.getUint16(10, true),
-    overflow: view.getUint32(12, true),
+    id: uint64At(bytes, 0),
+    flags: uint16At(bytes, 8),
+    count: uint16At(bytes, 10),
+    overflow: uint32At(bytes, 12),
   };
 }
 
@@ -32,8 +31,8 @@ export class NodePage {
   readonly count: number;
   /** Number of overflow pages. */
   readonly overflow: number;
-  readonly #bytes: Uint8Array;
-  readonly #view: DataView;
+  /** The page. A view costs more than decoding a row, so readers of large buckets use offsets into this. */
+  readonly bytes: Uint8Array;
 
   /**
    * `bytes` is the complete page, including its overflow pages.
@@ -49,68 +48,86 @@ export class NodePage {
     this.isLeaf = flags === PageFlag.leaf;
     this.count = count;
     this.overflow = header.overflow;
-    this.#bytes = bytes;
-    this.#view = viewOf(bytes);
+    this.bytes = bytes;
     if (!this.isLeaf && count === 0) throw new PageError("is a branch without children");
     this.#check();
   }
 
+  /** Returns a new view of `bytes`. */
+  view(): DataView {
+    return new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
+  }
+
+  keyAt(i: number): number {
+    const at = elementAt(i);
+    return at + uint32At(this.bytes, this.isLeaf ? at + 4 : at);
+  }
+
+  /** In a leaf, the value starts here. */
+  keyEnd(i: number): number {
+    return this.keyAt(i) + uint32At(this.bytes, elementAt(i) + (this.isLeaf ? 8 : 4));
+  }
+
+  /** In a branch, which has no values, this is the end of the key. */
+  valueEnd(i: number): number {
+    return this.keyEnd(i) + (this.isLeaf ? uint32At(this.bytes, elementAt(i) + 12) : 0);
+  }
+
   /** Returns a view into the page, not a copy. */
   key(i: number): Uint8Array {
-    const { offset, keyBytes } = this.#element(i);
-    return this.#bytes.subarray(offset, offset + keyBytes);
+    return this.bytes.subarray(this.keyAt(i), this.keyEnd(i));
   }
 
   /** Leaf only. Returns a view into the page, not a copy. */
   value(i: number): Uint8Array {
-    const { offset, keyBytes, valueBytes } = this.#element(i);
-    return this.#bytes.subarray(offset + keyBytes, offset + keyBytes + valueBytes);
+    return this.bytes.subarray(this.keyEnd(i), this.valueEnd(i));
   }
 
   /** Leaf only. Whether the value is a bucket. */
   isBucket(i: number): boolean {
-    return (this.#view.getUint32(pageHeaderBytes + i * elementBytes, true) & bucketRowFlag) !== 0;
+    return (uint32At(this.bytes, elementAt(i)) & bucketRowFlag) !== 0;
   }
 
   /** Branch only. Returns the page ID of a child. */
   child(i: number): number {
-    return Number(this.#view.getBigUint64(pageHeaderBytes + i * elementBytes + 8, true));
+    return uint64At(this.bytes, elementAt(i) + 8);
   }
 
-  #element(i: number): { offset: number; keyBytes: number; valueBytes: number } {
-    const at = pageHeaderBytes + i * elementBytes;
-    const view = this.#view;
-    if (this.isLeaf) {
-      return {
-        offset: at + view.getUint32(at + 4, true),
-        keyBytes: view.getUint32(at + 8, true),
-        valueBytes: view.getUint32(at + 12, true),
-      };
-    }
-    return { offset: at + view.getUint32(at, true), keyBytes: view.getUint32(at + 4, true), valueBytes: 0 };
+  /** Compares key `i` with a key of `other`, like `compareBytes`. */
+  compareKey(i: number, other: NodePage, otherIndex: number): number {
+    return compareRanges(
+      this.bytes,
+      this.keyAt(i),
+      this.keyEnd(i),
+      other.bytes,
+      other.keyAt(otherIndex),
+      other.keyEnd(otherIndex),
+    );
   }
 
   #check(): void {
     const { count } = this;
-    const dataAt = pageHeaderBytes + count * elementBytes;
-    const end = this.#bytes.length;
+    const dataAt = elementAt(count);
+    const end = this.bytes.length;
     if (dataAt > end) throw new PageError(`has ${count} elements, more than fit in ${end} bytes`);
-    let before: Uint8Array | undefined;
+
     for (let i = 0; i < count; i++) {
-      const { offset, keyBytes, valueBytes } = this.#element(i);
-      if (keyBytes === 0) throw new PageError(`element ${i} has an empty key`);
-      if (offset < dataAt || offset + keyBytes + valueBytes > end) {
+      const keyAt = this.keyAt(i);
+      if (this.keyEnd(i) === keyAt) throw new PageError(`element ${i} has an empty key`);
+      if (keyAt < dataAt || this.valueEnd(i) > end)
         throw new PageError(`element ${i} extends beyond the page`);
-      }
-      const key = this.#bytes.subarray(offset, offset + keyBytes);
-      if (before !== undefined && compareBytes(before, key) >= 0) {
-        throw new PageError(`element ${i} is out of order`);
-      }
-      before = key;
+      if (i > 0 && this.compareKey(i - 1, this, i) >= 0) throw new PageError(`element ${i} is out of order`);
     }
   }
 }
 
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
+const elementAt = (i: number): number => pageHeaderBytes + i * elementBytes;
+
+// A DataView for each page would cost more than these reads.
+const uint16At = (bytes: Uint8Array, at: number): number => bytes[at]! | (bytes[at + 1]! << 8);
+
+const uint32At = (bytes: Uint8Array, at: number): number =>
+  (uint16At(bytes, at) | (uint16At(bytes, at + 2) << 16)) >>> 0;
+
+const uint64At = (bytes: Uint8Array, at: number): number =>
+  uint32At(bytes, at) + uint32At(bytes, at + 4) * 2 ** 32;

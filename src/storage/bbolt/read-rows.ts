@@ -1,6 +1,5 @@
 /** Iterates over the rows of a bucket in key order, one leaf at a time. */
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { compareBytes } from "../../lib/bytes.ts";
 import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";
 import type { NodePage } from "./node-page.ts";
@@ -22,29 +21,36 @@ export interface LeafRows {
 }
 
 /**
- * Yields the leaves of a tree in order. Keys and values are views into pages that are never overwritten; copy
- * a small one before retaining it, so that it does not pin its block.
+ * Yields the leaves of a tree in order. Their bytes are never overwritten; copy a small key or value before
+ * retaining it, so that it does not pin its block.
  * @throws BboltCorruptError on keys that are out of order or pages that are referenced twice, so iteration
  *   terminates for any input.
  */
+export async function* readLeafPages(
+  file: DatabaseFile,
+  root: BucketRoot,
+): AsyncGenerator<NodePage, void, undefined> {
+  if ("inline" in root) {
+    yield root.inline;
+    return;
+  }
+  let previous: NodePage | undefined;
+  for await (const node of file.isInTail(root.page) ? file.tailNodes(root.page) : leavesOf(file, root.page)) {
+    if (!node.isLeaf || node.count === 0) continue;
+    if (previous !== undefined && previous.compareKey(previous.count - 1, node, 0) >= 0) {
+      file.fail(node.id, "first key is not greater than the last key of the previous leaf");
+    }
+    previous = node;
+    yield node;
+  }
+}
+
+/** Like `readLeafPages`, with a view of each key and value. */
 export async function* readLeaves(
   file: DatabaseFile,
   root: BucketRoot,
 ): AsyncGenerator<LeafRows, void, undefined> {
-  if ("inline" in root) {
-    yield { page: root.inline.id, rows: rowsOf(root.inline) };
-    return;
-  }
-  let lastKey: Uint8Array | undefined;
-  for await (const node of file.isInTail(root.page) ? file.tailNodes(root.page) : leavesOf(file, root.page)) {
-    if (!node.isLeaf || node.count === 0) continue;
-    const rows = rowsOf(node);
-    if (lastKey !== undefined && compareBytes(lastKey, rows[0]!.key) >= 0) {
-      file.fail(node.id, "first key is not greater than the last key of the previous leaf");
-    }
-    lastKey = rows.at(-1)!.key;
-    yield { page: node.id, rows };
-  }
+  for await (const leaf of readLeafPages(file, root)) yield { page: leaf.id, rows: rowsOf(leaf) };
 }
 
 async function* leavesOf(file: DatabaseFile, root: number): AsyncGenerator<NodePage, void, undefined> {
