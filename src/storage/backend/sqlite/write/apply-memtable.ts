@@ -12,6 +12,7 @@ import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sq
 import type { RangeTombstone } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { precedes } from "../../range-tombstone.ts";
+import type { RecordFields } from "../format/key-metadata.ts";
 import { inconsistentVersion, KeyTableWriter } from "../format/key-tables.ts";
 import type { KeyCollector } from "../format/known-keys.ts";
 import { type Lineage, lineageAfter, linkTo } from "../format/lineage.ts";
@@ -139,7 +140,8 @@ export class MemtableWriter {
     for (const key of [...lastRowOf.keys()].sort()) this.#applyKey(work, key, lastRowOf.get(key)!);
 
     for (let row = start; row < end; row++) {
-      this.#appendLog(memtable, row, linkTo(work.prev[row]!, firstSeq + row, work.chain[row]!));
+      const link = linkTo(work.prev[row]!, firstSeq + row, work.chain[row]!);
+      this.#appendLog(memtable.key(row), memtable.fields(row, link), memtable.value(row));
     }
   }
 
@@ -154,7 +156,8 @@ export class MemtableWriter {
     assert(memtable.isImport, "sqlite: regular write during an unfinished import");
     for (let row = 0; row < memtable.rowCount; row++) {
       if (importer.isFull) importer.flush(pause);
-      this.#appendLog(memtable, row, importer.add(memtable, row, firstSeq + row));
+      const key = memtable.key(row);
+      this.#appendLog(key, importer.add(key, memtable, row, firstSeq + row), memtable.value(row));
     }
 
     if (memtable.importContinues) return;
@@ -220,10 +223,9 @@ export class MemtableWriter {
     return work.nextTombstone === text ? tombstone.get(key) : undefined;
   }
 
-  #appendLog(memtable: MemtableReader, row: number, link: Lineage): void {
-    const value = memtable.value(row);
+  #appendLog(key: Uint8Array, fields: RecordFields, value: Uint8Array): void {
     const storedValue = value.length < largeValueBytesMin ? value : this.#values.store(value);
-    this.#insertLog.run(link.seq, encodeRecord(memtable.key(row), memtable.fields(row, link), storedValue));
+    this.#insertLog.run(fields.seq, encodeRecord(key, fields, storedValue));
   }
 }
 

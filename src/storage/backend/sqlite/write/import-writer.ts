@@ -4,22 +4,23 @@
  * metadata is buffered and flushed in key order when the buffer is full and at the end. Reads are invalid
  * until the import completes.
  *
- * Memory is proportional to `keysMax`: by default, a full buffer is about 40 MB with 30-byte keys. After a
+ * Memory is proportional to `keysMax`: by default, a full buffer is about 30 MB with 30-byte keys. After a
  * flush, a key's previous version is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
  */
 
 import { assert } from "../../../../lib/assert.ts";
-import { fromBinaryKey } from "../../../../lib/binary-key.ts";
 import { type LeaseId, noLease, type Revision } from "../../../../lib/ids.ts";
 import type { SqliteDatabase, SqliteParameter } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { KeyFilter } from "../format/key-filter.ts";
+import type { RecordFields } from "../format/key-metadata.ts";
 import { KeyTableWriter } from "../format/key-tables.ts";
 import { type Lineage, lineageAfter, linkTo } from "../format/lineage.ts";
 import type { MemtableReader } from "../format/memtable-buffer.ts";
 import { encodeKeyedRecord } from "../format/record.ts";
 import { isMilestone, type KeyTableName, tableOf } from "../format/schema.ts";
 import { BulkInsert } from "./bulk-insert.ts";
+import { KeySlots } from "./key-slots.ts";
 
 /** Maximum number of keys with buffered metadata. */
 export const defaultKeysMax = 2 ** 18;
@@ -37,16 +38,6 @@ const rowsPerInsert = 256;
 const columns = 7;
 const [mainAt, createAt, versionAt, subAt, seqAt, chainAt, valueBytesAt] = [0, 1, 2, 3, 4, 5, 6] as const;
 
-interface Milestone {
-  readonly key: string;
-  readonly lineage: Lineage;
-}
-
-function byKeyAndSeq(a: Milestone, b: Milestone): number {
-  if (a.key === b.key) return a.lineage.seq - b.lineage.seq;
-  return a.key < b.key ? -1 : 1;
-}
-
 export class ImportWriter {
   readonly #file: string;
   readonly #keysMax: number;
@@ -54,8 +45,8 @@ export class ImportWriter {
   readonly #insertCur: BulkInsert;
   /** The key and the record of each new row of `cur` that is not inserted yet. */
   #newRows: SqliteParameter[] = [];
-  /** Maps each key to the row of `#numbers` that holds its latest metadata. */
-  readonly #slots = new Map<string, number>();
+  /** A key's slot is the row of `#numbers` that holds its latest metadata. */
+  readonly #slots: KeySlots;
   readonly #numbers: Float64Array;
   /** The lease of each key that has one, by slot. */
   readonly #leases = new Map<number, LeaseId>();
@@ -64,15 +55,17 @@ export class ImportWriter {
   /** The leases of rows in `cur` that are about to be replaced, by slot. */
   readonly #replaced = new Map<number, LeaseId>();
   /** The table that has earlier metadata of the key, by slot. */
-  #storedIn: (KeyTableName | undefined)[] = [];
-  #milestones: Milestone[] = [];
-  #keyBytes = 0;
+  readonly #storedIn = new Map<number, KeyTableName>();
+  /** The milestones of each key that has any, oldest first, by slot. */
+  readonly #milestones = new Map<number, Lineage[]>();
+  #milestoneCount = 0;
   /** Bloom filter of all keys so far; undefined until the first flush. */
   #known: KeyFilter | undefined;
 
   constructor(db: SqliteDatabase, file: string, keysMax: number) {
     this.#file = file;
     this.#keysMax = keysMax;
+    this.#slots = new KeySlots(keysMax);
     this.#numbers = new Float64Array(keysMax * columns);
     this.#keyTables = new KeyTableWriter(db, file);
     this.#insertCur = new BulkInsert(db, "cur (key, record)", "(?, ?)");
@@ -80,24 +73,21 @@ export class ImportWriter {
 
   /** Whether `flush` must be called before the next `add`. */
   get isFull(): boolean {
-    const lineages = this.#milestones.length + this.#older.size;
+    const lineages = this.#milestoneCount + this.#older.size;
     const keysMax = this.#keysMax;
-    const isLong = this.#keyBytes >= keysMax * keyBytesPerSlot || lineages >= keysMax * lineagesPerSlot;
-    return isLong || this.#slots.size >= keysMax;
+    const isLong = this.#slots.keyBytes >= keysMax * keyBytesPerSlot || lineages >= keysMax * lineagesPerSlot;
+    return isLong || this.#slots.count >= keysMax;
   }
 
-  /** Buffers the metadata of the version stored at `seq` and returns its link to the previous version. */
-  add(memtable: MemtableReader, row: number, seq: number): Lineage {
-    const key = memtable.keyText(row);
-    let slot = this.#slots.get(key);
+  /** Buffers the metadata of a version of the stored key, and returns the fields of its row in `log`. */
+  add(key: Uint8Array, memtable: MemtableReader, row: number, seq: number): RecordFields {
+    const newSlot = this.#slots.count;
+    assert(newSlot < this.#keysMax, "sqlite: the import buffer is full");
+
+    const slot = this.#slots.slotOf(key);
     let previous: Lineage | undefined;
-    if (slot === undefined) {
-      slot = this.#slots.size;
-      assert(slot < this.#keysMax, "sqlite: the import buffer is full");
-      this.#storedIn.push(undefined);
-      previous = this.#known && this.#stored(this.#known, memtable.key(row), slot);
-      this.#slots.set(key, slot);
-      this.#keyBytes += key.length;
+    if (slot === newSlot) {
+      previous = this.#known && this.#stored(this.#known, key, slot);
     } else {
       const at = slot * columns;
       previous = {
@@ -108,7 +98,7 @@ export class ImportWriter {
     }
 
     const lineage = lineageAfter(previous, seq);
-    const fields = memtable.fields(row, lineage);
+    const fields = memtable.fields(row, linkTo(previous?.seq ?? 0, seq, lineage.chain));
     const at = slot * columns;
     this.#numbers[at + mainAt] = fields.modRevision;
     this.#numbers[at + createAt] = fields.createRevision;
@@ -121,8 +111,15 @@ export class ImportWriter {
     if (lineage.older.length > 0) this.#older.set(slot, lineage.older);
     if (fields.lease !== noLease) this.#leases.set(slot, fields.lease);
     else this.#leases.delete(slot);
-    if (isMilestone(lineage.chain)) this.#milestones.push({ key, lineage });
-    return linkTo(previous?.seq ?? 0, seq, lineage.chain);
+    if (isMilestone(lineage.chain)) this.#addMilestone(slot, lineage);
+    return fields;
+  }
+
+  #addMilestone(slot: number, lineage: Lineage): void {
+    const milestones = this.#milestones.get(slot) ?? [];
+    milestones.push(lineage);
+    this.#milestones.set(slot, milestones);
+    this.#milestoneCount++;
   }
 
   /** Writes all buffered metadata to `cur`, calling `pause` periodically. */
@@ -140,9 +137,10 @@ export class ImportWriter {
 
   #write(pause: () => void, known: KeyFilter | undefined): void {
     let left = keysPerPause;
-    for (const text of [...this.#slots.keys()].sort()) {
-      const key = fromBinaryKey(text);
-      this.#writeMetadata(key, this.#slots.get(text)!);
+    const slots = this.#slots.sorted();
+    for (const slot of slots) {
+      const key = this.#slots.keyOf(slot);
+      this.#writeMetadata(key, slot);
       known?.add(key);
       left--;
       if (left > 0) continue;
@@ -152,17 +150,18 @@ export class ImportWriter {
     }
     this.#insertNewRows();
 
-    for (const { key, lineage } of this.#milestones.sort(byKeyAndSeq)) {
-      this.#keyTables.addMilestone(fromBinaryKey(key), lineage);
+    for (const slot of slots.filter((slot) => this.#milestones.has(slot))) {
+      const key = this.#slots.keyOf(slot);
+      for (const lineage of this.#milestones.get(slot)!) this.#keyTables.addMilestone(key, lineage);
     }
 
-    this.#milestones = [];
+    this.#milestones.clear();
+    this.#milestoneCount = 0;
     this.#slots.clear();
     this.#leases.clear();
     this.#older.clear();
     this.#replaced.clear();
-    this.#storedIn = [];
-    this.#keyBytes = 0;
+    this.#storedIn.clear();
   }
 
   /** Looks up the latest version of a key that is not buffered, and adds the key to `known`. */
@@ -173,7 +172,7 @@ export class ImportWriter {
     const row = this.#keyTables.cur.get(key) ?? this.#keyTables.tombstone.get(key);
     if (!row) return undefined;
 
-    this.#storedIn[slot] = tableOf(row.version);
+    this.#storedIn.set(slot, tableOf(row.version));
     if (row.lease !== noLease) this.#replaced.set(slot, row.lease);
     return row;
   }
@@ -193,7 +192,7 @@ export class ImportWriter {
       chain: numbers[at + chainAt]!,
       older: this.#older.get(slot) ?? [],
     };
-    const storedIn = this.#storedIn[slot];
+    const storedIn = this.#storedIn.get(slot);
     const isNewLiveKey = storedIn === undefined && metadata.version !== 0;
     if (isNewLiveKey) this.#newRows.push(key, encodeKeyedRecord(key, metadata));
     else this.#keyTables.store(key, metadata, storedIn);
