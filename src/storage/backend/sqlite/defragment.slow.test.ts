@@ -125,6 +125,23 @@ it("rebuilds a corrupt key, instead of moving it to where reads would miss it", 
   assert.deepEqual((await checkStore(dir)).problems, []);
 });
 
+it("finds a corrupt version in the full pages that it does not rewrite", async () => {
+  const dir = newDir();
+  let store = await openLocally(dir);
+  const history = new HistoryBuilder();
+  for (let i = 1000; i < 5000; i++) history.put(`key ${i}`, "v".repeat(200));
+  // A superseded version has no second copy.
+  await store.write(history.put("key 4000").memtable());
+  await store.close();
+
+  const bytes = readFileSync(store.file);
+  bytes.write("KEY", bytes.indexOf("vkey 4000") + 1);
+  writeFileSync(store.file, bytes);
+  store = await openLocally(dir);
+  await assert.rejects(store.defragment(), /a version fails its checksum \(row 3001 of log\)/);
+  await store.close();
+});
+
 it("keeps both files together within the quota when the size of the values changes", {
   timeout,
 }, async () => {

@@ -241,6 +241,11 @@ export class Row implements RecordFields, DigestedVersion {
     return this.seq - readVarint(this.bytes);
   }
 
+  /** The record is at [start, end). */
+  get end(): number {
+    return this.olderEnd + (this.start < this.keyAt ? crcBytes : 0) + endBytes;
+  }
+
   get id(): number {
     return this.seq;
   }
@@ -346,8 +351,7 @@ export function decodeRecords(records: SqliteValue): Row[] | undefined {
 }
 
 /** Returns `row` with a buffer of its own, which does not keep the other rows of a batch in memory. */
-export function copyOfRow({ bytes, start, keyAt, olderEnd, hasCorruptValue }: Row): Row {
-  const end = olderEnd + (start < keyAt ? crcBytes : 0) + endBytes;
+export function copyOfRow({ bytes, start, end, hasCorruptValue }: Row): Row {
   return new Row(copyOf(bytes, start, end), end - start, hasCorruptValue);
 }
 

@@ -13,7 +13,9 @@ const rowsPerStatement = 32;
 
 export class BulkInsert {
   readonly #one: SqliteStatement;
-  readonly #many: SqliteStatement;
+  readonly #prepareMany: () => SqliteStatement;
+  /** Prepared on first use, because a small table never needs it. */
+  #many: SqliteStatement | undefined;
   readonly #rowParameters: number;
 
   /** `target` is a table with its columns, and `row` the tuple for one row, such as `(?, 0, ?)`. */
@@ -21,7 +23,7 @@ export class BulkInsert {
     // A statement that cannot abort needs no statement journal.
     const insert = `INSERT OR IGNORE INTO ${target} VALUES`;
     this.#one = db.prepare(`${insert} ${row}`);
-    this.#many = db.prepare(`${insert} ${Array(rowsPerStatement).fill(row).join()}`);
+    this.#prepareMany = () => db.prepare(`${insert} ${Array(rowsPerStatement).fill(row).join()}`);
     this.#rowParameters = row.split("?").length - 1;
   }
 
@@ -35,7 +37,8 @@ export class BulkInsert {
     for (let at = 0; at < parameters.length;) {
       const hasMany = at + manyParameters <= parameters.length;
       const end = at + (hasMany ? manyParameters : this.#rowParameters);
-      const statement = hasMany ? this.#many : this.#one;
+      if (hasMany) this.#many ??= this.#prepareMany();
+      const statement = hasMany ? this.#many! : this.#one;
       inserted += Number(statement.run(...parameters.slice(at, end)).changes);
       at = end;
     }

@@ -5,6 +5,7 @@
  * not affected.
  */
 import type { SqliteDatabase, SqliteValue } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { LogTable } from "../format/log-table.ts";
 import type { KeyColumns, KeyPartRow, LogColumns, MetaRow } from "../format/schema.ts";
 import {
   intactLogRow,
@@ -16,6 +17,7 @@ import {
   verifyMeta,
   verifyMilestone,
 } from "../format/verify-row.ts";
+import { BulkInsert } from "./bulk-insert.ts";
 
 export interface RepackOptions {
   readonly pageSize: number;
@@ -27,7 +29,7 @@ export interface RepackOptions {
 }
 
 /** Rows fetched per query. */
-const batchRows = 32;
+const batchRows = 64;
 
 type Row = Record<string, SqliteValue>;
 
@@ -67,6 +69,8 @@ class TableRepacker {
   readonly #table: string;
   readonly #options: RepackOptions;
   readonly #sql: ReturnType<typeof prepare>;
+  /** Defined if the table is `log`. */
+  readonly #log: LogTable | undefined;
   /** The primary key after which the next window starts. Undefined after the last window. */
   #after: SqliteValue[] | undefined;
 
@@ -75,6 +79,7 @@ class TableRepacker {
     this.#table = table;
     this.#options = options;
     this.#sql = prepare(db, table);
+    this.#log = table === "log" ? new LogTable(db, file) : undefined;
     // In SQLite's order, a number precedes every text and blob.
     this.#after = this.#sql.keyColumns.map(() => -1);
   }
@@ -87,6 +92,8 @@ class TableRepacker {
   repackWindow(): boolean {
     const { usedPages, erases } = this.#options;
     const { columns, remove, insert } = this.#sql;
+    if (this.#log !== undefined && this.#skipFullPages(this.#log)) return false;
+
     const rows = this.#readWindow();
     const last = rows.at(-1);
     if (last === undefined) return false;
@@ -95,12 +102,36 @@ class TableRepacker {
 
     const pagesBefore = usedPages();
     const { changes } = remove.run(...this.#keyOf(rows[0]!), ...this.#keyOf(last));
-    if (Number(changes) !== rows.length)
-      throw outOfOrder(this.#file, this.#table, last["key"] ?? last["seq"]!);
-    for (const row of rows) insert.run(...columns.map((column) => row[column]!));
+    const parameters: SqliteValue[] = [];
+    for (const row of rows) for (const column of columns) parameters.push(row[column]!);
+    const isReplaced = Number(changes) === rows.length && insert.run(parameters) === rows.length;
+    if (!isReplaced) throw outOfOrder(this.#file, this.#table, last["key"] ?? last["seq"]!);
 
-    const hasErased = erases && rows.some((row) => this.#mayOverflow(row));
+    const hasErased = erases && rows.some((row) => this.#mayOverflow(this.#bytesOf(row)));
     return hasErased || usedPages() < pagesBefore;
+  }
+
+  /**
+   * Rows of `log` are only appended, so their pages are full unless a compaction has left gaps in their seqs.
+   * Verifies the rows up to the next gap, and advances past them. Returns true if they fill a window.
+   */
+  #skipFullPages(log: LogTable): boolean {
+    const { windowBytes, erases } = this.#options;
+    for (let bytes = 0; bytes < windowBytes;) {
+      const after = this.#after![0] as number;
+      let next = after + 1;
+      for (const { seq, start, end } of log.batchAfter(after, batchRows)) {
+        const rowBytes = sizeOf(seq) + end - start;
+        const mustErase = erases && this.#mayOverflow(rowBytes);
+        if (seq !== next || mustErase) return false;
+
+        bytes += rowBytes;
+        next++;
+      }
+      if (next <= after + batchRows) return false;
+      this.#after = [after + batchRows];
+    }
+    return true;
   }
 
   /** Returns the verified rows of the next window, and advances past them. */
@@ -122,12 +153,12 @@ class TableRepacker {
     return rows;
   }
 
-  /** Whether the row may end in an overflow page, whose unused part `PageFile.erase` cannot locate. */
-  #mayOverflow(row: Row): boolean {
+  /** Whether a row may end in an overflow page, whose unused part `PageFile.erase` cannot locate. */
+  #mayOverflow(rowBytes: number): boolean {
     const { pageSize } = this.#options;
     const hasRowid = this.#table === "log" || this.#table === "tail";
     const localBytesMax = hasRowid ? pageSize - 100 : pageSize / 5;
-    return this.#bytesOf(row) > localBytesMax;
+    return rowBytes > localBytesMax;
   }
 
   #keyOf(row: Row): SqliteValue[] {
@@ -153,7 +184,7 @@ function prepare(db: SqliteDatabase, table: string) {
     remove: db.prepare(
       `DELETE FROM ${table} WHERE (${keyColumns}) >= (${bound}) AND (${keyColumns}) <= (${bound})`,
     ),
-    insert: db.prepare(`INSERT INTO ${table} VALUES (${columns.map(() => "?")})`),
+    insert: new BulkInsert(db, table, `(${columns.map(() => "?")})`),
   };
 }
 
