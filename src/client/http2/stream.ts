@@ -12,6 +12,9 @@ import { StreamResetError } from "../client-error.ts";
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamWindowUpdateBytes = 256 * 1024;
 
+/** The memory that a message's declared length may reserve before its bytes have arrived. */
+const reservedBytesMax = 64 * 1024 * 1024;
+
 /** What a stream needs from its connection. */
 export interface StreamConnection {
   readonly frames: FrameWriter;
@@ -147,15 +150,27 @@ export class ClientStream {
 
   onData(bytes: Buffer, flowBytes: number, isEnd: boolean): void {
     this.#unackedBytes += flowBytes;
-    if (!this.#deliverSingleMessage(bytes)) {
-      this.#deframer.append(bytes, 0, bytes.length);
-      this.#deliver();
-    }
+    if (!this.#deliverSingleMessage(bytes)) this.#buffer(bytes);
     if (isEnd) {
       this.#finish(new EtcdError(GrpcCode.internal, "server closed the stream without sending trailers"));
       return;
     }
     this.#updateWindow();
+  }
+
+  /** Gives a partial message a buffer of its full size, and nothing else, so that it is copied only once. */
+  #buffer(bytes: Buffer): void {
+    const deframer = this.#deframer;
+    const isPartial = deframer.hasPrefix && !deframer.hasMessage;
+    const continuedBytes = isPartial ? Math.min(deframer.missingBytes, bytes.length) : 0;
+    if (continuedBytes > 0) {
+      deframer.append(bytes, 0, continuedBytes, reservedBytesMax);
+      this.#deliver();
+    }
+    if (continuedBytes === bytes.length) return;
+
+    deframer.append(bytes, continuedBytes, bytes.length);
+    this.#deliver();
   }
 
   /**

@@ -56,9 +56,10 @@ const stateShift = 12;
 
 /**
  * State machine that consumes four bits per step: `transitions[state * 16 + nibble]`. Each state is an inner
- * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol.
+ * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol. Built on
+ * first use, because a client of etclite's server never needs it.
  */
-const transitions = buildTransitions();
+let builtTransitions: Int32Array | undefined;
 
 function buildTransitions(): Int32Array {
   // Inner nodes of the tree. A child is another inner node (>= 0), a symbol (~symbol), or not yet assigned.
@@ -112,6 +113,8 @@ let scratch = Buffer.allocUnsafeSlow(4096);
  * @throws HpackError if the input contains the end-of-string symbol or has invalid padding.
  */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
+  builtTransitions ??= buildTransitions();
+  const transitions = builtTransitions;
   const bytesMax = ((end - start) * 8) / 5 + 1;
   if (scratch.length < bytesMax) scratch = Buffer.allocUnsafeSlow(Math.ceil(bytesMax) * 2);
   const out = scratch;

@@ -1,6 +1,5 @@
 /** `snapshot save`: downloads one member's database to a file, atomically. */
 
-import { createHash } from "node:crypto";
 import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Client } from "../../../client/client.ts";
@@ -17,10 +16,7 @@ import { rejectStreamPath } from "../../../lib/runtime/files/stream-path.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { loggerTo } from "../log-line.ts";
-
-/** A snapshot's size is a multiple of the sector size, plus a trailing SHA-256. */
-const sectorBytes = 512;
-const hashBytes = 32;
+import { SnapshotWriter } from "./snapshot-writer.ts";
 
 export async function snapshotSave(call: CtlCall): Promise<undefined> {
   const [path] = call.args;
@@ -93,9 +89,7 @@ async function receive(
   // time.
   const limit = call.flags.isGiven("command-timeout") ? call.timeout : {};
   const bar = progressBar(call.io, "snapshot");
-  const hash = createHash("sha256");
-  /** The trailing bytes received so far, which may turn out to be the checksum. */
-  let tail: Uint8Array = new Uint8Array(0);
+  const writer = new SnapshotWriter(file);
   let size = 0;
   let version = "";
   const stream = await client.serverStream(snapshot, {}, limit);
@@ -104,13 +98,9 @@ async function receive(
   try {
     for await (const { blob, remaining_bytes, version: reportedVersion } of stream) {
       if (size === 0) onFirst();
-      // This continues at the current offset. Unlike `write`, it does not stop after a short write.
-      await file.writeFile(blob);
+      await writer.add(blob);
       size += blob.length;
       version = reportedVersion || version;
-      const known = Buffer.concat([tail, blob]);
-      hash.update(known.subarray(0, Math.max(0, known.length - hashBytes)));
-      tail = known.subarray(Math.max(0, known.length - hashBytes));
       bar.at(size, size + Number(remaining_bytes));
     }
   } catch (error) {
@@ -122,11 +112,7 @@ async function receive(
   }
   logger.info("completed snapshot read; closing");
   bar.end();
-  if (size % sectorBytes !== hashBytes) throw new Error(`sha256 checksum not found [bytes: ${size}]`);
-  const found = hash.digest();
-  if (Buffer.compare(found, tail) !== 0) {
-    throw new Error(`expected sha256 [${tail.join(" ")}], got [${found.join(" ")}]`);
-  }
+  await writer.finish();
   return { size, version };
 }
 
