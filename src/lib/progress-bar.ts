@@ -9,9 +9,12 @@ interface Screen {
 const width = 30;
 const redrawIntervalMs = 100;
 
+/** `total` is 0 while it is unknown. `part` names the current phase. */
+export type OnProgress = (done: number, total: number, part?: string) => void;
+
 export interface ProgressBar {
-  /** Updates the bar. `total` is 0 while it is unknown. `part` names the current phase. */
-  at(done: number, total: number, part?: string): void;
+  /** Updates the bar. */
+  readonly at: OnProgress;
   /** Erases the bar. */
   end(): void;
 }
@@ -42,6 +45,8 @@ export function progressBar(screen: Screen, label: string): ProgressBar {
 }
 
 export interface Activity {
+  /** Once the total is known, the bar shows a percentage. */
+  readonly at: OnProgress;
   /** Erases the bar until it next moves, so that a line can be printed. */
   erase(): void;
   /** Erases the bar for good. */
@@ -50,13 +55,17 @@ export interface Activity {
 
 const markerWidth = 6;
 
-/** Shows a moving bar and the elapsed time, for work whose total is unknown. */
+/** Shows a moving bar and the elapsed time, for work whose total may be unknown. */
 export function showActivity(screen: Screen, label: string): Activity {
-  if (!screen.isTerminal) return { erase() {}, end() {} };
+  if (!screen.isTerminal) return { at() {}, erase() {}, end() {} };
 
   const startMs = performance.now();
+  const measured = progressBar(screen, label);
+  let isMeasured = false;
   let step = 0;
   const draw = (): void => {
+    if (isMeasured) return;
+
     const offset = step++ % (width - markerWidth + 1);
     const bar = ("·".repeat(offset) + "━".repeat(markerWidth)).padEnd(width, "·");
     screen.err(`\r${label} ${bar} ${Math.floor((performance.now() - startMs) / 1000)} s\x1b[K`);
@@ -66,6 +75,10 @@ export function showActivity(screen: Screen, label: string): Activity {
   draw();
   const timer = setInterval(draw, redrawIntervalMs).unref();
   return {
+    at(done, total, part) {
+      isMeasured = total > 0;
+      if (isMeasured) measured.at(done, total, part);
+    },
     erase,
     end() {
       clearInterval(timer);

@@ -1,5 +1,6 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 
+import type { OnProgress } from "../../lib/progress-bar.ts";
 import { exportToEtcd } from "../../server/datadir/etcd/export-etcd.ts";
 import { importEtcd } from "../../server/datadir/etcd/import-etcd.ts";
 import { isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
@@ -9,7 +10,10 @@ import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
-export async function importCommand({ flags, args, output }: CommandCall): Promise<number> {
+export async function importCommand(
+  { flags, args, output }: CommandCall,
+  onProgress: OnProgress,
+): Promise<number> {
   const [from, dataDir] = [flags.string("from-etcd"), flags.string("data-dir")];
   if (from === "" || dataDir === "" || args.length > 0) {
     return failWith(
@@ -25,7 +29,7 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
       throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
       await staged.prepareWal();
-      await importEtcd({ member, wal: fromWal || walDirIn(member) }, staged, loggerTo(output));
+      await importEtcd({ member, wal: fromWal || walDirIn(member) }, staged, loggerTo(output), onProgress);
     });
     return ExitCode.success;
   } catch (error) {
@@ -33,7 +37,10 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
   }
 }
 
-export async function exportCommand({ flags, args, output }: CommandCall): Promise<number> {
+export async function exportCommand(
+  { flags, args, output }: CommandCall,
+  onProgress: OnProgress,
+): Promise<number> {
   const [to, dataDir, walDir] = [flags.string("to-etcd"), flags.string("data-dir"), flags.string("wal-dir")];
   if (to === "" || dataDir === "" || args.length > 0) {
     return failWith(
@@ -43,7 +50,7 @@ export async function exportCommand({ flags, args, output }: CommandCall): Promi
     );
   }
   try {
-    await exportToEtcd({ dataDir, walDir: walDir || undefined, to }, loggerTo(output));
+    await exportToEtcd({ dataDir, walDir: walDir || undefined, to, onProgress }, loggerTo(output));
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { OnProgress } from "../../lib/progress-bar.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
@@ -38,6 +39,8 @@ interface SnapshotSource {
   readonly skipHashCheck: boolean;
   /** Added to the latest revision, which is then marked as compacted. */
   readonly bumpRevision: number;
+  /** Receives the bytes of the keys and values so far, and the size of the file, which is somewhat more. */
+  readonly onProgress?: OnProgress;
 }
 
 export interface RestoredSnapshot extends Imported {
@@ -102,7 +105,10 @@ export async function importSnapshot(
     mapRow,
     skipBuckets: memberBuckets,
     bumpRevision: source.bumpRevision,
-    onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
+    onProgress: (versions, bytes) => {
+      report("importing snapshot", { versions, bytes });
+      source.onProgress?.(bytes, file.bytes);
+    },
   };
   const copy = { purpose: "restore the snapshot", dir, bytes: file.bytes };
   const imported = await withSpaceFor(copy, () => createBackendFromFile(dir, file, options, logger)).finally(

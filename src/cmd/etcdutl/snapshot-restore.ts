@@ -1,4 +1,5 @@
 /** `etcdutl snapshot restore`: validates the flags and restores a data directory or a shared log. */
+import type { OnProgress } from "../../lib/progress-bar.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { describeRestoredTrust } from "./describe-trust.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
@@ -8,7 +9,7 @@ import { restoreDestinationOf } from "./restore-member.ts";
 import { createSharedLog } from "./restore-shared-log.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 
-export async function snapshotRestore(call: CommandCall): Promise<number> {
+export async function snapshotRestore(call: CommandCall, onProgress: OnProgress): Promise<number> {
   const { flags, args, output } = call;
   const [snapshotPath] = args;
   if (snapshotPath === undefined || args.length !== 1) {
@@ -25,6 +26,7 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
       ...(await restoreDestinationOf(call)),
       skipHashCheck: flags.bool("skip-hash-check"),
       bumpRevision: Number(bumpRevision),
+      onProgress,
     };
     const logger = loggerTo(output);
     const { certificates } =

@@ -1,11 +1,11 @@
 /** Keeps a long command from being silent on a terminal. */
-import { showActivity } from "../../lib/progress-bar.ts";
+import { type OnProgress, showActivity } from "../../lib/progress-bar.ts";
 import type { CommandCall } from "../flags/command.ts";
 
-type Run = (call: CommandCall) => Promise<number>;
+type Run = (call: CommandCall, onProgress: OnProgress) => Promise<number>;
 
 /** Shows a bar while `run` works. What the command prints replaces the bar, which then continues below. */
-export function withProgress(label: string, run: Run): Run {
+export function withProgress(label: string, run: Run): (call: CommandCall) => Promise<number> {
   return (call) => {
     const { isTerminal = false, out, err } = call.output;
     const activity = showActivity({ isTerminal, err }, label);
@@ -13,6 +13,7 @@ export function withProgress(label: string, run: Run): Run {
       activity.erase();
       write(text);
     };
-    return run({ ...call, output: { out: withoutBar(out), err: withoutBar(err) } }).finally(activity.end);
+    const output = { out: withoutBar(out), err: withoutBar(err) };
+    return run({ ...call, output }, activity.at).finally(activity.end);
   };
 }

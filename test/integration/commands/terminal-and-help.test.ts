@@ -44,7 +44,8 @@ describe("the output of etclite's commands", () => {
     ]) {
       const shown = (await utl(line, true)).replaceAll("\x1b[K", "<erase>");
       assert.match(shown, /^\r\w+ing ━+·+ \d+ s<erase>/, line);
-      assert.doesNotMatch(shown, / s<erase>(?!\r)/, line);
+      assert.doesNotMatch(shown, /( s|%)<erase>(?!\r)/, line);
+      if (/^(snapshot|export|import)/.test(line)) assert.match(shown, /\r\w+ing [━·]{30} \d+%<erase>/, line);
       assert.doesNotMatch(await utl(line, false), /[\r━]/, line);
     }
   });

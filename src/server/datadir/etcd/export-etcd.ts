@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { type ConfState, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import { isWitnessId, type RaftIndex } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { OnProgress } from "../../../lib/progress-bar.ts";
 import { rm } from "../../../lib/runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../../../lib/runtime/files/dir-owner.ts";
@@ -42,6 +43,8 @@ export interface ExportOptions {
   readonly walDir: string | undefined;
   /** The data directory to create for etcd. */
   readonly to: string;
+  /** Receives the bytes of the database that are written, and its size. */
+  readonly onProgress?: OnProgress;
 }
 
 /** The mode that etcd gives its directories. */
@@ -74,7 +77,8 @@ async function rejectExistingMember(to: string): Promise<void> {
  * Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's
  * data.
  */
-export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logger: Logger): Promise<void> {
+export async function exportToEtcd(options: ExportOptions, logger: Logger): Promise<void> {
+  const { dataDir, walDir, to, onProgress } = options;
   const member = memberDirOf(to);
   const staging = stagingDirOf(to, "export");
   await rejectExistingMember(to);
@@ -94,7 +98,13 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
       await writeEtcdGuardFile(member, incompleteNotice);
       await clearStagingDir(staging);
       await rm(walDirIn(member), { recursive: true, force: true });
-      const { revision, appliedIndex } = await convert(source.store, source.found.log, staging, logger);
+      const { revision, appliedIndex } = await convert(
+        source.store,
+        source.found.log,
+        staging,
+        logger,
+        onProgress,
+      );
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
     } catch (error) {
@@ -118,6 +128,7 @@ async function convert(
   log: string,
   staging: string,
   logger: Logger,
+  onProgress: OnProgress | undefined,
 ): Promise<BackendPosition> {
   const backend = await openBackend({ kind: "sqlite", dir: storeDir });
   try {
@@ -137,7 +148,7 @@ async function convert(
     }
     const snap = snapDirIn(staging);
     await nodeDisk.makeDir(snap);
-    const data = await writeFileOf(backend, join(snap, "db"));
+    const data = await writeFileOf(backend, join(snap, "db"), onProgress);
     const { appliedIndex: index, appliedTerm: term } = backend.position;
     // If the member was killed before its first flush, etcd too replays the WAL from its first entry.
     const record = index === 0 ? undefined : { index, term, confState };
@@ -187,7 +198,7 @@ async function readUnapplied(dir: string, backend: Backend, logger: Logger): Pro
 }
 
 /** Writes the backend as a bbolt database, and returns the payload for the matching Raft snapshot. */
-async function writeFileOf(backend: Backend, path: string): Promise<Uint8Array> {
+async function writeFileOf(backend: Backend, path: string, onProgress?: OnProgress): Promise<Uint8Array> {
   const copies = finish(copyPlainBuckets(backend));
   const buckets = bucketsAt(backend, backend.position.revision, copies);
   const plan = finish(planDatabase(buckets));
@@ -198,6 +209,7 @@ async function writeFileOf(backend: Backend, path: string): Promise<Uint8Array> 
       if (isPause(chunk)) continue;
       await file.write(chunk, at);
       at += chunk.length;
+      onProgress?.(at, plan.bytes);
     }
     await file.sync();
   } finally {

@@ -8,6 +8,7 @@ import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
 import type { ConfState, Entry, HardState } from "../../../codec/raftpb/entry.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { OnProgress } from "../../../lib/progress-bar.ts";
 import { nodeDisk } from "../../../lib/runtime/disk/disk.ts";
 import { isFileLocked } from "../../../lib/runtime/files/file-lock.ts";
 import { formatMinor, isBefore, oldestPeer, parseVersion } from "../../../lib/versions.ts";
@@ -59,7 +60,12 @@ const copy = { purpose: "copy etcd's data", keptBytes: spaceToRun(0) };
  * Imports etcd's data without modifying it. The result is durable when this resolves.
  * @throws Error if etcd's directory is in use, incomplete or inconsistent; CopyTooLargeError.
  */
-export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
+export async function importEtcd(
+  from: EtcdPaths,
+  to: ImportPaths,
+  logger: Logger,
+  showProgress?: OnProgress,
+): Promise<void> {
   const databasePath = databaseIn(from.member);
   if (await isFileLocked(databasePath)) {
     throw new Error(`${databasePath} is in use: stop etcd first`);
@@ -79,8 +85,9 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
     // The WAL may have its own disk. If that is full, each start would first copy the entire database.
     await withSpaceFor({ ...copy, dir: to.log, bytes: 0 }, async () => {});
 
+    const onProgress = (_versions: number, bytes: number): void => showProgress?.(bytes, file.bytes);
     const imported = await withSpaceFor({ ...copy, dir: to.store, bytes: file.bytes }, ({ keptBytes }) =>
-      createBackendFromFile(to.store, file, { ...options, keptBytes }, logger),
+      createBackendFromFile(to.store, file, { ...options, keptBytes, onProgress }, logger),
     );
     if (imported.index === 0 && imported.versions > 0)
       throw new Error(`${file.path} has keys but no consistent index`);
