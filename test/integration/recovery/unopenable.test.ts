@@ -67,6 +67,14 @@ describe("a database that SQLite cannot open", options, () => {
     assert.equal(await etcd.client.kv.put("b", ""), 3);
   });
 
+  it("is not called corrupt by `utl check`", async () => {
+    const site = new MemberWithBackup(root);
+    await site.write(["a"]);
+
+    using _ = blockWalFile(site.database);
+    await assert.rejects(utl("check", "--data-dir", site.dataDir), cannotOpen);
+  });
+
   it("is no reason for `utl repair` to advise replacing a member of a cluster", async () => {
     await using cluster = await Cluster.start({ dir: join(root, "cluster"), size: 2, flags: [] });
     const { members } = cluster;
