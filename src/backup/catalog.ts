@@ -5,7 +5,7 @@
 import type { RaftIndex } from "../lib/ids.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
-import { BackupKeyError, type BadFileError, forEachEntry, logFiles, tryRead } from "./read-files.ts";
+import { type BadFileError, forEachEntry, logFiles, tryRead, UnreadableFileError } from "./read-files.ts";
 import type { BackupTarget } from "./target.ts";
 import {
   ancestry,
@@ -38,7 +38,7 @@ export interface CatalogOptions extends ScanOptions {
 
 /**
  * Lists the whole target. A bad file or an unreadable directory is recorded in its timeline (`infoError`,
- * `listError`).
+ * `readError`, `listError`).
  * @throws BackupTargetError if the target is unreachable.
  */
 export async function readCatalog(
@@ -62,7 +62,7 @@ export async function readCatalog(
 }
 
 function isEmptyDirectory(timeline: Timeline): boolean {
-  const hasMetadata = Boolean(timeline.info || timeline.infoError || timeline.parent);
+  const hasMetadata = Boolean(timeline.info || timeline.infoError || timeline.readError || timeline.parent);
   const mayHaveFiles = Boolean(timeline.listError || lastPointOf(timeline));
   return !hasMetadata && !mayHaveFiles;
 }
@@ -85,8 +85,8 @@ async function groupIntoHistories(
   const duplicates = new Map<Timeline, History>();
   for (const tip of tips) {
     const history = historyEndingAt(tip, timelines);
-    const { container, keyError } = await findContainer(target, history, histories);
-    if (container === undefined) histories.push({ ...history, keyError });
+    const { container, doubt } = await findContainer(target, history, histories);
+    if (container === undefined) histories.push({ ...history, doubt });
     else duplicates.set(tip, container);
   }
 
@@ -95,21 +95,21 @@ async function groupIntoHistories(
 }
 
 /**
- * Returns the first of `candidates` that contains `history`. If there is none, `keyError` is set if a missing
- * key prevented a comparison.
+ * Returns the first of `candidates` that contains `history`. If there is none, `doubt` is set if a missing key
+ * or an unreadable file prevented a comparison.
  */
 async function findContainer(
   target: BackupTarget,
   history: History,
   candidates: readonly History[],
-): Promise<{ container?: History; keyError?: string | undefined }> {
-  let keyError: string | undefined;
+): Promise<{ container?: History; doubt?: UnreadableFileError | undefined }> {
+  let doubt: UnreadableFileError | undefined;
   for (const candidate of candidates) {
     const result = await isPrefixOf(target, history, candidate);
     if (result === true) return { container: candidate };
-    if (result instanceof BackupKeyError) keyError = result.message;
+    if (result instanceof UnreadableFileError) doubt = result;
   }
-  return { keyError };
+  return { doubt };
 }
 
 /** Lists each timeline without children, and its ancestors until one has files. */
@@ -184,7 +184,7 @@ async function isPrefixOf(
   if (!hasOwnEntries(shorter) || !hasOwnEntries(longer)) return true;
 
   const { entries, badFile } = await fingerprintOf(target, shorter);
-  if (badFile instanceof BackupKeyError) return badFile;
+  if (badFile instanceof UnreadableFileError) return badFile;
   if (entries.length === 0) return badFile ?? false;
 
   const afterIndex = entries[0]!.index - 1;
@@ -202,6 +202,6 @@ async function isPrefixOf(
   return tryRead(target, compare);
 }
 
-/** The reasons why the catalog may lack files. Empty if the listing is complete. */
+/** The reasons why the catalog may lack files, or links between timelines. Empty if the listing is complete. */
 export const listErrorsOf = (timelines: Iterable<Timeline>): string[] =>
-  [...timelines].flatMap(({ listError }) => listError ?? []);
+  [...timelines].flatMap(({ listError, readError }) => listError ?? readError ?? []);

@@ -34,6 +34,23 @@ const readBytes = 1024 * 1024;
 const idleMs = 10 * 60 * 1000;
 
 const misconfiguredCodes: readonly unknown[] = ["EACCES", "EPERM", "EROFS", "ENOTDIR", "ELOOP"];
+const damageCodes: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN"];
+/** A share is disconnected, or this host is short of a resource. */
+const outageCodes: readonly unknown[] = [
+  "EAGAIN",
+  "ECONNABORTED",
+  "ECONNRESET",
+  "EHOSTDOWN",
+  "EHOSTUNREACH",
+  "EMFILE",
+  "ENETDOWN",
+  "ENETUNREACH",
+  "ENFILE",
+  "ENOMEM",
+  "ENOTCONN",
+  "ESTALE",
+  "ETIMEDOUT",
+];
 
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
@@ -273,11 +290,13 @@ export class DirectoryTarget implements BackupTarget {
 }
 
 function targetError(message: string, cause: unknown): BackupTargetError {
-  const isMissing = codeOf(cause) === "ENOENT";
+  const code = codeOf(cause);
   return new BackupTargetError(message, {
     cause,
-    isMissing,
-    isMisconfigured: misconfiguredCodes.includes(codeOf(cause)),
+    isMissing: code === "ENOENT",
+    isDamaged: damageCodes.includes(code),
+    isMisconfigured: misconfiguredCodes.includes(code),
+    isOutage: outageCodes.includes(code),
   });
 }
 

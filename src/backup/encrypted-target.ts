@@ -8,7 +8,7 @@ import { compileBriefly } from "../lib/runtime/memory/jit.ts";
 import { EntriesFileError } from "./entries-file.ts";
 import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";
-import { BackupKeyError, BadFileError, tryRead } from "./read-files.ts";
+import { BackupKeyError, BadFileError, tryRead, UnreadableFileError } from "./read-files.ts";
 import { CorruptSnapshotError } from "./read-snapshot.ts";
 import {
   type BackupContent,
@@ -119,9 +119,10 @@ export class EncryptedTarget implements BackupTarget {
     );
   }
 
-  /** Undefined if the file's timeline is not encrypted, or its metadata is bad. */
+  /** Undefined if the file's timeline is not encrypted, or its metadata is lost. @throws UnreadableFileError */
   async #keyIdOf(name: string): Promise<string | undefined> {
     const info = await tryRead(this.inner, () => readTimelineFile(this.inner, timelineOf(name)));
+    if (info instanceof UnreadableFileError) throw info;
     return info instanceof BadFileError ? undefined : info.keyId;
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { RecoveryPoint } from "./names.ts";
-import type { LogSource, SnapshotFile } from "./read-files.ts";
+import type { LogSource, SnapshotFile, UnreadableFileError } from "./read-files.ts";
 import type { Generation } from "./timeline-file.ts";
 import { lastPointOf, type Segment, type Timeline } from "./timelines.ts";
 
@@ -42,8 +42,8 @@ export interface History {
   readonly holes: readonly Hole[];
   /** The last index in any file, restorable or not; 0 without files. */
   readonly endIndex: number;
-  /** Set if a missing key left open whether a longer history contains this one. */
-  readonly keyError?: string | undefined;
+  /** Set if a missing key or an unreadable file left open whether a longer history contains this one. */
+  readonly doubt?: UnreadableFileError | undefined;
 }
 
 /** `lineage` is ordered oldest first and is not empty. */

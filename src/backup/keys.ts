@@ -67,9 +67,22 @@ async function parseKeys(text: string, path: string): Promise<BackupKeys> {
   return keys;
 }
 
-/** Returns the text of a key file with one new X25519 identity. */
-export async function generateKeyFile(): Promise<string> {
+export interface NewKey {
+  readonly id: string;
+  /** The secret, as in a key file. */
+  readonly key: string;
+}
+
+/** Returns a new X25519 identity. */
+export async function generateKey(): Promise<NewKey> {
   const age = await import("age-encryption");
-  const identity = await age.generateX25519Identity();
-  return `# etclite backup key ${idOf(await age.identityToRecipient(identity))}\n${identity}\n`;
+  const key = await age.generateX25519Identity();
+  return { id: idOf(await age.identityToRecipient(key)), key };
+}
+
+export const keyFileLines = ({ id, key }: NewKey): string[] => [`# etclite backup key ${id}`, key];
+
+/** Returns the text of a key file with one new identity. */
+export async function generateKeyFile(): Promise<string> {
+  return `${keyFileLines(await generateKey()).join("\n")}\n`;
 }

@@ -4,8 +4,9 @@ import type { Revision } from "../lib/ids.ts";
 import { type Catalog, forkIndexOf, historyEndingAt, listErrorsOf } from "./catalog.ts";
 import { type Chain, describeHole, type History, withoutReplaced } from "./histories.ts";
 import type { RecoveryPoint } from "./names.ts";
-import type { SnapshotFile } from "./read-files.ts";
+import { BackupKeyError, type SnapshotFile } from "./read-files.ts";
 import { describeWriter } from "./timeline-file.ts";
+import type { Timeline } from "./timelines.ts";
 
 /** The recovery point to restore: a revision, a time, or the latest one if neither is set. */
 export interface Goal {
@@ -35,9 +36,27 @@ export class NoRecoveryPointError extends Error {
 
 /**
  * @throws NoRecoveryPointError, also if the goal is after the last restorable point and the backup once held
- * later ones.
+ * later ones. Throws Error instead if the reason may be a timeline that could not be read.
  */
 export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
+  try {
+    return planListed(all, goal);
+  } catch (error) {
+    if (error instanceof NoRecoveryPointError) requireComplete(timelinesOf(all));
+    throw error;
+  }
+}
+
+const timelinesOf = (histories: readonly History[]): Timeline[] =>
+  histories.flatMap(({ lineage }) => lineage.map(({ timeline }) => timeline));
+
+function requireComplete(timelines: readonly Timeline[]): void {
+  const [error] = listErrorsOf(timelines);
+  if (error === undefined) return;
+  throw new Error(`the listing is incomplete: ${error}; make that timeline readable, and try again`);
+}
+
+function planListed(all: readonly History[], goal: Goal): RestorePlan {
   const histories = all.filter(({ chains }) => chains.length > 0);
   if (histories.length === 0) throw new NoRecoveryPointError("the backup has no snapshot");
   if (goal.revision !== undefined) return planRevision(histories, goal.revision);
@@ -70,11 +89,12 @@ export function candidateHistories(
 
   const candidates = tip === undefined ? histories : [historyEndingAt(tip, timelines)];
   // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
-  const [listError] = listErrorsOf(candidates.map((history) => history.tip));
-  if (listError !== undefined) {
-    throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
-  }
+  // The operator's choice replaces the metadata, but not the listing.
+  const needsTips = tip === undefined || tip.listError !== undefined;
+  if (needsTips) requireComplete(candidates.map((history) => history.tip));
+
   if (candidates.every(({ chains }) => chains.length === 0)) {
+    requireComplete(timelinesOf(candidates));
     throw new Error(`${location} has no recovery points: is it the target of --backup-to?`);
   }
   return candidates;
@@ -204,8 +224,9 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
 function onlyOne(histories: readonly History[]): History {
   if (histories.length === 1) return histories[0]!;
 
-  const keyError = histories.find((history) => history.keyError)?.keyError;
-  const cause = keyError ? `${keyError}. Without that key, ` : "";
+  const doubt = histories.find((history) => history.doubt)?.doubt;
+  const lacking = doubt instanceof BackupKeyError ? "key" : "file";
+  const cause = doubt ? `${doubt.message}. Without that ${lacking}, ` : "";
   const choices = histories.map(({ tip, chains }) => {
     const { to } = chains.at(-1)!;
     const writer = tip.info === undefined ? "" : ` (${describeWriter(tip.info)})`;

@@ -24,11 +24,14 @@ export class BadFileError extends Error {
   }
 }
 
+/** The target denies or fails the read, or has archived the file. The file may be intact. */
+export class UnreadableFileError extends BadFileError {}
+
 /**
  * A timeline cannot be read with the given keys. Its files may be intact, so nothing may replace them or fall
  * back to older ones.
  */
-export class BackupKeyError extends BadFileError {
+export class BackupKeyError extends UnreadableFileError {
   override readonly name = "BackupKeyError";
 
   /** `keyId` is undefined if the timeline's metadata is bad. */
@@ -39,6 +42,15 @@ export class BackupKeyError extends BadFileError {
         : `add it to the key file, which has only ${available.join(", ")}`;
     return new BackupKeyError(`timeline ${timeline} is encrypted with key ${keyId ?? "(unknown)"}: ${fix}`);
   }
+}
+
+/**
+ * Whether the error of a confirmed read shows that a file is missing or corrupt. Nothing else is a reason to
+ * restore fewer writes, or to advise that.
+ */
+export function isLoss(error: Error): boolean {
+  if (error instanceof BackupTargetError) return error.isMissing || error.isDamaged;
+  return !(error instanceof UnreadableFileError);
 }
 
 /**
@@ -58,7 +70,7 @@ export function confirmFile<T>(read: () => Promise<T>, signal?: AbortSignal): Pr
 /**
  * Runs `read`, which reads one file or directory, and returns a `BadFileError` instead of throwing if that
  * file is bad. A target error is attributed to the file only if the target responds to another request and a
- * second attempt fails too.
+ * second attempt fails too. An outage never is, because a server may throttle only some requests.
  * @throws BackupTargetError if the target is unreachable, UnknownFormatError, or the reason of `signal`.
  */
 export async function tryRead<T>(
@@ -71,24 +83,29 @@ export async function tryRead<T>(
       return await confirmFile(read, signal);
     } catch (error) {
       signal?.throwIfAborted();
-      if (error instanceof UnknownFormatError) throw error;
+      if (error instanceof UnknownFormatError || isOutage(error)) throw error;
 
       const badFile = asBadFile(error);
       if (badFile !== undefined) return badFile;
 
       // This throws if the target is unreachable.
       await target.has("probe");
-      if (attempt === 2) return new BadFileError((error as Error).message);
+      if (attempt === 2) return attributeToFile(error as Error);
     }
   }
 }
+
+const isOutage = (error: unknown): boolean => error instanceof BackupTargetError && error.isOutage;
+
+const attributeToFile = (error: Error): BadFileError =>
+  isLoss(error) ? new BadFileError(error.message) : new UnreadableFileError(error.message);
 
 /** Returns undefined if the error may also be the fault of the target. */
 function asBadFile(error: unknown): BadFileError | undefined {
   if (error instanceof BadFileError) return error;
   if (!(error instanceof BackupTargetError)) return new BadFileError((error as Error).message);
   if (error.isMissing) return new BadFileError(error.message, true);
-  if (error.isArchived) return new BadFileError(error.message);
+  if (error.isArchived) return new UnreadableFileError(error.message);
   return undefined;
 }
 

@@ -71,10 +71,14 @@ export interface ListedFile {
   readonly bytes: number;
 }
 
+type ErrorTraits = "isMissing" | "isDamaged" | "isArchived" | "isMisconfigured" | "isOutage";
+
 /** The target rejected a request or did not respond. The message names the target, the file and the cause. */
 export class BackupTargetError extends Error {
   /** The file does not exist. */
   readonly isMissing: boolean;
+  /** The disk or its file system reports an I/O error or corruption. */
+  readonly isDamaged: boolean;
   /**
    * The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not
    * help.
@@ -85,16 +89,17 @@ export class BackupTargetError extends Error {
    * until an operator acts.
    */
   readonly isMisconfigured: boolean;
+  /** The target did not respond, or asks its clients to wait. That says nothing about the file. */
+  readonly isOutage: boolean;
 
-  constructor(
-    message: string,
-    options: Partial<Pick<BackupTargetError, "cause" | "isMissing" | "isArchived" | "isMisconfigured">> = {},
-  ) {
+  constructor(message: string, options: Partial<Pick<BackupTargetError, "cause" | ErrorTraits>> = {}) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "BackupTargetError";
     this.isMissing = options.isMissing ?? false;
+    this.isDamaged = options.isDamaged ?? false;
     this.isArchived = options.isArchived ?? false;
     this.isMisconfigured = options.isMisconfigured ?? false;
+    this.isOutage = options.isOutage ?? false;
   }
 }
 
@@ -156,6 +161,13 @@ export async function createText(target: BackupTarget, name: string, text: strin
 export interface S3Options {
   /** Makes requests outlast outages. */
   readonly wait?: OutageWait | undefined;
+  /** Fails a request instead of calling `wait` until the server has responded once. Default false. */
+  readonly requiresResponse?: boolean;
+  /**
+   * Called after a deletion, at most hourly, if the bucket is versioned. The argument is false if a lifecycle
+   * rule is known to expire the deleted files.
+   */
+  readonly onVersioned?: (keepsDeletedFiles: boolean) => void;
   /** Connections do not keep the process alive, so a caller that waits must. Default false. */
   readonly isUnreferenced?: boolean;
 }

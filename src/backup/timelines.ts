@@ -3,7 +3,14 @@
  * entries files.
  */
 import { isTimelineId, parseName, type RecoveryPoint } from "./names.ts";
-import { BadFileError, type LogFile, runAhead, type SnapshotFile, tryRead } from "./read-files.ts";
+import {
+  BadFileError,
+  type LogFile,
+  runAhead,
+  type SnapshotFile,
+  tryRead,
+  UnreadableFileError,
+} from "./read-files.ts";
 import type { BackupTarget, ListOptions } from "./target.ts";
 import { readTimelineFile, type TimelineInfo, type TimelineLink } from "./timeline-file.ts";
 
@@ -12,8 +19,10 @@ export interface TimelineHead {
   readonly id: string;
   /** Undefined if the metadata is missing or bad. */
   readonly info: TimelineInfo | undefined;
-  /** Set if the metadata exists and cannot be used. */
+  /** Set if the metadata is corrupt. */
   readonly infoError: string | undefined;
+  /** Set if the metadata may be intact, but could not be read. The timeline may belong to any history. */
+  readonly readError?: string | undefined;
   /** From `info`, or else from the copy in a child's metadata. The grandparent if the parent was deleted. */
   readonly parent: TimelineLink | undefined;
   /** The indexes after which other timelines continue this one. */
@@ -65,8 +74,12 @@ export async function readHeads(target: BackupTarget): Promise<ReadonlyMap<strin
   for await (const { item: id, result } of runAhead(ids, read)) {
     const found = await result;
     const info = found instanceof BadFileError ? undefined : found;
-    const infoError = found instanceof BadFileError && !found.isMissing ? found.message : undefined;
-    heads.set(id, { id, info, infoError, parent: info?.parent, childIndexes: new Set() });
+    const error = found instanceof BadFileError && !found.isMissing ? found : undefined;
+    const errors =
+      error instanceof UnreadableFileError
+        ? { infoError: undefined, readError: error.message }
+        : { infoError: error?.message };
+    heads.set(id, { id, info, ...errors, parent: info?.parent, childIndexes: new Set() });
   }
 
   for (const head of heads.values()) repairLink(head, heads);

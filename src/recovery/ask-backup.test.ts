@@ -64,6 +64,13 @@ describe("compareAtStart", () => {
     assert.match(await verdict(backup, position, { index: 20, revision: 200 }), /permission denied/);
   });
 
+  it("does not call data current if a history whose metadata is denied may continue it", async () => {
+    const { backup, timeline, position } = backupTo20();
+    const child = backup.timeline({ parent: link(timeline, 20) }, "snapshot 30");
+    backup.target.failReads(`${child}/timeline.json`, new BackupTargetError("permission denied"));
+    assert.match(await verdict(backup, position, { index: 20, revision: 200 }), /permission denied/);
+  });
+
   it("does not count the uncommitted entries of an earlier term in a forced start", async () => {
     const { backup, position } = backupTo20();
     const longer = { index: 25, revision: 250, appliedRevision: 150, isForced: true };

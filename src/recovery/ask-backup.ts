@@ -55,7 +55,10 @@ export async function compareAtStart(
     return { ...summaryOf(result), isOwnUpload: isOwnUpload(result, local) };
 
   // The part of a history that could not be listed may be the one that the member lacks.
-  const [listError] = listErrorsOf(result.related.map(({ tip }) => tip));
+  // Without its metadata, any history may be related.
+  const mayBeRelated = (history: History) =>
+    result.related.includes(history) || history.tip.readError !== undefined;
+  const [listError] = listErrorsOf(histories.filter(mayBeRelated).map(({ tip }) => tip));
   if (listError !== undefined) return listError;
   if (!data.isForced) return summaryOf(result);
 

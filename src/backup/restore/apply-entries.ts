@@ -18,6 +18,7 @@ import type { RecoveryPoint } from "../names.ts";
 import type { Goal, RestorePlan } from "../plan-restore.ts";
 import {
   BadFileError,
+  isLoss,
   type LogFile,
   logFiles,
   readEntries,
@@ -29,7 +30,7 @@ import { type BackupTarget, BackupTargetError } from "../target.ts";
 /** Keeps a restore within the smallest memory limit. No client waits for these collections. */
 const garbageBytesMax = 8 * 1024 * 1024;
 
-/** A file before the goal is bad. The replay has all entries before that file. */
+/** A file before the goal is missing or corrupt. The replay has all entries before that file. */
 export class IncompleteBackupError extends Error {}
 
 export interface Reached {
@@ -40,7 +41,7 @@ export interface Reached {
   readonly point: RecoveryPoint;
   /** The first data request after the recovery point. Undefined if the backup is not known to contain one. */
   readonly next: NextRequest | undefined;
-  /** Why the following entries are unknown: a file is corrupt or missing. */
+  /** Why the following entries are unknown: a file is corrupt, missing or unreadable. */
   readonly problem?: string | undefined;
 }
 
@@ -59,7 +60,9 @@ interface NextRequest {
 /**
  * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are
  * needed.
- * @throws IncompleteBackupError, which names the file and the last revision that can be restored.
+ * @param onApplied Called after each file.
+ * @throws IncompleteBackupError, which names the file and the last revision that can be restored. Throws
+ * BackupTargetError or UnreadableFileError if a file that may be intact cannot be read.
  */
 export async function applyEntries(
   target: BackupTarget,
@@ -67,6 +70,7 @@ export async function applyEntries(
   snapshot: SnapshotFile,
   goal: Goal,
   replay: Replay,
+  onApplied?: (point: RecoveryPoint) => void,
 ): Promise<Reached> {
   const applier = new EntryApplier(replay, goal, anchorIndex, snapshot);
   const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, chain.to.index);
@@ -86,6 +90,7 @@ export async function applyEntries(
 
       const next = await applier.applyFile(file, await result);
       if (next !== undefined) return { point: applier.reached, next };
+      onApplied?.(applier.reached);
     }
   } catch (cause) {
     const error = withFileName(cause, fileName);
@@ -97,10 +102,22 @@ export async function applyEntries(
     if (applier.isGoalReached || hasGoalRevision)
       return { point: applier.reached, next: undefined, problem: error.message };
 
+    if (!isLoss(error)) throw error;
+    await requireSnapshot(target, snapshot);
+
     const message = `${error.message}; --to-revision ${revision} restores the state before that point`;
     throw new IncompleteBackupError(message, { cause: error });
   }
   return { point: applier.reached, next: undefined };
+}
+
+/** In a share that has just been unmounted, every file seems to be missing. @throws BackupTargetError */
+async function requireSnapshot(target: BackupTarget, { name }: SnapshotFile): Promise<void> {
+  if (await target.has(name)) return;
+  throw new BackupTargetError(
+    `${target.location}: ${name} has disappeared during the restore: check that the target is mounted, and try again`,
+    { isOutage: true },
+  );
 }
 
 /** Applies consecutive files up to the goal, and then searches them for the next data request. */

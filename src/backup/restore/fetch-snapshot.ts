@@ -38,7 +38,8 @@ export async function snapshotSize(target: BackupTarget, { snapshots }: RestoreP
  * corrupt, missing, unreadable or archived, falls back to an earlier one, from which more entries must be
  * replayed.
  * @param keptBytes The free disk space to leave.
- * @throws the error of the best snapshot if none can be read.
+ * @param onRead Called with the bytes of the current download so far.
+ * @throws the error of an outage, or else that of the best snapshot if none can be read.
  */
 export async function fetchSnapshot(
   target: BackupTarget,
@@ -46,17 +47,18 @@ export async function fetchSnapshot(
   dir: string,
   logger: Logger,
   keptBytes = spaceForCopy(0),
+  onRead?: (bytes: number) => void,
 ): Promise<SnapshotFile> {
   let failure: unknown;
   for (const snapshot of snapshots) {
     logger.info("restoring a backup", { from: target.location, snapshot: snapshot.name });
     try {
       // A full disk needs no confirmation by a second download.
-      const diskFull = await confirmFile(() => importSnapshot(target, snapshot, dir, keptBytes));
+      const diskFull = await confirmFile(() => importSnapshot(target, snapshot, dir, keptBytes, onRead));
       if (diskFull) throw diskFull;
       return snapshot;
     } catch (error) {
-      if (!(error instanceof CorruptSnapshotError || error instanceof BackupTargetError)) throw error;
+      if (!mayConcernOneSnapshot(error)) throw error;
       failure ??= error;
       if (snapshot !== snapshots.at(-1))
         logger.warn("falling back to an earlier snapshot", { error: error.message });
@@ -65,17 +67,29 @@ export async function fetchSnapshot(
   throw failure;
 }
 
+const mayConcernOneSnapshot = (error: unknown): error is Error =>
+  error instanceof CorruptSnapshotError || (error instanceof BackupTargetError && !error.isOutage);
+
 /** Resolves with the error if the disk is full. */
 async function importSnapshot(
   target: BackupTarget,
   snapshot: SnapshotFile,
   dir: string,
   keptBytes: number,
+  onRead: ((bytes: number) => void) | undefined,
 ): Promise<unknown> {
   await rm(dir, { recursive: true, force: true });
   const source = readSnapshot(target, snapshot.name);
+
+  let readBytes = 0;
+  const next = async () => {
+    const result = await source.next();
+    readBytes += result.value?.length ?? 0;
+    onRead?.(readBytes);
+    return result;
+  };
   // Without `return`, so that the source stays open after an error.
-  const chunks = { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) };
+  const chunks = { [Symbol.asyncIterator]: () => ({ next }) };
   const createFile = async () => temporaryDatabase(`${dir}.db`, keptBytes);
   try {
     return await receiveDatabase(chunks, { clock: systemClock, createFile }, async (open) => {

@@ -7,6 +7,7 @@ import { assert } from "../../lib/assert.ts";
 import { writeTextFile } from "../../lib/disk.ts";
 import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { ProgressBar } from "../../lib/progress-bar.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
@@ -34,6 +35,7 @@ import { openBackend } from "../../storage/backend/open.ts";
 import type { CopyLimits } from "../../storage/backend/space.ts";
 import { type Catalog, readCatalog } from "../catalog.ts";
 import { endOf, relatedHistories } from "../compare.ts";
+import type { RecoveryPoint } from "../names.ts";
 import {
   candidateHistories,
   type Goal,
@@ -85,6 +87,8 @@ interface BackupSource {
   readonly beside?: Inventory;
   /** The free space to leave on that disk. Default: what a member needs for its WAL. */
   readonly keptBytes?: number;
+  /** Follows the snapshot, and then the entries. The total is 0 for the work after them. */
+  readonly onProgress?: ProgressBar["at"] | undefined;
 }
 
 export type BackupRestoreOptions = BackupSource & NewMemberOptions;
@@ -184,24 +188,50 @@ export async function restoreStore(
     keptBytes: source.keptBytes,
   };
   return withSpaceFor(copy, (limits) =>
-    buildStore({ ...source, catalog, plan, limits }, dir, logger, newMembers),
+    buildStore({ ...source, catalog, plan, limits, snapshotBytes: copy.bytes }, dir, logger, newMembers),
   );
 }
 
+interface PlannedRestore extends BackupSource {
+  readonly catalog: Catalog;
+  readonly plan: RestorePlan;
+  readonly limits: CopyLimits;
+  /** Of the plan's best snapshot; 0 if unknown. */
+  readonly snapshotBytes: number;
+}
+
+/** The part of the way from `start` to the goal that is done at `point`, and the whole way. */
+function replayProgress(
+  { goal, plan: { chain } }: PlannedRestore,
+  start: RecoveryPoint,
+  point: RecoveryPoint,
+): [done: number, total: number] {
+  if (goal.revision !== undefined) return [point.revision - start.revision, goal.revision - start.revision];
+
+  const isBeforeEnd = goal.atMs !== undefined && goal.atMs < chain.to.atMs;
+  // A clock may have been set back.
+  if (isBeforeEnd) return [Math.max(0, point.atMs - start.atMs), goal.atMs! - start.atMs];
+  return [point.index - start.index, chain.to.index - start.index];
+}
+
 async function buildStore(
-  source: BackupSource & Pick<Restored, "catalog" | "plan"> & { readonly limits: CopyLimits },
+  source: PlannedRestore,
   dir: string,
   logger: Logger,
   newMembers: (data: string) => readonly MetaChange[],
 ): Promise<Restored> {
-  const { target, goal, catalog, plan, limits } = source;
-  const snapshot = await fetchSnapshot(target, plan, dir, logger, limits.keptBytes);
+  const { target, goal, catalog, plan, limits, snapshotBytes, onProgress } = source;
+  const onRead = (bytes: number) => onProgress?.(bytes, snapshotBytes, "snapshot");
+  const snapshot = await fetchSnapshot(target, plan, dir, logger, limits.keptBytes, onRead);
   const backend = await openBackend({ kind: "sqlite", dir, sync: false, cacheBytes, ...limits });
   try {
     // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members
     // anyway.
     const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
-    const reached = await replay.run(() => applyEntries(target, plan, snapshot, goal, replay));
+    const onApplied = (point: RecoveryPoint) =>
+      onProgress?.(...replayProgress(source, snapshot, point), "entries");
+    const reached = await replay.run(() => applyEntries(target, plan, snapshot, goal, replay, onApplied));
+    onProgress?.(0, 0);
     await shrinkBackend(backend);
     const { index, revision } = reached.point;
     if (goal.revision !== undefined && revision > goal.revision) {

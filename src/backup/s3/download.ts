@@ -7,7 +7,7 @@ import {
   type HeadObjectCommandOutput,
   type S3Client,
 } from "@aws-sdk/client-s3";
-import { statusOf } from "./s3-error.ts";
+import { BadResponseError, statusOf } from "./s3-error.ts";
 
 export interface ObjectKey {
   readonly Bucket: string;
@@ -93,7 +93,7 @@ class DownloadProgress {
     const mismatch = this.#findMismatch(response.ETag, start);
     if (mismatch !== undefined) {
       body.destroy();
-      throw new Error(mismatch);
+      throw new BadResponseError(mismatch);
     }
 
     this.#failedAttempts++;
@@ -117,7 +117,7 @@ class DownloadProgress {
   incompleteError(interruption: Error | undefined): Error {
     const total = this.totalBytes ?? "an unknown number of";
     const detail = interruption === undefined ? "" : `: ${interruption.message}`;
-    return new Error(`received ${this.offset} of ${total} bytes${detail}`);
+    return new BadResponseError(`received ${this.offset} of ${total} bytes${detail}`);
   }
 
   #findMismatch(etag: string | undefined, start: number): string | undefined {

@@ -5,6 +5,7 @@ import {
   type ListObjectsV2CommandOutput,
   type S3Client,
 } from "@aws-sdk/client-s3";
+import { BadResponseError } from "./s3-error.ts";
 
 /** Empty pages are valid: Amazon S3 returns them while it skips delete markers, about 1,000 per page. */
 const consecutiveEmptyPagesMax = 10_000;
@@ -81,6 +82,6 @@ class Pagination {
   }
 
   #incomplete(reason: string): Error {
-    return new Error(`the listing may be incomplete: page ${this.#pageNumber} ${reason}`);
+    return new BadResponseError(`the listing may be incomplete: page ${this.#pageNumber} ${reason}`);
   }
 }

@@ -4,7 +4,7 @@ import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
 import type { S3Options } from "../target.ts";
 import { RotatingCredentials } from "./credentials.ts";
-import { outlastOutages } from "./outlast-outages.ts";
+import { outlastOutages, redacting } from "./outlast-outages.ts";
 import { usePayloadDigests } from "./payload-digests.ts";
 import { Secrets } from "./s3-error.ts";
 import { S3Target } from "./s3-target.ts";
@@ -17,7 +17,8 @@ type Profile = Readonly<Record<string, string | undefined>>;
  * Reads the environment and ~/.aws (docs/operations/backup.md lists the settings). Sends no request to S3.
  * @throws Error if `url` names no bucket or a setting is invalid.
  */
-export async function openS3Target(url: string, { wait, isUnreferenced }: S3Options = {}): Promise<S3Target> {
+export async function openS3Target(url: string, options: S3Options = {}): Promise<S3Target> {
+  const { wait, requiresResponse = false, onVersioned, isUnreferenced } = options;
   const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
   if (bucket === undefined) {
     throw new Error(`invalid backup target "${url}": expected s3://bucket or s3://bucket/prefix`);
@@ -25,13 +26,14 @@ export async function openS3Target(url: string, { wait, isUnreferenced }: S3Opti
 
   const secrets = new Secrets();
   const client = await createClient(secrets, {}, isUnreferenced);
-  if (wait) outlastOutages(client, secrets, wait);
+  if (wait) outlastOutages(client, redacting(secrets, wait), requiresResponse);
   return new S3Target({
     client,
     secrets,
     bucket,
     prefix: prefix ? `${prefix.replace(/\/+$/, "")}/` : "",
     location: url.replace(/\/+$/, ""),
+    onVersioned,
   });
 }
 

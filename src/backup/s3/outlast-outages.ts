@@ -4,10 +4,7 @@
  */
 import type { S3Client } from "@aws-sdk/client-s3";
 import type { OutageWait } from "../target.ts";
-import { reasonOf, type Secrets, statusOf } from "./s3-error.ts";
-
-/** No response, or one from a gateway. Status 500 may concern a single object, and never end. */
-export const isOutage = (error: unknown): boolean => [undefined, 502, 503, 504].includes(statusOf(error));
+import { isOutage, reasonOf, type Secrets, statusOf } from "./s3-error.ts";
 
 /** Repeats `request`, whose body has `bytes`, until the server responds or `wait` rejects. */
 export async function repeatDuringOutage<T>(
@@ -31,12 +28,29 @@ export const redacting =
   (reason, bytes, failures) =>
     wait(secrets.redact(reason), bytes, failures);
 
-/** Applies `repeatDuringOutage` to every request of `client`. */
-export function outlastOutages(client: S3Client, secrets: Secrets, wait: OutageWait): void {
+/**
+ * Applies `repeatDuringOutage` to every request of `client`.
+ * @param requiresResponse Waits only for a server that has responded, so that a wrong endpoint fails at once.
+ */
+export function outlastOutages(client: S3Client, wait: OutageWait, requiresResponse: boolean): void {
+  let mayWait = !requiresResponse;
+  const waitIfAllowed: OutageWait = (reason, bytes, failures) =>
+    mayWait ? wait(reason, bytes, failures) : Promise.reject(new Error(reason));
+
   client.middlewareStack.add(
     (next) => async (args) => {
       const bytes = (args.input as { Body?: Uint8Array }).Body?.length ?? 0;
-      return repeatDuringOutage(() => next(args), bytes, redacting(secrets, wait));
+      const send = async () => {
+        try {
+          const response = await next(args);
+          mayWait = true;
+          return response;
+        } catch (error) {
+          mayWait ||= statusOf(error) !== undefined;
+          throw error;
+        }
+      };
+      return repeatDuringOutage(send, bytes, waitIfAllowed);
     },
     { step: "initialize", priority: "high", name: "outlastOutages" },
   );

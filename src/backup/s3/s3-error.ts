@@ -1,5 +1,9 @@
 /** Classifies errors of the AWS SDK and converts them to messages without credentials. */
 import { S3ServiceException } from "@aws-sdk/client-s3";
+import { isThrottlingError } from "@smithy/core/retry";
+
+/** The server keeps responding with an incomplete or inconsistent object or listing. */
+export class BadResponseError extends Error {}
 
 /** The HTTP status of an S3 error response. Undefined if there was no such response. */
 export function statusOf(error: unknown): number | undefined {
@@ -12,6 +16,16 @@ export function statusOf(error: unknown): number | undefined {
 /** The error code of an S3 error response, such as `AccessDenied`. Empty for other errors. */
 export const codeOf = (error: unknown): string => (error instanceof S3ServiceException ? error.name : "");
 
+/** The server has rejected the request because of its rate: status 429, or a code such as `SlowDown`. */
+export const isThrottled = (error: unknown): boolean =>
+  statusOf(error) !== undefined && isThrottlingError(error as Error);
+
+/** No response, one from a gateway, or throttling. Status 500 may concern a single object, and never end. */
+export function isOutage(error: unknown): boolean {
+  if (error instanceof BadResponseError) return false;
+  return isThrottled(error) || [undefined, 502, 503, 504].includes(statusOf(error));
+}
+
 /** Codes of status 400 that concern the payload, the credentials or the connection. */
 const unrelatedToHeaders = /Digest|Mismatch|Token|Timeout|Incomplete|InvalidPart|EntityToo|Authorization|KMS/;
 
@@ -23,7 +37,7 @@ export function mayBeUnsupportedHeader(error: unknown): boolean {
   const status = statusOf(error);
   const code = codeOf(error);
   if (status === 501 || code === "NotImplemented") return true;
-  return status === 400 && !unrelatedToHeaders.test(code);
+  return status === 400 && !isThrottled(error) && !unrelatedToHeaders.test(code);
 }
 
 export function reasonOf(error: unknown): string {

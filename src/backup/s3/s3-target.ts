@@ -15,11 +15,13 @@ import {
   type ListOptions,
   NameTakenError,
   type OutageWait,
+  type S3Options,
 } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
+import { HiddenVersions } from "./hidden-versions.ts";
 import { listPages } from "./listing.ts";
 import { redacting } from "./outlast-outages.ts";
-import { codeOf, reasonOf, type Secrets, statusOf } from "./s3-error.ts";
+import { BadResponseError, codeOf, isOutage, reasonOf, type Secrets, statusOf } from "./s3-error.ts";
 import { KeyTakenError, type ServerFeatures, Upload } from "./upload.ts";
 
 export interface S3TargetOptions {
@@ -31,6 +33,7 @@ export interface S3TargetOptions {
   readonly prefix: string;
   /** The target's name in messages. */
   readonly location: string;
+  readonly onVersioned?: S3Options["onVersioned"];
 }
 
 const byName = (a: ListedFile, b: ListedFile): number => (a.name < b.name ? -1 : 1);
@@ -41,6 +44,7 @@ export class S3Target implements BackupTarget {
   readonly #secrets: Secrets;
   readonly #bucket: string;
   readonly #prefix: string;
+  readonly #hiddenVersions: HiddenVersions | undefined;
   readonly #features: ServerFeatures = { conditionalWrites: true };
   /**
    * When each multipart upload was first listed (ms since 1970), for servers such as SeaweedFS that omit its
@@ -48,12 +52,13 @@ export class S3Target implements BackupTarget {
    */
   #firstListedMs = new Map<string | undefined, number>();
 
-  constructor({ client, secrets, bucket, prefix, location }: S3TargetOptions) {
+  constructor({ client, secrets, bucket, prefix, location, onVersioned }: S3TargetOptions) {
     this.location = location;
     this.#client = client;
     this.#secrets = secrets;
     this.#bucket = bucket;
     this.#prefix = prefix;
+    this.#hiddenVersions = onVersioned && new HiddenVersions(client, { bucket, prefix }, onVersioned);
   }
 
   async *scan(
@@ -137,12 +142,14 @@ export class S3Target implements BackupTarget {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#tryTo(`remove ${name}`, () =>
+    const response = await this.#tryTo(`remove ${name}`, () =>
       this.#client.send(new DeleteObjectCommand(this.#key(name))).catch((error: unknown) => {
         // Amazon S3 responds 204 for a missing key; Google Cloud Storage responds 404.
         if (codeOf(error) !== "NoSuchKey") throw error;
+        return undefined;
       }),
     );
+    if (response?.DeleteMarker) await this.#hiddenVersions?.reportIfDue();
   }
 
   async has(name: string): Promise<boolean> {
@@ -183,7 +190,8 @@ export class S3Target implements BackupTarget {
       }
       markers = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
     }
-    throw this.#error("list multipart uploads", "the listing may be incomplete: the markers do not advance");
+    const error = new BadResponseError("the listing may be incomplete: the markers do not advance");
+    throw this.#error("list multipart uploads", error);
   }
 
   #key(name: string): ObjectKey {
@@ -210,6 +218,7 @@ export class S3Target implements BackupTarget {
       isMissing: code === "NoSuchKey" || code === "NotFound",
       isArchived,
       isMisconfigured: code === "NoSuchBucket" || statusOf(error) === 401 || statusOf(error) === 403,
+      isOutage: isOutage(error),
     });
   }
 }

@@ -14,9 +14,9 @@ import {
 import { concatBytes } from "../../lib/bytes.ts";
 import type { OutageWait } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
-import { isOutage, repeatDuringOutage } from "./outlast-outages.ts";
+import { repeatDuringOutage } from "./outlast-outages.ts";
 import { digest } from "./payload-digests.ts";
-import { mayBeUnsupportedHeader } from "./s3-error.ts";
+import { BadResponseError, isOutage, mayBeUnsupportedHeader } from "./s3-error.ts";
 
 const mebibyte = 1024 * 1024;
 /** The least that S3 allows. Small parts save memory, and are more likely to pass between two outages. */
@@ -180,7 +180,9 @@ export class Upload {
         md5s.push((await digest("md5", part)).toString("hex"));
       }
       if ((md5s.join() || createHash("md5").digest("hex")) !== this.#partMd5s.join()) {
-        throw new Error("the stored object is corrupt: its MD5 differs from that of the uploaded bytes");
+        throw new BadResponseError(
+          "the stored object is corrupt: its MD5 differs from that of the uploaded bytes",
+        );
       }
     } catch (error) {
       await this.#client.send(new DeleteObjectCommand(this.#key));

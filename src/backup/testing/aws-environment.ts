@@ -3,7 +3,7 @@ import http, { type IncomingMessage, type RequestListener } from "node:http";
 import https from "node:https";
 import { type AddressInfo, connect } from "node:net";
 import type { Duplex } from "node:stream";
-import type { S3Response } from "./small-s3.ts";
+import { type S3Quirk, type S3Response, SmallS3 } from "./small-s3.ts";
 
 /** Variables that affect the S3 client. */
 export const s3Variables = /^(AWS_|SSL_CERT_|REQUESTS_CA_BUNDLE$|(https?|no)_proxy$)/i;
@@ -14,6 +14,21 @@ export function setS3Variables(variables: NodeJS.ProcessEnv): void {
   for (const [name, value] of Object.entries(variables)) {
     if (s3Variables.test(name) && value !== undefined) process.env[name] = value;
   }
+}
+
+/** Starts a bucket, and points this process at it until it is disposed. */
+export async function useBucket(quirks: readonly S3Quirk[] = []): Promise<SmallS3 & AsyncDisposable> {
+  const s3 = new SmallS3();
+  s3.quirks = quirks;
+  await s3.start();
+
+  const before = { ...process.env };
+  setS3Variables(s3.variables);
+  const close = () => {
+    setS3Variables(before);
+    return s3.close();
+  };
+  return Object.assign(s3, { [Symbol.asyncDispose]: close });
 }
 
 /** The response of STS to AssumeRoleWithWebIdentity. */

@@ -13,6 +13,12 @@ export class MemoryTarget implements BackupTarget {
   readonly location = "memory";
   /** The stored files by name. Tests may modify them. */
   readonly files = new Map<string, Uint8Array>();
+  #failure: { readonly part: string; readonly error: Error } | undefined;
+
+  /** Makes each read of a file whose name includes `part` fail. Listings and other requests still work. */
+  failReads(part: string, error: Error): void {
+    this.#failure = { part, error };
+  }
 
   async list(prefix = ""): Promise<readonly ListedFile[]> {
     const names = [...this.files.keys()].filter((name) => name.startsWith(prefix)).sort();
@@ -31,6 +37,8 @@ export class MemoryTarget implements BackupTarget {
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
+    if (this.#failure !== undefined && name.includes(this.#failure.part)) throw this.#failure.error;
+
     const bytes = this.files.get(name);
     if (bytes === undefined)
       throw new BackupTargetError(`memory: ${name} does not exist`, { isMissing: true });

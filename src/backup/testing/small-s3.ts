@@ -41,6 +41,9 @@ export interface S3Response {
 export type S3Fault =
   "lose response" | "half a response" | "corrupt" | S3Response | ((response: S3Response) => S3Response);
 
+/** One provider's departure from the plain API. See providers.ts. It may also change the request. */
+export type S3Quirk = (request: S3Request, s3: SmallS3) => S3Fault | undefined;
+
 export const errorResponse = (status: number, code: string, message = code): S3Response => ({
   status,
   body: `<Error><Code>${code}</Code><Message>${message}</Message></Error>`,
@@ -56,6 +59,8 @@ export class SmallS3 {
   readonly multiparts = new Map<string, Multipart>();
   /** The only access key ID that is accepted. Signatures are not verified. */
   accessKeyId = "testkey";
+  /** Called for each request that has no fault. The first result applies. */
+  quirks: readonly S3Quirk[] = [];
   /** Called for each request. */
   fault: (request: S3Request) => S3Fault | undefined = () => undefined;
   #uploads = 0;
@@ -79,6 +84,17 @@ export class SmallS3 {
     return (this.#server.address() as AddressInfo).port;
   }
 
+  /** The variables with which a client uses this server, if it has no TLS. */
+  get variables(): Record<string, string> {
+    return {
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
+      AWS_ACCESS_KEY_ID: this.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: "testsecret",
+      AWS_REGION: "us-east-1",
+      AWS_EC2_METADATA_DISABLED: "true",
+    };
+  }
+
   async close(): Promise<void> {
     this.#server.closeAllConnections();
     await new Promise((resolve) => this.#server.close(resolve));
@@ -98,7 +114,7 @@ export class SmallS3 {
       headers,
       body: Buffer.concat(chunks),
     };
-    const fault = this.fault(request);
+    const fault = this.fault(request) ?? this.#quirkOf(request);
     const rejection = typeof fault === "object" ? fault : this.#validate(request, bucket);
     if (fault === "corrupt") request.body[0]! ^= 1;
     const regular = rejection ?? this.#execute(request);
@@ -108,6 +124,14 @@ export class SmallS3 {
     response.writeHead(status, Object.fromEntries(all.filter(([, value]) => value !== undefined)));
     if (fault !== "half a response") return void response.end(method === "HEAD" ? undefined : body);
     response.write(body.slice(0, body.length / 2), () => response.destroy());
+  }
+
+  #quirkOf(request: S3Request): S3Fault | undefined {
+    for (const quirk of this.quirks) {
+      const fault = quirk(request, this);
+      if (fault !== undefined) return fault;
+    }
+    return undefined;
   }
 
   #validate({ headers, body }: S3Request, bucket: string | undefined): S3Response | undefined {
@@ -127,6 +151,7 @@ export class SmallS3 {
 
   #execute(request: S3Request): S3Response {
     const { method, key, query, headers, body } = request;
+    if (query.has("lifecycle")) return errorResponse(404, "NoSuchLifecycleConfiguration");
     if (key === "") return query.has("uploads") ? this.#listUploads(query) : this.#listObjects(query);
     const uploadId = headers[idHeader] as string | undefined;
     if (query.has("uploads")) {

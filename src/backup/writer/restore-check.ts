@@ -1,6 +1,6 @@
 /** Runs the plan of an automatic restore on a listing of the target. */
 import { messageOf } from "../../lib/caught.ts";
-import { type Catalog, historyEndingAt } from "../catalog.ts";
+import { type Catalog, historyEndingAt, listErrorsOf } from "../catalog.ts";
 import type { History } from "../histories.ts";
 import { planAutomaticRestore } from "../plan-restore.ts";
 import type { SnapshotFile } from "../read-files.ts";
@@ -62,6 +62,9 @@ export function findRestoreProblem(
 const namedTimelinesMax = 20;
 
 function actionFor({ timelines, duplicates }: Catalog, own: History | undefined): string {
+  const isIncomplete = listErrorsOf(timelines.values()).length > 0;
+  if (isIncomplete) return "let this member list and read every timeline in the target";
+
   const kept = new Set(own?.lineage.map(({ timeline }) => timeline));
   const others = [...timelines.values()].filter((one) => !kept.has(one) && duplicates.get(one) !== own);
   if (others.length === 0) return "if this outlasts the next upload, use a new --backup-to";

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { loadInvalid, loadYaml } from "../../config/testing/load.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
@@ -59,7 +60,7 @@ describe("--backup-to", () => {
   it("fails startup for an invalid target", async () => {
     for (const target of ["ftp://host/folder", "s3:/bucket/folder"]) {
       const config = configFromObject({ backupTo: target });
-      await assert.rejects(openBackups(config), {
+      await assert.rejects(openBackups(config, recordingLogger()), {
         message: new RegExp(`^invalid backup target "${target}"`),
       });
     }

@@ -31,12 +31,15 @@ import type { BackupRecords } from "../../server/trust/trust-sync.ts";
 import { formatId } from "../../state/membership/member.ts";
 import { checkpointRequest } from "../../state/requests/lease/lease-checkpoint.ts";
 import type { PeerPort } from "../ports/peer-port.ts";
+import { VersioningNotice } from "./versioning-notice.ts";
 
 /** Backup state that is created before the server starts. */
 export interface Backups extends BackupSource {
   /** The encoded position, for peers. Empty until the writer has started. */
   readonly position: () => string;
   readonly trustRecords: BackupRecords;
+  /** For `ctl status`. They do not affect the member's health. */
+  readonly notices: () => string[];
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -60,16 +63,23 @@ interface BackedUp {
  * Opens the backup target without checking that it is reachable. Rejects if `--backup-to` or the key file is
  * invalid.
  */
-export async function openBackups(config: Config): Promise<Backups> {
+export async function openBackups(config: Config, logger: Logger): Promise<Backups> {
+  const versioning = new VersioningNotice(config.backupTo, logger.at("backup"));
+
   // The writer keeps checking an unencrypted chain until its first encrypted snapshot is stored. It restores
   // nothing.
   const isUnreferenced = config.library !== undefined;
-  const target = await openTarget(config.backupTo, config.backupKeyFile, true, { isUnreferenced });
+  const target = await openTarget(config.backupTo, config.backupKeyFile, true, {
+    isUnreferenced,
+    onVersioned: (keepsDeletedFiles) => versioning.update(keepsDeletedFiles),
+  });
   let writer: BackupWriter | undefined;
   let listing: Promise<RecoveryPointList> | undefined;
   return {
     position: () => writer?.positionText ?? "",
     progress: () => writer?.progress,
+    // Only the writer deletes files, so only it learns of a new rule.
+    notices: () => (writer?.progress === undefined ? [] : versioning.notices),
     trustRecords: trustRecordsOf(config, target.inner, () => writer),
     listRecoveryPoints() {
       listing ??= listRecoveryPoints(config, target).finally(() => {

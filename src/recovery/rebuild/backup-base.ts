@@ -4,12 +4,19 @@ import { listErrorsOf, readCatalog } from "../../backup/catalog.ts";
 import { ownHistories, revisionOf } from "../../backup/compare.ts";
 import { type Chain, type History, sourcesAfter } from "../../backup/histories.ts";
 import type { BackupPosition } from "../../backup/position.ts";
-import { BadFileError, forEachEntry, type LogFile, logFiles, tryRead } from "../../backup/read-files.ts";
+import {
+  BadFileError,
+  forEachEntry,
+  type LogFile,
+  logFiles,
+  tryRead,
+  UnreadableFileError,
+} from "../../backup/read-files.ts";
 import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
 import { applyEntries, IncompleteBackupError } from "../../backup/restore/apply-entries.ts";
 import { fetchSnapshot } from "../../backup/restore/fetch-snapshot.ts";
 import { cacheBytes } from "../../backup/restore/restore-backup.ts";
-import type { BackupTarget } from "../../backup/target.ts";
+import { type BackupTarget, BackupTargetError } from "../../backup/target.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -147,7 +154,9 @@ class Search {
     try {
       const replay = new Replay({ backend, clock: systemClock, logger });
       await replay.run(() =>
-        applyEntries(this.#target, plan, snapshot, { index }, replay).catch((error) => this.#stopAt(error)),
+        applyEntries(this.#target, plan, snapshot, { index }, replay).catch((error) =>
+          this.#stopAt(error, index),
+        ),
       );
       return backend;
     } catch (error) {
@@ -156,13 +165,18 @@ class Search {
     }
   }
 
-  /** @throws unless `error` is that of a bad file. */
-  async #stopAt(error: unknown): Promise<undefined> {
-    if (!(error instanceof IncompleteBackupError)) throw error;
+  /** @throws unless the file is lost, or is unreadable and the WAL has its entries up to `goalIndex` too. */
+  async #stopAt(error: unknown, goalIndex: RaftIndex): Promise<undefined> {
+    const isLost = error instanceof IncompleteBackupError;
+    const isUnreadable =
+      error instanceof UnreadableFileError || (error instanceof BackupTargetError && !error.isOutage);
+    const isInWal = goalIndex <= this.#wanted.wal.end.index;
+    const mayStop = isLost || (isUnreadable && isInWal);
+    if (!mayStop) throw error;
 
     // This throws if the target is unreachable.
     await this.#target.has("probe");
-    this.#badFile ??= new Error(messageOf(error.cause));
+    this.#badFile ??= new Error(messageOf(isLost ? error.cause : error));
     this.#options.logger.warn("falling back to an earlier recovery point", { error: this.#badFile.message });
     return undefined;
   }

@@ -16,8 +16,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { setS3Variables } from "../../../src/backup/testing/aws-environment.ts";
-import { errorResponse, SmallS3 } from "../../../src/backup/testing/small-s3.ts";
+import { useBucket } from "../../../src/backup/testing/aws-environment.ts";
+import { errorResponse } from "../../../src/backup/testing/small-s3.ts";
 import { link, TestBackup } from "../../../src/backup/testing/test-backup.ts";
 import { removeReplaced } from "../../../src/cmd/etcdutl/backup/remove-replaced.ts";
 import { isInMemory } from "../../../src/lib/runtime/files/temporary-dir.ts";
@@ -62,23 +62,10 @@ function corrupt(dir: string, pattern: RegExp): void {
 
 /** Serves a copy of `dir` from a bucket, and sets the variables for it until it is disposed. */
 async function bucketWith(dir: string) {
-  const s3 = new SmallS3();
-  await s3.start();
+  const s3 = await useBucket();
   for (const name of filesIn(dir))
     s3.objects.set(name.replaceAll("\\", "/"), { bytes: readFileSync(join(dir, name)), uploadId: undefined });
-
-  const before = { ...process.env };
-  setS3Variables({
-    AWS_ENDPOINT_URL: `http://127.0.0.1:${s3.port}`,
-    AWS_ACCESS_KEY_ID: s3.accessKeyId,
-    AWS_SECRET_ACCESS_KEY: "secret",
-    AWS_REGION: "us-east-1",
-  });
-  const close = () => {
-    setS3Variables(before);
-    return s3.close();
-  };
-  return { s3, from: `--from=s3://${s3.bucket}`, [Symbol.asyncDispose]: close };
+  return { s3, from: `--from=s3://${s3.bucket}`, [Symbol.asyncDispose]: s3[Symbol.asyncDispose] };
 }
 
 describe("utl drill", () => {
