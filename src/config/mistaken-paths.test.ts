@@ -29,6 +29,8 @@ describe("a path of etclite's own", () => {
     '/backup/"n1"',
     "/backup\r",
     "s3//bucket/site",
+    "s3://bucket--use1-az4--x-s3/site",
+    "s3://point--use1-az4--xa-s3",
   ];
 
   it("is not used as a backup if it looks mistaken, and stops a member without data", async () => {

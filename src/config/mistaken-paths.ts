@@ -7,11 +7,17 @@ import { pathMistake, referenceMistake } from "../lib/mistaken-path.ts";
 import { type Notice, options, type SettingLocations, type Settings } from "./config.ts";
 import { redactValue } from "./redact.ts";
 
+/** S3 Express One Zone, and its access points. Their listings are unordered, and cannot start at a key. */
+const directoryBucket = /^s3:\/\/[^/]*--xa?-s3(?:\/|$)/i;
+
 /** Another URL, and a malformed one of S3, are rejected when the target is opened. */
-export const backupMistake = (location: string, isExpanded: boolean): string | undefined =>
-  /^s3:|^(?!file:)[a-z][a-z0-9+.-]+:\/\//i.test(location)
-    ? referenceMistake(location, isExpanded)
-    : pathMistake(location, isExpanded);
+export function backupMistake(location: string, isExpanded: boolean): string | undefined {
+  if (directoryBucket.test(location))
+    return "a directory bucket cannot list the files of a backup: use a general purpose bucket";
+
+  const isUrl = /^s3:|^(?!file:)[a-z][a-z0-9+.-]+:\/\//i.test(location);
+  return isUrl ? referenceMistake(location, isExpanded) : pathMistake(location, isExpanded);
+}
 
 export interface PathContext {
   readonly configFile?: string;
