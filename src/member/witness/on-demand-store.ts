@@ -4,7 +4,7 @@
  */
 import { aborted } from "../../lib/aborted.ts";
 import { messageOf } from "../../lib/caught.ts";
-import type { WitnessStore } from "../../replication/raft/witness/store.ts";
+import { ThrottledError, type WitnessStore } from "../../replication/raft/witness/store.ts";
 
 export interface WitnessConnection extends Omit<WitnessStore, "displayName"> {
   close(): void;
@@ -41,17 +41,20 @@ export class OnDemandStore implements WitnessStore {
     try {
       this.#connection ??= await this.#connect(signal);
       // The AWS SDK ignores the signal while it fetches credentials.
-      const result = await Promise.race([
+      return await Promise.race([
         call(this.#connection),
         aborted(signal).then(() => Promise.reject(signal.reason)),
       ]);
-      if (this.#calls === 1) this.#idleTimer = setTimeout(() => this.close(), idleMs);
-      return result;
     } catch (error) {
+      // The connection works, and closing it would lose the response to a concurrent write.
+      if (error instanceof ThrottledError) throw error;
+
       this.close();
       throw new Error(signal.aborted ? "no response in time" : messageOf(error));
     } finally {
       this.#calls--;
+      const isIdle = this.#calls === 0 && this.#connection !== undefined;
+      if (isIdle) this.#idleTimer = setTimeout(() => this.close(), idleMs);
     }
   }
 

@@ -94,6 +94,13 @@ async function assertReplaced(pair: WitnessedCluster, id: string): Promise<void>
   await restart();
 }
 
+/** A witness in the test's own S3 server, which the members reach directly. */
+export function witnessIn(s3: SmallS3): TestWitness {
+  const settingsFor = async () => ({ witness: `s3://${s3.bucket}/witness` });
+  const envFor = async () => s3.variables;
+  return { links: [], options: { size: 2, settingsFor, envFor } } as unknown as TestWitness;
+}
+
 const withBackup = (hub: WitnessServer) => ({
   "backup-to": mkdtempSync(hub.path("backup-")),
   "backup-delay": "200ms",
@@ -452,15 +459,7 @@ export const failures: Readonly<Record<string, Scenario>> = {
     s3.fault = ({ headers }) => void delete headers["if-match"];
     await s3.start();
     try {
-      const settingsFor = async () => ({ witness: `s3://${s3.bucket}/witness` });
-      const envFor = async () => ({
-        AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${s3.port}`,
-        AWS_ACCESS_KEY_ID: s3.accessKeyId,
-        AWS_SECRET_ACCESS_KEY: "secret",
-      });
-      const pair = await start({
-        witness: { links: [], options: { size: 2, settingsFor, envFor } } as unknown as TestWitness,
-      });
+      const pair = await start({ witness: witnessIn(s3) });
       await assertStatus(pair, pair.cluster.members[0]!, /conditional write/);
       assert.equal(await witnessIdOf(pair), "");
     } finally {

@@ -8,13 +8,15 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
+import { providers } from "../../../src/backup/testing/providers.ts";
+import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { exec } from "../../framework/exec.ts";
 import { documentedFailures } from "../../framework/failure-table.ts";
 import { requiresTools, withTimeout } from "../../framework/report.ts";
 import { binary, dir } from "../../framework/suite-environment.ts";
 import { stallsUnsupportedReason } from "../crash/disk-stall.ts";
-import { type Context, failures } from "./failures.ts";
+import { type Context, failures, witnessIn } from "./failures.ts";
 import { WitnessServer, witnessMetric } from "./test-witness.ts";
 import { WitnessedCluster } from "./witnessed-cluster.ts";
 
@@ -115,6 +117,27 @@ it("every row of the failure table has a scenario", () =>
     Object.keys(failures),
     documentedFailures("docs/operations/witness.md", "Failure results"),
   ));
+
+describe("imitated providers:", () => {
+  for (const [name, quirksOf] of Object.entries(providers)) {
+    it(`${name} holds a witness that elects the follower`, { timeout: 180_000 }, async () => {
+      const s3 = new SmallS3();
+      s3.quirks = quirksOf(() => performance.now());
+      await s3.start();
+
+      let pair: WitnessedCluster | undefined;
+      try {
+        pair = await WitnessedCluster.start(binary, mkdtempSync(join(dir, "pair-")), witnessIn(s3));
+        const [leader, follower] = await pair.roles();
+        console.log(`     writes paused for ${await pair.pauseOf(() => leader.kill())} ms`);
+        await pair.assertNothingLost([follower]);
+      } finally {
+        await pair?.close();
+        await s3.close();
+      }
+    });
+  }
+});
 
 // The suite builds etcd and SeaweedFS, but takes MinIO from the PATH.
 const hasMinio = await exec("minio", ["--version"]).then(

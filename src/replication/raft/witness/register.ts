@@ -4,11 +4,13 @@ import { toError } from "../../../lib/caught.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { MemberId } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { sleep } from "../../../lib/sleep.ts";
 import { formatId } from "../../../state/membership/member.ts";
 import type { RaftEnvironment } from "../options.ts";
 import {
   formatRecords,
   parseRecords,
+  ThrottledError,
   type Versioned,
   type WitnessRecord,
   type WitnessStore,
@@ -26,6 +28,17 @@ const ignoresConditions =
   "its store ignores conditional writes, so it could elect both members: use etcd, etclite, or an S3 server that supports If-Match";
 const racesConditions =
   "its store lets two concurrent conditional writes succeed, so it could elect both members: upgrade it or use another, and restart both members";
+const rejectsConditions =
+  "its store rejects a conditional write although the ETag is unchanged: use a server that supports If-Match";
+/**
+ * The pauses before a throttled request is repeated. Cloudflare R2 accepts one write per second to a key, so
+ * the first two end just after that second, and the last one is longer than it.
+ */
+const throttlePausesMs = [300, 800, 1_500];
+/** The pause after a round of the test in which a write was throttled. */
+const throttledRoundPauseMs = 1_100;
+/** Consecutive rounds in which every write is throttled, after which the test is left to the next check. */
+const throttledRoundsMax = 3;
 /** A server whose condition is not atomic has two winners in about 7 of 10 rounds. */
 const raceRounds = 10;
 /** On SeaweedFS, each loser adds a second to the round. */
@@ -65,6 +78,8 @@ export class WitnessRegister {
   #all: readonly WitnessRecord[] = [];
   /** Why the store is unfit. It is not tested again, because it would pass by chance in the end. */
   #defect: string | undefined;
+  /** The rounds of concurrent writes that the store has passed for the next record, in all attempts. */
+  #passedRounds = 0;
   #tail: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<void> | undefined;
   #nextProbedId: string | undefined;
@@ -161,6 +176,7 @@ export class WitnessRegister {
 
     const isWritten = await this.write({ ...record, store: this.#stored!.storeId });
     if (!isWritten) throw new Error("its record was changed by another writer");
+    this.#passedRounds = 0;
   }
 
   /**
@@ -170,31 +186,60 @@ export class WitnessRegister {
   async testConditions(record: WitnessRecord): Promise<void> {
     if (this.#defect !== undefined) throw new Error(this.#defect);
 
-    // Sends `length` writes at once, and resolves with the number that succeed.
-    const race = (version: string | undefined, length: number) =>
-      this.#request(async (signal) => {
-        const swap = () =>
-          this.#store.swap(version, formatRecords(this.#with(this.#placeholder(record))), signal);
-        const results = await Promise.all(Array.from({ length }, swap));
-        await this.#read(signal);
-        return results.filter(Boolean).length;
-      });
-
     await this.#reserve(record);
     const staleVersion = this.#stored!.version;
     await this.#reserve(record);
-    const staleWinners = await race(staleVersion, 1);
-    if (staleWinners > 0) this.#defect = ignoresConditions;
-
-    const rounds = this.#store.mayRace ? raceRounds : 0;
-    for (let round = 0; round < rounds && !this.#defect; round++) {
-      const winners = await race(this.#stored?.version, racers);
-      if (winners > 1) this.#defect = racesConditions;
-    }
+    const acceptsStale = await this.#request(async (signal) => {
+      const isWritten = await this.#swap(staleVersion, this.#with(this.#placeholder(record)), signal);
+      await this.#read(signal);
+      return isWritten;
+    });
+    if (acceptsStale) this.#defect = ignoresConditions;
+    else if (this.#store.mayRace) await this.#testRaces(record);
     if (this.#defect === undefined) return;
 
     await this.delete(record.id);
     throw new Error(this.#defect);
+  }
+
+  /** Runs the rounds that the store has yet to pass, and sets `#defect` if one has two winners. */
+  async #testRaces(record: WitnessRecord): Promise<void> {
+    let throttledRounds = 0;
+    while (this.#passedRounds < raceRounds) {
+      const results = await this.#request((signal) => this.#race(record, signal));
+      const winners = results.filter((result) => result === true);
+      if (winners.length > 1) {
+        this.#defect = racesConditions;
+        return;
+      }
+
+      // A throttled write has not won. But if all are throttled, the store has tested no condition.
+      const throttled = results.filter((result) => result instanceof ThrottledError);
+      if (throttled.length < racers) {
+        this.#passedRounds++;
+        throttledRounds = 0;
+      } else {
+        throttledRounds++;
+        if (throttledRounds === throttledRoundsMax) throw throttled[0];
+      }
+      if (throttled.length > 0) await sleep(this.#clock, throttledRoundPauseMs);
+    }
+  }
+
+  /** Sends writes on the same condition at once. Resolves with whether each has succeeded, or was throttled. */
+  async #race(record: WitnessRecord, signal: AbortSignal): Promise<(boolean | ThrottledError)[]> {
+    const version = this.#stored?.version;
+    const swap = () => {
+      const value = formatRecords(this.#with(this.#placeholder(record)));
+      return this.#store.swap(version, value, signal).catch((error: unknown) => {
+        if (error instanceof ThrottledError) return error;
+        throw error;
+      });
+    };
+
+    const results = await Promise.all(Array.from({ length: racers }, swap));
+    await this.#read(signal);
+    return results;
   }
 
   delete(id: string): Promise<void> {
@@ -208,11 +253,15 @@ export class WitnessRegister {
   /** Stores a new placeholder for `record`, and reads it back. */
   async #reserve(record: WitnessRecord): Promise<void> {
     const placeholder = this.#placeholder(record);
-    await this.write(placeholder);
+    const version = this.#stored?.version;
+    const isWritten = await this.write(placeholder);
     await this.#request((signal) => this.#read(signal));
 
     const isStored = this.#all.some(({ store }) => store === placeholder.store);
     if (isStored) return;
+
+    const isUnchanged = version !== undefined && this.#stored?.version === version;
+    if (isUnchanged && !isWritten) throw new Error(rejectsConditions);
     throw new Error(
       this.#stored === undefined
         ? "its store does not create the record. In a versioned bucket, remove the key's delete marker or choose another key"
@@ -230,7 +279,7 @@ export class WitnessRegister {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const stored = await this.#store.read(signal);
+    const stored = await this.#paced(() => this.#store.read(signal), signal);
     const all = stored ? parseRecords(stored.value) : [];
     if (all === undefined)
       throw new Error(
@@ -253,7 +302,7 @@ export class WitnessRegister {
 
   async #keepOnly(records: WitnessRecord[], version: string | undefined, signal: AbortSignal): Promise<void> {
     if (records.length === 0) {
-      await this.#store.delete(signal);
+      await this.#paced(() => this.#store.delete(signal), signal);
       this.#all = [];
       this.#stored = undefined;
       return;
@@ -264,9 +313,25 @@ export class WitnessRegister {
   }
 
   async #swap(version: string | undefined, records: WitnessRecord[], signal: AbortSignal): Promise<boolean> {
-    const isWritten = await this.#store.swap(version, formatRecords(records), signal);
+    const isWritten = await this.#paced(
+      () => this.#store.swap(version, formatRecords(records), signal),
+      signal,
+    );
     if (isWritten) this.#all = records;
     return isWritten;
+  }
+
+  /** Repeats a throttled call. Otherwise a vote would always fail on R2 if a probe has just preceded it. */
+  async #paced<T>(call: () => Promise<T>, signal: AbortSignal): Promise<T> {
+    for (const pauseMs of throttlePausesMs) {
+      try {
+        return await call();
+      } catch (error) {
+        if (!(error instanceof ThrottledError)) throw error;
+        await sleep(this.#clock, pauseMs, signal).catch(() => Promise.reject(error));
+      }
+    }
+    return call();
   }
 
   /** Requests do not overlap, so a response is never older than the previous one. */

@@ -110,10 +110,13 @@ export interface Versioned {
   readonly storeId: string;
 }
 
+/** The store has rejected a request because of its rate. The request has had no effect. */
+export class ThrottledError extends Error {}
+
 /**
  * One linearizable register, such as an etcd key or an S3 object. Every method rejects with an error that
  * names the cause if the store cannot be used, and as soon as `signal` is aborted. A write that rejects may
- * still take effect, once.
+ * still take effect, once, unless the error is a `ThrottledError`.
  */
 export interface WitnessStore {
   /** The location, without credentials. */
