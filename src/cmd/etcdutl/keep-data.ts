@@ -11,8 +11,10 @@ import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
 import { recordForcedStart } from "../../server/datadir/open-data.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
+import { printResult } from "./print-result.ts";
 
-export async function keepData({ flags, output }: CommandCall): Promise<number> {
+export async function keepData(call: CommandCall): Promise<number> {
+  const { flags, output } = call;
   const dataDir = resolve(flags.string("data-dir"));
   try {
     // A member that waits holds the lock briefly whenever it compares again.
@@ -20,10 +22,10 @@ export async function keepData({ flags, output }: CommandCall): Promise<number> 
     const kept = keep(locked.found, flags.bool("force-new-cluster"));
     const backupRevision = await kept.finally(locked.release);
 
-    output.out(
-      `The member keeps its data, and continues above revision ${backupRevision} of the backup.\n` +
-        "The other history stays in the backup: `etclite utl backups` lists it.\n",
-    );
+    printResult(call, { dataDir, backupRevision }, [
+      `The member keeps its data, and continues above revision ${backupRevision} of the backup.`,
+      "The other history stays in the backup: `etclite utl backups` lists it.",
+    ]);
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);

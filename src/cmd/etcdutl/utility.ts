@@ -1,11 +1,12 @@
 /** The etcdutl commands that only print text. */
 
-import { generateKeyFile } from "../../backup/keys.ts";
+import { generateKey, keyFileLines } from "../../backup/keys.ts";
 import { clusterVersion, etcdVersion } from "../../lib/versions.ts";
 import type { CommandCall } from "../flags/command.ts";
 import type { shells } from "../flags/complete.ts";
 import { completionScript } from "../flags/completion-script.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
+import { printResult } from "./print-result.ts";
 
 /** `etcdutl completion`. */
 export async function completion({ args, output }: CommandCall): Promise<number> {
@@ -14,8 +15,9 @@ export async function completion({ args, output }: CommandCall): Promise<number>
 }
 
 /** `etclite utl keygen`. */
-export async function keygen({ output }: CommandCall): Promise<number> {
-  output.out(await generateKeyFile());
+export async function keygen(call: CommandCall): Promise<number> {
+  const key = await generateKey();
+  printResult(call, key, keyFileLines(key));
   return ExitCode.success;
 }
 

@@ -102,7 +102,8 @@ export async function open(): Promise<Target> {
 }
 
 /** The errors with which a verification reports a bad backup. */
-const isVerdict = /files are corrupt or unreadable$|^files are missing$|is encrypted with key/;
+const isVerdict =
+  /files are corrupt or unreadable$|^files are missing$|^the listing is incomplete|is encrypted with key/;
 
 /** Resolves to false if the restore is rejected with an explanation. */
 async function restore(files: ReadonlyMap<string, Uint8Array>): Promise<boolean> {

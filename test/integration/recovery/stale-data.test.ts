@@ -152,6 +152,13 @@ describe("a member whose backup has later writes", () => {
     const refusal = await refusalOf(site);
     assert.match(refusal, /has replaced the history of this data/);
     await runPrinted(refusal, "keep-data");
+
+    const { dataDir, backupRevision } = JSON.parse(
+      await utl("keep-data", "--data-dir", site.dataDir, "-w=json"),
+    );
+    assert.equal(dataDir, site.dataDir);
+    assert.ok(backupRevision > early);
+
     await using etcd = await site.start();
     assert.deepEqual(await keysOf(etcd), ["early", "late"]);
   });

@@ -12,6 +12,7 @@ import { exists } from "../../../lib/runtime/files/exists.ts";
 import { textTable } from "../../../lib/text-table.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
+import { Patience } from "./patience.ts";
 import { describeReplaced, removeReplaced } from "./remove-replaced.ts";
 
 const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
@@ -36,9 +37,10 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
       "unsupported output format: simple, table or json was expected",
     );
   }
+  const patience = new Patience(output);
   try {
     const from = flags.string("from");
-    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"));
+    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"), patience);
     // A script expects nothing but the list on stdout.
     const report = flags.string("write-out") === "json" ? output.err : output.out;
     if (flags.bool("remove-replaced")) await removeReplaced(target, (line) => report(`${line}\n`));
@@ -57,6 +59,8 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
       : ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
+  } finally {
+    patience.end();
   }
 }
 

@@ -25,7 +25,7 @@ import type { Config, FieldName } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { printable, printableLines } from "../../../lib/printable.ts";
+import type { ProgressBar } from "../../../lib/progress-bar.ts";
 import { diskSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import { isWithin, resolveLinks } from "../../../lib/runtime/files/mounts.ts";
@@ -41,6 +41,8 @@ import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless, readConfigFlag } from "../member-settings.ts";
+import { printResult } from "../print-result.ts";
+import { Patience } from "./patience.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
 
@@ -52,6 +54,23 @@ interface Drill {
   readonly goal: Goal;
   readonly timeline: string | undefined;
   readonly allowsPlaintext: boolean;
+  readonly onProgress?: ProgressBar["at"] | undefined;
+}
+
+/** The output of `-w json`. */
+interface Result {
+  readonly ok: boolean;
+  readonly timeline: string;
+  /** Of the recovery point, in RFC 3339. */
+  readonly time: string;
+  readonly revision: number;
+  readonly writtenBy: string | undefined;
+  readonly keys: number | undefined;
+  /** The duration of the restore. */
+  readonly seconds: number;
+  readonly bytesRead: number;
+  readonly automaticRestore: string;
+  readonly problems: readonly string[];
 }
 
 interface Verdict {
@@ -74,12 +93,14 @@ async function bytesToKeep(dir: string): Promise<number> {
   return reservedBytes + spaceToRun(Math.min(sharedBytes / 2, headroomBytesMax));
 }
 
-export async function drill({ flags, output }: CommandCall): Promise<number> {
+export async function drill(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
+  const { flags, output } = call;
+  const patience = new Patience(output);
   try {
-    const source = await sourceOf(flags);
+    const source = { ...(await sourceOf(flags, patience)), onProgress };
     if (flags.bool("all")) {
       const files = await readCatalog(source.target, { mayBlock: true });
-      await verifyBackup(source.target, files, (line) => output.err(`${line}\n`));
+      await verifyBackup(source.target, files, (line) => output.err(`${line}\n`), onProgress);
     }
 
     // Reading every file can take hours, in which retention deletes some. The restore therefore has its own
@@ -90,38 +111,62 @@ export async function drill({ flags, output }: CommandCall): Promise<number> {
     const plan = planRestore(candidateHistories(catalog, target.location, timeline), goal);
     const parent = await chooseParent(flags.string("temp-dir"), settings, plan);
 
-    const problems = await withTemporaryDir(join(parent, "etclite-drill-"), async (dataDir) => {
+    const result = await withTemporaryDir(join(parent, "etclite-drill-"), (dataDir) => {
       output.err(`Restoring ${target.location} into ${dataDir}, which is removed afterwards.\n`);
-      const metered = new MeteredTarget(target, new AbortController().signal);
-      const restored = await restoreInto(dataDir, { ...settings, metered }, loggerTo(output, "warn"));
-      const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
-
-      const { store, problems } = await inspect(dataDir);
-      const automatic = await checkAutomaticRestore(settings, restored, dataDir);
-      const { point, plan } = restored;
-      const writer = plan.history.tip.info;
-      const lines = [
-        `recovery point: ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id})`,
-        `written by: ${writer === undefined ? "unknown" : describeWriter(writer)}`,
-        `keys: ${store?.keys ?? "unknown"}`,
-        `restore: ${seconds} s, ${humanBytes(metered.bytes)} read`,
-        `automatic restore: ${automatic.text}`,
-      ];
-      output.out(printableLines(lines));
-      return [
-        ...problems,
-        ...backupProblemsOf(restored),
-        ...(automatic.isProblem ? [cannotRestoreItself] : []),
-      ];
+      return restoreAndCheck(dataDir, settings, startMs, loggerTo(output, "warn"));
     });
-
-    for (const problem of problems) output.out(`problem: ${printable(problem)}\n`);
-    output.out(problems.length === 0 ? "the drill has passed\n" : "the drill has failed\n");
-    return problems.length === 0 ? ExitCode.success : ExitCode.error;
+    printResult(call, result, linesOf(result));
+    return result.ok ? ExitCode.success : ExitCode.error;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
+  } finally {
+    patience.end();
   }
 }
+
+async function restoreAndCheck(
+  dataDir: string,
+  drill: Drill,
+  startMs: number,
+  logger: Logger,
+): Promise<Result> {
+  const metered = new MeteredTarget(drill.target, new AbortController().signal);
+  const restored = await restoreInto(dataDir, { ...drill, metered }, logger);
+  const seconds = Math.round(performance.now() - startMs) / 1000;
+
+  const report = await inspect(dataDir);
+  const automatic = await checkAutomaticRestore(drill, restored, dataDir);
+  const problems = [
+    ...report.problems,
+    ...backupProblemsOf(restored),
+    ...(automatic.isProblem ? [cannotRestoreItself] : []),
+  ];
+
+  const { point, plan } = restored;
+  const { id, info } = plan.history.tip;
+  return {
+    ok: problems.length === 0,
+    timeline: id,
+    time: timeText(point),
+    revision: point.revision,
+    writtenBy: info && describeWriter(info),
+    keys: report.store?.keys,
+    seconds,
+    bytesRead: metered.bytes,
+    automaticRestore: automatic.text,
+    problems,
+  };
+}
+
+const linesOf = (result: Result): string[] => [
+  `recovery point: ${result.time}, revision ${result.revision} (timeline ${result.timeline})`,
+  `written by: ${result.writtenBy ?? "unknown"}`,
+  `keys: ${result.keys ?? "unknown"}`,
+  `restore: ${result.seconds.toFixed(1)} s, ${humanBytes(result.bytesRead)} read`,
+  `automatic restore: ${result.automaticRestore}`,
+  ...result.problems.map((problem) => `problem: ${problem}`),
+  result.ok ? "the drill has passed" : "the drill has failed",
+];
 
 const cannotRestoreItself = "a member with this configuration and an empty disk would wait for an operator";
 
@@ -138,7 +183,7 @@ const drilledSettings: readonly FieldName[] = [
   "clusterSecretFile",
 ];
 
-async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catalog">> {
+async function sourceOf(flags: CommandCall["flags"], patience: Patience): Promise<Omit<Drill, "catalog">> {
   const config = await readConfigFlag(flags, [...drilledSettings, ...backupSettingsUnless(flags)]);
   const from = flags.string("from") || config?.backupTo;
   if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
@@ -146,7 +191,7 @@ async function sourceOf(flags: CommandCall["flags"]): Promise<Omit<Drill, "catal
   const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
   const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : (config?.backupKeyFile ?? "");
   const allowsPlaintext = flags.bool("allow-plaintext");
-  const target = await openTarget(from, keyFile, allowsPlaintext);
+  const target = await openTarget(from, keyFile, allowsPlaintext, patience);
   const timeline = flags.string("timeline") || undefined;
   return { config, target, keyFile, goal, timeline, allowsPlaintext };
 }
@@ -194,10 +239,10 @@ async function chooseParent(given: string, { config, target }: Drill, plan: Rest
 
 async function restoreInto(
   dataDir: string,
-  { metered, catalog, goal, timeline }: Drill & { readonly metered: MeteredTarget },
+  { metered, catalog, goal, timeline, onProgress }: Drill & { readonly metered: MeteredTarget },
   logger: Logger,
 ): Promise<Restored> {
-  const source = { target: metered, catalog, goal, timeline, bumpRevision: 0 };
+  const source = { target: metered, catalog, goal, timeline, bumpRevision: 0, onProgress };
   // No server starts on the result, so the member is arbitrary.
   const initialCluster = new Map([["drill", ["http://localhost:2380"]]]);
   const member = { dataDir, walDir: undefined, name: "drill", initialCluster, initialClusterToken: "drill" };

@@ -16,10 +16,14 @@ import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { DirectoryTarget } from "../../../backup/directory-target.ts";
 import { readAll } from "../../../backup/target.ts";
+import { keysFrom } from "../../../backup/testing/test-keys.ts";
 import { encodeTimelineFile } from "../../../backup/timeline-file.ts";
 import { encode } from "../../../codec/messages.ts";
 import { requestKinds } from "../../../state/requests/all-kinds.ts";
-import { runUtl } from "../main.ts";
+import type { CommandCall } from "../../flags/command.ts";
+import { runUtl, utlCommands } from "../main.ts";
+import { drill } from "./drill.ts";
+import { restore as restoreCommand } from "./restore.ts";
 import { BackedUpServer } from "./testing/backed-up-server.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-backups-"));
@@ -76,6 +80,57 @@ describe("etclite utl restore", () => {
     const dir = join(root, `data-${dirs++}`);
     return { dir, ...(await utl("restore", "--from", from, "--data-dir", dir, ...argv)) };
   };
+
+  it("reports its progress through the snapshot and the entries, as does drill", async () => {
+    const progressOf = async (name: string, run: typeof drill, ...argv: string[]) => {
+      const fractions: Record<string, number[]> = {};
+      const onProgress = (done: number, total: number, part = "") => {
+        if (total > 0) fractions[part] = [...(fractions[part] ?? []), done / total];
+      };
+      const command = utlCommands.commands!.find(({ use }) => use.startsWith(name))!;
+      const commands = [{ ...command, run: (call: CommandCall) => run(call, onProgress) }];
+      const silent = { out() {}, err() {} };
+      assert.equal(await runUtl([name, "--from", from, ...argv], silent, { ...utlCommands, commands }), 0);
+
+      for (const steps of Object.values(fractions)) {
+        assert.deepEqual(
+          steps,
+          steps.toSorted((a, b) => a - b),
+        );
+        assert.ok(steps[0]! < 1 && steps.at(-1) === 1, steps.join());
+      }
+      return Object.keys(fractions);
+    };
+
+    const dataDir = join(root, "with-progress");
+    assert.deepEqual(await progressOf("restore", restoreCommand, "--data-dir", dataDir), [
+      "snapshot",
+      "entries",
+    ]);
+    assert.deepEqual(await progressOf("drill", drill, "--all"), ["all files", "snapshot", "entries"]);
+  });
+
+  it("prints JSON, as do drill and keygen", async () => {
+    const { out, dir } = await restore("--to-revision", "3", "-w", "json");
+    const point = { timeline: "20261223T120000Z-00000001", time: "2026-12-23T12:00:02.000Z", revision: 3 };
+    assert.deepEqual(JSON.parse(out), {
+      ...point,
+      dataDir: dir,
+      startRevision: 1_000_000_000_003,
+      next: { time: "2026-12-23T12:00:04.000Z", request: 'delete_range:<key:"\\000" range_end:"\\000">' },
+      notes: ["The revision was bumped to 1000000000003, so that watch clients resynchronize."],
+    });
+
+    const drilled = await utl("drill", "--from", from, "--all", "--to-revision", "3", "-w", "json");
+    const { ok, timeline, time, revision, keys, problems } = JSON.parse(drilled.out);
+    assert.deepEqual(
+      { ok, timeline, time, revision, keys, problems },
+      { ...point, ok: true, keys: 2, problems: [] },
+    );
+
+    const { id, key } = JSON.parse((await utl("keygen", "-w", "json")).out);
+    assert.deepEqual((await keysFrom(key)).ids, [id]);
+  });
 
   it("restores to just before a deletion and reports the first omitted request", async () => {
     const { status, out, err, dir } = await restore("--to-time", "2026-12-23T12:00:03Z");

@@ -13,7 +13,7 @@ import type { BackupTarget } from "../../../backup/target.ts";
 import { backupRecords } from "../../../backup/trust-records.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
-import { printableLines } from "../../../lib/printable.ts";
+import type { ProgressBar } from "../../../lib/progress-bar.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { readSecretFile } from "../../../transport/tls/cluster-secret.ts";
 import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
@@ -21,10 +21,12 @@ import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless } from "../member-settings.ts";
+import { printResult } from "../print-result.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
+import { Patience } from "./patience.ts";
 
-export async function restore(call: CommandCall): Promise<number> {
+export async function restore(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
   const { flags, args, output } = call;
   if (args.length > 0) {
     return failWith(
@@ -34,6 +36,7 @@ export async function restore(call: CommandCall): Promise<number> {
     );
   }
   const logger = loggerTo(output);
+  const patience = new Patience(output);
   try {
     const destination = await restoreDestinationOf(call, backupSettingsUnless(flags));
     const from = flags.string("from") || destination.backupTo;
@@ -43,7 +46,7 @@ export async function restore(call: CommandCall): Promise<number> {
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
     const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : destination.backupKeyFile;
-    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"));
+    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"), patience);
     const { backupTo, clusterSecretFile } = destination;
     const source = {
       target,
@@ -53,20 +56,22 @@ export async function restore(call: CommandCall): Promise<number> {
       hasClusterSecret: clusterSecretFile !== "",
       hasTrustRecord: from === backupTo && (await hasTrustRecord(target.inner, clusterSecretFile)),
       replacesData: flags.bool("replace"),
+      onProgress,
     };
     if ("sharedLog" in destination) {
       if (source.replacesData)
         throw new Error("--replace does not apply to a shared log: restore into a new one");
       const restored = await createSharedLog(destination, logger, (dir) => restoreStore(source, dir, logger));
-      output.out(textOf(restored, "the shared log", goal));
+      printRestored(call, restored, undefined, goal);
     } else {
-      output.out(
-        textOf(await restoreBackup({ ...source, ...destination }, logger), destination.dataDir, goal),
-      );
+      const restored = await restoreBackup({ ...source, ...destination }, logger);
+      printRestored(call, restored, destination.dataDir, goal);
     }
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
+  } finally {
+    patience.end();
   }
 }
 
@@ -96,14 +101,37 @@ export function goalOf(revision: bigint, time: string): Goal {
   throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeFormatHint}`);
 }
 
-function textOf(restored: Restored, name: string, { atMs }: Goal): string {
-  const { point, next, problem, plan, revision, laterTrust } = restored;
-  const lines = [
-    `Restored ${name} to ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
-  ];
-  if (problem !== undefined) lines.push(`Later changes could not be read: ${problem}`);
-  else if (next === undefined) lines.push("The backup contains no later changes.");
-  else lines.push(`First change not restored, at ${timeText(next)}: ${next.text}`);
+/** `dataDir` is undefined for a shared log. */
+function printRestored(call: CommandCall, restored: Restored, dataDir: string | undefined, goal: Goal): void {
+  const { point, next, problem, plan, revision } = restored;
+  const timeline = plan.history.tip.id;
+  const notes = notesOn(restored, goal);
+
+  const result = {
+    dataDir,
+    timeline,
+    time: timeText(point),
+    revision: point.revision,
+    startRevision: revision,
+    next: next && { time: timeText(next), request: next.text },
+    problem,
+    notes,
+  };
+  printResult(call, result, [
+    `Restored ${dataDir ?? "the shared log"} to ${result.time}, revision ${point.revision} (timeline ${timeline}).`,
+    describeLaterChanges(restored),
+    ...notes,
+  ]);
+}
+
+function describeLaterChanges({ next, problem }: Restored): string {
+  if (problem !== undefined) return `Later changes could not be read: ${problem}`;
+  if (next === undefined) return "The backup contains no later changes.";
+  return `First change not restored, at ${timeText(next)}: ${next.text}`;
+}
+
+function notesOn({ point, revision, laterTrust }: Restored, { atMs }: Goal): string[] {
+  const lines: string[] = [];
   if (atMs !== undefined && atMs > systemClock.wallMs()) {
     lines.push(`${timeText({ atMs })} is in the future: omit the Z to specify a local time.`);
   }
@@ -115,5 +143,5 @@ function textOf(restored: Restored, name: string, { atMs }: Goal): string {
   if (revision > point.revision) {
     lines.push(`The revision was bumped to ${revision}, so that watch clients resynchronize.`);
   }
-  return printableLines(lines);
+  return lines;
 }

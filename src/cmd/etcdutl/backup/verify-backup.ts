@@ -10,9 +10,11 @@ import {
   runAhead,
   type SnapshotFile,
   tryRead,
+  UnreadableFileError,
   verifyFile,
 } from "../../../backup/read-files.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
+import type { ProgressBar } from "../../../lib/progress-bar.ts";
 
 interface Verification {
   /** Files that were read, including the bad ones. */
@@ -21,10 +23,6 @@ interface Verification {
   badFiles: number;
   /** Files that were deleted during the verification, normally by retention. */
   deletedFiles: number;
-  /**
-   * Number of problems other than bad files that make recovery points unrestorable, such as missing entries.
-   */
-  omissions: number;
   /** One message for each timeline that cannot be read with the given keys. */
   readonly keyErrors: Set<string>;
 }
@@ -37,41 +35,71 @@ export async function verifyBackup(
   target: BackupTarget,
   catalog: Catalog,
   report: (line: string) => void,
+  onProgress?: ProgressBar["at"],
 ): Promise<void> {
-  const { files, badFiles, deletedFiles, omissions, keyErrors } = await readAllFiles(target, catalog, report);
+  const { files, badFiles, deletedFiles, keyErrors } = await readAllFiles(
+    target,
+    catalog,
+    report,
+    onProgress,
+  );
+
+  // Use a fresh listing, because files may have been deleted in the meantime.
+  const latest = await readCatalog(target, { skipSizes: true });
+  const [listError] = listErrorsOf(latest.timelines.values());
+  // What could not be listed would seem to be missing.
+  const omissions = listError === undefined ? [...omissionsOf(latest)] : [];
+  for (const omission of omissions) report(`Incomplete: ${omission}`);
+
   if (badFiles > 0) throw new Error(`${badFiles} of ${files} files are corrupt or unreadable`);
   if (keyErrors.size > 0) throw new Error([...keyErrors].join("\n"));
-  if (omissions > 0) throw new Error("files are missing");
+  if (listError !== undefined) throw new Error(`the listing is incomplete: ${listError}`);
+  if (omissions.length > 0) throw new Error("files are missing");
 
   const deleted = deletedFiles > 0 ? `, and ${deletedFiles} were deleted during the check` : "";
   report(`All ${files} files are intact${deleted}.`);
 }
 
+const labelOf = (bad: BadFileError): string =>
+  bad instanceof UnreadableFileError ? "Unreadable" : "Corrupt";
+
 async function readAllFiles(
   target: BackupTarget,
   catalog: Catalog,
   report: (line: string) => void,
+  onProgress: ProgressBar["at"] | undefined,
 ): Promise<Verification> {
-  const found = { files: 0, badFiles: 0, deletedFiles: 0, omissions: 0, keyErrors: new Set<string>() };
-  const countBad = (message: string) => {
+  const found = { files: 0, badFiles: 0, deletedFiles: 0, keyErrors: new Set<string>() };
+  const countBad = (label: string, message: string) => {
     found.files++;
     found.badFiles++;
-    report(`Corrupt: ${message}`);
+    report(`${label}: ${message}`);
   };
-  for (const { infoError } of catalog.timelines.values()) if (infoError !== undefined) countBad(infoError);
+
+  for (const { infoError, readError } of catalog.timelines.values()) {
+    if (infoError !== undefined) countBad("Corrupt", infoError);
+    if (readError !== undefined) countBad("Unreadable", readError);
+  }
+
+  const parts = [...catalog.timelines.values()].flatMap(({ snapshots, segments }) => [
+    ...snapshots,
+    ...segments,
+  ]);
+  const totalBytes = parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  let doneBytes = 0;
   const verify = (file: SnapshotFile | LogFile) => tryRead(target, () => verifyFile(target, file));
-  for await (const { result } of runAhead(allFiles(target, catalog), verify, ({ bytes }) => bytes)) {
+  for await (const { item, result } of runAhead(allFiles(target, catalog), verify, ({ bytes }) => bytes)) {
     const bad = await result;
     if (!(bad instanceof BadFileError)) found.files++;
     else if (bad instanceof BackupKeyError) found.keyErrors.add(bad.message);
     else if (bad.isMissing) found.deletedFiles++;
-    else countBad(bad.message);
+    else countBad(labelOf(bad), bad.message);
+
+    doneBytes += item.bytes;
+    onProgress?.(doneBytes, totalBytes, "all files");
   }
-  // Use a fresh listing, because files may have been deleted in the meantime.
-  for (const omission of omissionsOf(await readCatalog(target, { skipSizes: true }))) {
-    found.omissions++;
-    report(`Incomplete: ${omission}`);
-  }
+  onProgress?.(0, 0);
+
   return found;
 }
 
@@ -86,8 +114,9 @@ async function* allFiles(
   }
 }
 
+/** The problems other than bad files that make recovery points unrestorable, such as missing entries. */
 function omissionsOf({ histories, timelines }: Catalog): Set<string> {
-  const omissions = new Set(listErrorsOf(timelines.values()));
+  const omissions = new Set<string>();
   for (const { id, info, infoError, snapshots, segments } of timelines.values()) {
     if (info === undefined && infoError === undefined && snapshots.length + segments.length > 0)
       omissions.add(`${formatName({ kind: "metadata", timeline: id })} is missing`);

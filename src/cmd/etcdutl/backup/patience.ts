@@ -1,0 +1,44 @@
+/** Lets a command wait while a bucket throttles it, or has stopped responding. */
+import { setMaxListeners } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { OutageWait, S3Options } from "../../../backup/target.ts";
+import { uploadBackoffMs } from "../../../backup/writer/failures.ts";
+import { printable } from "../../../lib/printable.ts";
+import type { CommandOutput } from "../../flags/command.ts";
+
+/** The pauses of one request add up to about five minutes. */
+const pausesMax = 10;
+
+/** Options for `openTarget`. */
+export class Patience implements S3Options {
+  readonly requiresResponse = true;
+  readonly #output: CommandOutput;
+  readonly #ended = new AbortController();
+  /** Many requests wait at once, and one line stands for all of them. */
+  #quietUntilMs = 0;
+
+  constructor(output: CommandOutput) {
+    this.#output = output;
+    setMaxListeners(0, this.#ended.signal);
+  }
+
+  readonly wait: OutageWait = async (reason, _bytes, failures) => {
+    const { signal } = this.#ended;
+    signal.throwIfAborted();
+    if (failures > pausesMax) throw new Error(`${reason}; the target stays unavailable, so try again later`);
+
+    const pauseMs = uploadBackoffMs(failures);
+    if (performance.now() >= this.#quietUntilMs) {
+      this.#quietUntilMs = performance.now() + pauseMs;
+      this.#output.err(
+        `The target is unavailable (${printable(reason)}); trying again in ${pauseMs / 1000} s.\n`,
+      );
+    }
+    await sleep(pauseMs, undefined, { signal });
+  };
+
+  /** Ends the waits of requests that were sent ahead, which would keep the process alive. */
+  end(): void {
+    this.#ended.abort();
+  }
+}
