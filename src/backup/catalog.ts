@@ -95,8 +95,8 @@ async function groupIntoHistories(
 }
 
 /**
- * Returns the first of `candidates` that contains `history`. If there is none, `doubt` is set if a missing key
- * or an unreadable file prevented a comparison.
+ * Returns the first of `candidates` that contains `history`. If there is none, `doubt` is set if a missing
+ * key or an unreadable file prevented a comparison.
  */
 async function findContainer(
   target: BackupTarget,
@@ -202,6 +202,6 @@ async function isPrefixOf(
   return tryRead(target, compare);
 }
 
-/** The reasons why the catalog may lack files, or links between timelines. Empty if the listing is complete. */
+/** Why the catalog may lack files, or links between timelines. Empty if the listing is complete. */
 export const listErrorsOf = (timelines: Iterable<Timeline>): string[] =>
   [...timelines].flatMap(({ listError, readError }) => listError ?? readError ?? []);

@@ -34,7 +34,7 @@ const readBytes = 1024 * 1024;
 const idleMs = 10 * 60 * 1000;
 
 const misconfiguredCodes: readonly unknown[] = ["EACCES", "EPERM", "EROFS", "ENOTDIR", "ELOOP"];
-const damageCodes: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN"];
+const ioErrorCodes: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN"];
 /** A share is disconnected, or this host is short of a resource. */
 const outageCodes: readonly unknown[] = [
   "EAGAIN",
@@ -294,7 +294,7 @@ function targetError(message: string, cause: unknown): BackupTargetError {
   return new BackupTargetError(message, {
     cause,
     isMissing: code === "ENOENT",
-    isDamaged: damageCodes.includes(code),
+    isIoError: ioErrorCodes.includes(code),
     isMisconfigured: misconfiguredCodes.includes(code),
     isOutage: outageCodes.includes(code),
   });

@@ -119,7 +119,7 @@ export class EncryptedTarget implements BackupTarget {
     );
   }
 
-  /** Undefined if the file's timeline is not encrypted, or its metadata is lost. @throws UnreadableFileError */
+  /** Undefined if the timeline is not encrypted, or its metadata is lost. @throws UnreadableFileError */
   async #keyIdOf(name: string): Promise<string | undefined> {
     const info = await tryRead(this.inner, () => readTimelineFile(this.inner, timelineOf(name)));
     if (info instanceof UnreadableFileError) throw info;

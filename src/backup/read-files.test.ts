@@ -22,7 +22,7 @@ async function planLatest({ target }: TestBackup, timeline?: string) {
 describe("a failed read", () => {
   for (const [traits, expected] of [
     [{ isMissing: true }, true],
-    [{ isDamaged: true }, true],
+    [{ isIoError: true }, true],
     [{ isArchived: true }, false],
     [{ isMisconfigured: true }, false],
     [{}, false],

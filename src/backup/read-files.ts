@@ -49,7 +49,7 @@ export class BackupKeyError extends UnreadableFileError {
  * restore fewer writes, or to advise that.
  */
 export function isLoss(error: Error): boolean {
-  if (error instanceof BackupTargetError) return error.isMissing || error.isDamaged;
+  if (error instanceof BackupTargetError) return error.isMissing || error.isIoError;
   return !(error instanceof UnreadableFileError);
 }
 

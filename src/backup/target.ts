@@ -71,14 +71,14 @@ export interface ListedFile {
   readonly bytes: number;
 }
 
-type ErrorTraits = "isMissing" | "isDamaged" | "isArchived" | "isMisconfigured" | "isOutage";
+type ErrorTraits = "isMissing" | "isIoError" | "isArchived" | "isMisconfigured" | "isOutage";
 
 /** The target rejected a request or did not respond. The message names the target, the file and the cause. */
 export class BackupTargetError extends Error {
   /** The file does not exist. */
   readonly isMissing: boolean;
   /** The disk or its file system reports an I/O error or corruption. */
-  readonly isDamaged: boolean;
+  readonly isIoError: boolean;
   /**
    * The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not
    * help.
@@ -96,7 +96,7 @@ export class BackupTargetError extends Error {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "BackupTargetError";
     this.isMissing = options.isMissing ?? false;
-    this.isDamaged = options.isDamaged ?? false;
+    this.isIoError = options.isIoError ?? false;
     this.isArchived = options.isArchived ?? false;
     this.isMisconfigured = options.isMisconfigured ?? false;
     this.isOutage = options.isOutage ?? false;

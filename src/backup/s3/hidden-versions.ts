@@ -8,7 +8,7 @@ import {
 /** A backup deletes a file every few seconds, and a bucket's rules rarely change. */
 const checkIntervalMs = 3_600_000;
 
-interface Place {
+interface Location {
   readonly bucket: string;
   /** Empty, or ends with a slash. */
   readonly prefix: string;
@@ -16,13 +16,13 @@ interface Place {
 
 export class HiddenVersions {
   readonly #client: S3Client;
-  readonly #place: Place;
+  readonly #location: Location;
   readonly #report: (keepsDeletedFiles: boolean) => void;
   #dueMs = 0;
 
-  constructor(client: S3Client, place: Place, report: (keepsDeletedFiles: boolean) => void) {
+  constructor(client: S3Client, location: Location, report: (keepsDeletedFiles: boolean) => void) {
     this.#client = client;
-    this.#place = place;
+    this.#location = location;
     this.#report = report;
   }
 
@@ -32,7 +32,7 @@ export class HiddenVersions {
     this.#dueMs = performance.now() + checkIntervalMs;
 
     // The permission to read the rules is optional, and a bucket without any responds with an error too.
-    const { bucket, prefix } = this.#place;
+    const { bucket, prefix } = this.#location;
     const command = new GetBucketLifecycleConfigurationCommand({ Bucket: bucket });
     const response = await this.#client.send(command).catch(() => undefined);
 

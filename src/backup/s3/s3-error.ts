@@ -18,7 +18,7 @@ export const codeOf = (error: unknown): string => (error instanceof S3ServiceExc
 
 /** The server has rejected the request because of its rate: status 429, or a code such as `SlowDown`. */
 export const isThrottled = (error: unknown): boolean =>
-  statusOf(error) !== undefined && isThrottlingError(error as Error);
+  statusOf(error) !== undefined && isThrottlingError(error as Parameters<typeof isThrottlingError>[0]);
 
 /** No response, one from a gateway, or throttling. Status 500 may concern a single object, and never end. */
 export function isOutage(error: unknown): boolean {

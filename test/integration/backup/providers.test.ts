@@ -93,7 +93,7 @@ describe("a repair from a backup with an unreadable file", () => {
     utl("repair", "--data-dir", dataDir, "--backup-to", backupTo);
 
   /** Denies the read of the latest entries file, and destroys the database. */
-  function damage(s3: SmallS3, site: MemberWithBackup): void {
+  function breakFiles(s3: SmallS3, site: MemberWithBackup): void {
     const last = [...s3.objects.keys()].findLast((key) => key.includes("/entries-"))!;
     s3.quirks = [deniedReads(new RegExp(last))];
     site.zeroDatabaseHeader();
@@ -110,7 +110,7 @@ describe("a repair from a backup with an unreadable file", () => {
   it("takes an earlier recovery point if the WAL has the rest", slow, async () => {
     await using s3 = await useBucket();
     const { site, backupTo } = await restoredSite(s3);
-    damage(s3, site);
+    breakFiles(s3, site);
 
     await repair(site, backupTo);
     s3.quirks = [];
@@ -124,7 +124,7 @@ describe("a repair from a backup with an unreadable file", () => {
     const rollBack = site.saveImage();
     await writeTo(s3, site, "d");
     rollBack();
-    damage(s3, site);
+    breakFiles(s3, site);
 
     await assert.rejects(repair(site, backupTo), /AccessDenied/);
     s3.quirks = [];

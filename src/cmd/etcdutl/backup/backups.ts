@@ -12,7 +12,7 @@ import { exists } from "../../../lib/runtime/files/exists.ts";
 import { textTable } from "../../../lib/text-table.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
-import { Patience } from "./patience.ts";
+import { OutageWaiter } from "./outage-waiter.ts";
 import { describeReplaced, removeReplaced } from "./remove-replaced.ts";
 
 const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
@@ -37,10 +37,10 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
       "unsupported output format: simple, table or json was expected",
     );
   }
-  const patience = new Patience(output);
+  const waiter = new OutageWaiter(output);
   try {
     const from = flags.string("from");
-    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"), patience);
+    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"), waiter);
     // A script expects nothing but the list on stdout.
     const report = flags.string("write-out") === "json" ? output.err : output.out;
     if (flags.bool("remove-replaced")) await removeReplaced(target, (line) => report(`${line}\n`));
@@ -60,7 +60,7 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   } finally {
-    patience.end();
+    waiter.end();
   }
 }
 

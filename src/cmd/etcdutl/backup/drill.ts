@@ -42,7 +42,7 @@ import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless, readConfigFlag } from "../member-settings.ts";
 import { printResult } from "../print-result.ts";
-import { Patience } from "./patience.ts";
+import { OutageWaiter } from "./outage-waiter.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
 
@@ -95,9 +95,9 @@ async function bytesToKeep(dir: string): Promise<number> {
 
 export async function drill(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
   const { flags, output } = call;
-  const patience = new Patience(output);
+  const waiter = new OutageWaiter(output);
   try {
-    const source = { ...(await sourceOf(flags, patience)), onProgress };
+    const source = { ...(await sourceOf(flags, waiter)), onProgress };
     if (flags.bool("all")) {
       const files = await readCatalog(source.target, { mayBlock: true });
       await verifyBackup(source.target, files, (line) => output.err(`${line}\n`), onProgress);
@@ -120,7 +120,7 @@ export async function drill(call: CommandCall, onProgress?: ProgressBar["at"]): 
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   } finally {
-    patience.end();
+    waiter.end();
   }
 }
 
@@ -183,7 +183,7 @@ const drilledSettings: readonly FieldName[] = [
   "clusterSecretFile",
 ];
 
-async function sourceOf(flags: CommandCall["flags"], patience: Patience): Promise<Omit<Drill, "catalog">> {
+async function sourceOf(flags: CommandCall["flags"], waiter: OutageWaiter): Promise<Omit<Drill, "catalog">> {
   const config = await readConfigFlag(flags, [...drilledSettings, ...backupSettingsUnless(flags)]);
   const from = flags.string("from") || config?.backupTo;
   if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
@@ -191,7 +191,7 @@ async function sourceOf(flags: CommandCall["flags"], patience: Patience): Promis
   const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
   const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : (config?.backupKeyFile ?? "");
   const allowsPlaintext = flags.bool("allow-plaintext");
-  const target = await openTarget(from, keyFile, allowsPlaintext, patience);
+  const target = await openTarget(from, keyFile, allowsPlaintext, waiter);
   const timeline = flags.string("timeline") || undefined;
   return { config, target, keyFile, goal, timeline, allowsPlaintext };
 }

@@ -24,7 +24,7 @@ import { backupSettingsUnless } from "../member-settings.ts";
 import { printResult } from "../print-result.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
-import { Patience } from "./patience.ts";
+import { OutageWaiter } from "./outage-waiter.ts";
 
 export async function restore(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
   const { flags, args, output } = call;
@@ -36,7 +36,7 @@ export async function restore(call: CommandCall, onProgress?: ProgressBar["at"])
     );
   }
   const logger = loggerTo(output);
-  const patience = new Patience(output);
+  const waiter = new OutageWaiter(output);
   try {
     const destination = await restoreDestinationOf(call, backupSettingsUnless(flags));
     const from = flags.string("from") || destination.backupTo;
@@ -46,7 +46,7 @@ export async function restore(call: CommandCall, onProgress?: ProgressBar["at"])
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
     const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : destination.backupKeyFile;
-    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"), patience);
+    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"), waiter);
     const { backupTo, clusterSecretFile } = destination;
     const source = {
       target,
@@ -71,7 +71,7 @@ export async function restore(call: CommandCall, onProgress?: ProgressBar["at"])
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   } finally {
-    patience.end();
+    waiter.end();
   }
 }
 

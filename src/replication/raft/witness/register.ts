@@ -226,7 +226,7 @@ export class WitnessRegister {
     }
   }
 
-  /** Sends writes on the same condition at once. Resolves with whether each has succeeded, or was throttled. */
+  /** Sends concurrent writes on one condition. Resolves with whether each succeeded, or was throttled. */
   async #race(record: WitnessRecord, signal: AbortSignal): Promise<(boolean | ThrottledError)[]> {
     const version = this.#stored?.version;
     const swap = () => {

@@ -10,7 +10,7 @@ import type { CommandOutput } from "../../flags/command.ts";
 const pausesMax = 10;
 
 /** Options for `openTarget`. */
-export class Patience implements S3Options {
+export class OutageWaiter implements S3Options {
   readonly requiresResponse = true;
   readonly #output: CommandOutput;
   readonly #ended = new AbortController();
