@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, statSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
@@ -19,8 +19,9 @@ it("only an inventory under the lock opens the databases", { timeout: 60_000 }, 
   await store.close();
   cpSync(original, copy, { recursive: true });
 
-  // A reader leaves an empty -wal file behind.
-  const wasOpened = () => readdirSync(original).includes("store.db-wal");
+  // A reader creates a -wal file, which changes the directory.
+  utimesSync(original, 0, 0);
+  const wasOpened = () => statSync(original).mtimeMs !== 0;
   await takeInventory(dirs);
   assert.equal(wasOpened(), false);
 
