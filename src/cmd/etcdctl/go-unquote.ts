@@ -14,9 +14,9 @@ const simple: Readonly<Record<string, string>> = {
   '"': '"',
 };
 
-/** Matches one escape sequence, one other character, or else the backslash of a malformed escape. */
+/** Matches one escape sequence, a run of other characters, or else the backslash of a malformed escape. */
 const escapes =
-  /\\(?:x([0-9a-fA-F]{2})|([0-7]{3})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([abfnrtv\\"]))|([^\\])|(\\)/gsu;
+  /\\(?:x([0-9a-fA-F]{2})|([0-7]{3})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([abfnrtv\\"]))|([^\\]+)|(\\)/gsu;
 
 /**
  * Decodes the contents of a double-quoted literal, or returns undefined if it is malformed. For raw bytes
@@ -25,14 +25,14 @@ const escapes =
 function unquote(inside: string): string | undefined {
   let out = "";
   for (const match of inside.matchAll(escapes)) {
-    const character = decodeMatch(match);
-    if (character === undefined) return undefined;
-    out += character;
+    const text = decodeMatch(match);
+    if (text === undefined) return undefined;
+    out += text;
   }
   return out;
 }
 
-/** Returns the character that a match of `escapes` stands for, or undefined if Go rejects it. */
+/** Returns the text that a match of `escapes` stands for, or undefined if Go rejects it. */
 function decodeMatch(match: RegExpExecArray): string | undefined {
   const [, hex, octal, shortUnicode, longUnicode, letter, plain] = match;
   if (plain !== undefined) return plain;
@@ -53,7 +53,7 @@ function fromByte(byte: number): string | undefined {
   return byte < 0x80 ? String.fromCharCode(byte) : fromStrayByte(byte);
 }
 
-const quoted = /^\s*(?:"((?:[^"\\\n]|\\.)*)"|`([^`]*)`)/;
+const quoted = /^\s*(?:"([^"\\\n]*(?:\\.[^"\\\n]*)*)"|`([^`]*)`)/;
 
 /** Parses a quoted string at the start of `text` and returns it with the remaining text. */
 export function takeQuoted(text: string): { readonly value: string; readonly rest: string } | undefined {
@@ -63,7 +63,7 @@ export function takeQuoted(text: string): { readonly value: string; readonly res
   return value === undefined ? undefined : { value, rest: text.slice(match[0].length) };
 }
 
-const words = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
+const words = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
 /** Splits on whitespace. Single or double quotes group words. */
 export function splitLine(line: string): string[] {

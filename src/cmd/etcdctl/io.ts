@@ -100,29 +100,21 @@ class InputReader {
   #rest: Buffer = Buffer.alloc(0);
   #isOver = false;
 
-  async #more(bytesMax: number): Promise<boolean> {
-    if (this.#isOver) return false;
-
-    const chunk = await readInput(bytesMax).catch(failToRead);
-    this.#rest = Buffer.concat([this.#rest, chunk]);
-    this.#isOver = chunk.length === 0;
-    return !this.#isOver;
-  }
-
   async line(chunkBytes: number): Promise<InputLine | undefined> {
-    for (;;) {
-      const end = this.#rest.indexOf(10);
-      if (end >= 0) {
-        const text = wordOf(this.#rest.subarray(0, end));
-        this.#rest = this.#rest.subarray(end + 1);
-        return { text, isComplete: true };
-      }
-      if (await this.#more(chunkBytes)) continue;
-      if (this.#rest.length === 0) return undefined;
-      const text = wordOf(this.#rest);
-      this.#rest = Buffer.alloc(0);
-      return { text, isComplete: false };
+    // The chunks of a long line are joined and searched only once.
+    const chunks: Buffer[] = [];
+    let end = this.#rest.indexOf(10);
+    while (end < 0 && !this.#isOver) {
+      chunks.push(this.#rest);
+      this.#rest = await readInput(chunkBytes).catch(failToRead);
+      this.#isOver = this.#rest.length === 0;
+      end = this.#rest.indexOf(10);
     }
+
+    const isComplete = end >= 0;
+    const line = Buffer.concat([...chunks, isComplete ? this.#rest.subarray(0, end) : this.#rest]);
+    this.#rest = this.#rest.subarray(isComplete ? end + 1 : this.#rest.length);
+    return isComplete || line.length > 0 ? { text: wordOf(line), isComplete } : undefined;
   }
 
   async all(bytesMax = Number.POSITIVE_INFINITY): Promise<Uint8Array> {

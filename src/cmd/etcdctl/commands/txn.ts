@@ -30,7 +30,10 @@ export async function txn(call: CtlCall): Promise<undefined> {
   await call.display("txn", await orExit(client.unary(method, { compare, success, failure })));
 }
 
-const trimmed = (text: string): string => text.replace(/^[\s\u0085]+|[\s\u0085]+$/g, "");
+/** Without the lookbehind, each space of a long run inside the line would start another scan of that run. */
+const outerSpace = /^[\s\u0085]+|(?<![\s\u0085])[\s\u0085]+$/g;
+
+const trimmed = (text: string): string => text.replace(outerSpace, "");
 
 /**
  * Reads lines up to a blank one.
