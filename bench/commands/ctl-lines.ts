@@ -118,7 +118,6 @@ export const ctlLines: Readonly<Record<string, Line>> = {
   edit: { ...added("edit /few", "get /few"), isFixed: true },
   status: { ...added("status", "endpoint status --cluster"), isFixed: true },
   top: { ...added("top --count 1", "endpoint status --cluster"), isFixed: true },
-  context: { ...added("context", "version"), isFixed: true },
 
   put: fixed("put /written value"),
   "put, 1 MB": fixed("put /written", largeValue),
