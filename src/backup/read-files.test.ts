@@ -19,6 +19,14 @@ async function planLatest({ target }: TestBackup, timeline?: string) {
   return planRestore(candidateHistories(await readCatalog(target), "target", timeline), {});
 }
 
+function denyListing({ target }: TestBackup, timeline: string): void {
+  const scan = target.scan.bind(target);
+  target.scan = (prefix) => {
+    if (prefix.startsWith(timeline)) throw denied;
+    return scan(prefix);
+  };
+}
+
 describe("a failed read", () => {
   for (const [traits, expected] of [
     [{ isMissing: true }, true],
@@ -60,12 +68,20 @@ describe("a failed read", () => {
     const middle = backup.timeline({ parent: link(first, 20) }, "entries 21-30");
     backup.timeline({ parent: link(middle, 30) }, "entries 31-40");
 
-    const { target } = backup;
-    const scan = target.scan.bind(target);
-    target.scan = (prefix) => {
-      if (prefix.startsWith(middle)) throw denied;
-      return scan(prefix);
-    };
+    denyListing(backup, middle);
+    await assert.rejects(planLatest(backup), /^Error: the listing is incomplete: denied/);
+
+    // This hides the only snapshot.
+    denyListing(backup, first);
+    await assert.rejects(planLatest(backup), /^Error: the listing is incomplete: denied/);
+  });
+
+  it("of the metadata keeps a restore from taking a timeline for the end of the backup", async () => {
+    const backup = new TestBackup();
+    const first = backup.timeline({}, "snapshot 10", "entries 11-20");
+    const last = backup.timeline({ parent: link(first, 20) }, "entries 21-30");
+
+    backup.target.failReads(`${last}/timeline.json`, denied);
     await assert.rejects(planLatest(backup), /^Error: the listing is incomplete: denied/);
   });
 
