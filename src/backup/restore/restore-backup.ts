@@ -7,7 +7,7 @@ import { assert } from "../../lib/assert.ts";
 import { writeTextFile } from "../../lib/disk.ts";
 import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ProgressBar } from "../../lib/progress-bar.ts";
+import type { OnProgress } from "../../lib/progress-bar.ts";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
@@ -88,7 +88,7 @@ interface BackupSource {
   /** The free space to leave on that disk. Default: what a member needs for its WAL. */
   readonly keptBytes?: number;
   /** Follows the snapshot, and then the entries. The total is 0 for the work after them. */
-  readonly onProgress?: ProgressBar["at"] | undefined;
+  readonly onProgress?: OnProgress | undefined;
 }
 
 export type BackupRestoreOptions = BackupSource & NewMemberOptions;

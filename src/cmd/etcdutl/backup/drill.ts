@@ -25,7 +25,7 @@ import type { Config, FieldName } from "../../../config/config.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import type { ProgressBar } from "../../../lib/progress-bar.ts";
+import type { OnProgress } from "../../../lib/progress-bar.ts";
 import { diskSpace } from "../../../lib/runtime/disk/disk-space.ts";
 import { exists } from "../../../lib/runtime/files/exists.ts";
 import { isWithin, resolveLinks } from "../../../lib/runtime/files/mounts.ts";
@@ -54,7 +54,7 @@ interface Drill {
   readonly goal: Goal;
   readonly timeline: string | undefined;
   readonly allowsPlaintext: boolean;
-  readonly onProgress?: ProgressBar["at"] | undefined;
+  readonly onProgress?: OnProgress | undefined;
 }
 
 /** The output of `-w json`. */
@@ -93,7 +93,7 @@ async function bytesToKeep(dir: string): Promise<number> {
   return reservedBytes + spaceToRun(Math.min(sharedBytes / 2, headroomBytesMax));
 }
 
-export async function drill(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
+export async function drill(call: CommandCall, onProgress?: OnProgress): Promise<number> {
   const { flags, output } = call;
   const waiter = new OutageWaiter(output);
   try {

@@ -13,7 +13,7 @@ import type { BackupTarget } from "../../../backup/target.ts";
 import { backupRecords } from "../../../backup/trust-records.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
-import type { ProgressBar } from "../../../lib/progress-bar.ts";
+import type { OnProgress } from "../../../lib/progress-bar.ts";
 import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { readSecretFile } from "../../../transport/tls/cluster-secret.ts";
 import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
@@ -26,7 +26,7 @@ import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
 import { OutageWaiter } from "./outage-waiter.ts";
 
-export async function restore(call: CommandCall, onProgress?: ProgressBar["at"]): Promise<number> {
+export async function restore(call: CommandCall, onProgress?: OnProgress): Promise<number> {
   const { flags, args, output } = call;
   if (args.length > 0) {
     return failWith(

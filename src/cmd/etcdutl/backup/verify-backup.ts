@@ -14,7 +14,7 @@ import {
   verifyFile,
 } from "../../../backup/read-files.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
-import type { ProgressBar } from "../../../lib/progress-bar.ts";
+import type { OnProgress } from "../../../lib/progress-bar.ts";
 
 interface Verification {
   /** Files that were read, including the bad ones. */
@@ -35,7 +35,7 @@ export async function verifyBackup(
   target: BackupTarget,
   catalog: Catalog,
   report: (line: string) => void,
-  onProgress?: ProgressBar["at"],
+  onProgress?: OnProgress,
 ): Promise<void> {
   const { files, badFiles, deletedFiles, keyErrors } = await readAllFiles(
     target,
@@ -67,7 +67,7 @@ async function readAllFiles(
   target: BackupTarget,
   catalog: Catalog,
   report: (line: string) => void,
-  onProgress: ProgressBar["at"] | undefined,
+  onProgress: OnProgress | undefined,
 ): Promise<Verification> {
   const found = { files: 0, badFiles: 0, deletedFiles: 0, keyErrors: new Set<string>() };
   const countBad = (label: string, message: string) => {
