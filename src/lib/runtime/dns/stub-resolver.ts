@@ -2,9 +2,9 @@
  * A stub resolver that behaves like Go's, and so like etcd on Linux: it keeps no response, reads its files
  * again for each lookup, and tries the next search domain after any failure.
  *
- * None of the runtimes' resolvers can replace it. getaddrinfo occupies the threads that sync the WAL while a
- * DNS server is silent. c-ares keeps each response for its TTL, which is 10 minutes under Docker, and Deno's
- * resolver rejects the underscore in the name of a Swarm service.
+ * `dns.lookup` cannot replace it, because each call holds one of a few threads until getaddrinfo returns.
+ * Node has two for that by default, so two silent names delay every other lookup, also the application's own,
+ * and the exit of the process, by 10 s. If AAAA queries are dropped, getaddrinfo takes 15 s instead of 10.
  */
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
