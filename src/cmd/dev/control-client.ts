@@ -4,11 +4,10 @@
  * ID.
  */
 import { lstatSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 import { ConfigError } from "../../config/config.ts";
+import { requestText } from "../../transport/http1/client/request-text.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { unsetCommands } from "./client-variables.ts";
 import { describeError } from "./settings.ts";
@@ -64,15 +63,10 @@ export async function sendControl(name: string, { flags, args, output }: Command
       flags.isGiven("port") ? Number(flags.int("port")) : undefined,
     );
     const path = `/${[name, ...args].map(encodeURIComponent).join("/")}`;
-    // `fetch` would use the proxy in HTTP_PROXY on some runtimes.
-    const [status, body] = await new Promise<[number | undefined, string]>((resolve, reject) => {
-      request({ host: "127.0.0.1", port, path, method: "POST", agent: false }, (response) => {
-        text(response).then((content) => resolve([response.statusCode, content]), reject);
-      })
-        .on("error", reject)
-        .end();
+    const { status, text } = await requestText(new URL(`http://127.0.0.1:${port}${path}`), {
+      method: "POST",
     });
-    const { message } = JSON.parse(body) as { message: string };
+    const { message } = JSON.parse(text) as { message: string };
     if (status !== 200) throw new ConfigError(message);
 
     // Only this process has the variables of the shell that evaluates the output.

@@ -3,8 +3,7 @@
 import type { ConnectionOptions } from "node:tls";
 import { put } from "../../../client/methods/kv.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
-import { socketLookup } from "../../../lib/runtime/dns/lookup-host.ts";
-import { withDefaultCas } from "../../../transport/tls/default-cas.ts";
+import { requestText } from "../../../transport/http1/client/request-text.ts";
 import type { CtlCall } from "../call.ts";
 import { QuietExit } from "../exit.ts";
 import {
@@ -83,6 +82,8 @@ async function residentBytes(
   throw new QuietExit(1);
 }
 
+const metricsTimeoutMs = 60_000;
+
 async function readMetric(
   out: (text: string) => void,
   endpoint: string,
@@ -91,7 +92,7 @@ async function readMetric(
   const url = `${/^https?:\/\//.test(endpoint) ? endpoint : `http://${endpoint}`}/metrics`;
   let text: string;
   try {
-    text = await fetchText(url, tls);
+    ({ text } = await requestText(new URL(url), { tls, timeoutMs: metricsTimeoutMs }));
   } catch (error) {
     out(`fetch error: ${(error as Error).message}\n`);
     return 0;
@@ -99,20 +100,4 @@ async function readMetric(
   const line = text.split("\n").find((one) => one.startsWith(metric));
   if (line === undefined) out(`could not find: ${metric}\n`);
   return Number(line?.slice(metric.length).trim() ?? 0);
-}
-
-async function fetchText(url: string, tls: ConnectionOptions | undefined): Promise<string> {
-  const isSecure = url.startsWith("https:");
-  const { get } = isSecure ? await import("node:https") : await import("node:http");
-  return new Promise((resolve, reject) => {
-    const request = get(url, { ...(isSecure && withDefaultCas(tls)), ...socketLookup }, (response) => {
-      let text = "";
-      response.setEncoding("utf8");
-      response.on("data", (chunk: string) => {
-        text += chunk;
-      });
-      response.on("end", () => resolve(text));
-    });
-    request.on("error", reject);
-  });
 }
