@@ -1,10 +1,9 @@
 /** Reaches an endpoint through an HTTP proxy (RFC 9110, 9.3.6). Errors use the texts of grpc-go. */
 import { once } from "node:events";
+import { type IncomingMessage, request } from "node:http";
 import { isIPv6, type Socket } from "node:net";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
-
-const headBytesMax = 64 * 1024;
 
 /**
  * Sends CONNECT on `socket`, which is connected to `proxy`, and returns the socket once the tunnel is open.
@@ -17,37 +16,31 @@ export async function openTunnel(
   signal: AbortSignal,
 ): Promise<Socket> {
   const authority = isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`;
-  const headers = Object.entries({ host: authority, ...proxy.headers }).map(
-    ([name, value]) => `${name}: ${value}`,
-  );
+  const headers = { host: authority, ...proxy.headers };
+  const call = request({ method: "CONNECT", path: authority, headers, createConnection: () => socket });
+  call.removeHeader("connection");
+  // Destroying the socket below is an error of the request.
+  call.on("error", () => {});
 
   try {
-    socket.write([`CONNECT ${authority} HTTP/1.1`, ...headers, "", ""].join("\r\n"));
-    const statusLine = (await readHead(socket, signal)).split("\r\n")[0]!;
-    if (/^HTTP\/1\.[01] 2\d\d\b/.test(statusLine)) return socket;
+    const [response, , rest] = (await once(call.end(), "connect", { signal })) as [
+      IncomingMessage,
+      Socket,
+      Buffer,
+    ];
+    const { httpVersion, statusCode = 0, statusMessage } = response;
+    if (statusCode < 200 || statusCode > 299) {
+      const statusLine = `HTTP/${httpVersion} ${statusCode} ${statusMessage}`;
+      throw new Error(`failed to do connect handshake, response: ${goQuote(statusLine.slice(0, 200))}`);
+    }
 
-    throw new Error(`failed to do connect handshake, response: ${goQuote(statusLine.slice(0, 200))}`);
+    // These bytes are the server's.
+    if (rest.length > 0) socket.unshift(rest);
+    return socket;
   } catch (error) {
     socket.destroy();
-    throw signal.aborted ? signal.reason : error;
+    signal.throwIfAborted();
+    const hasHungUp = (error as NodeJS.ErrnoException).code === "ECONNRESET";
+    throw hasHungUp ? new Error("reading server HTTP response: unexpected EOF") : error;
   }
-}
-
-/** Reads up to the end of the response's head. What follows is the server's, and stays in the socket. */
-async function readHead(socket: Socket, signal: AbortSignal): Promise<string> {
-  let received = Buffer.alloc(0);
-  while (received.length < headBytesMax) {
-    await once(socket, "readable", { signal });
-    const chunk: Buffer | null = socket.read();
-    if (chunk === null) throw new Error("reading server HTTP response: unexpected EOF");
-
-    received = Buffer.concat([received, chunk]);
-    const end = received.indexOf("\r\n\r\n");
-    if (end < 0) continue;
-
-    const rest = received.subarray(end + 4);
-    if (rest.length > 0) socket.unshift(rest);
-    return received.toString("latin1", 0, end);
-  }
-  throw new Error("reading server HTTP response: the header is too large");
 }
