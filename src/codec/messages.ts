@@ -12,7 +12,7 @@ import type { PlainMessages } from "./gen/plain.ts";
 // biome-ignore lint/correctness/useImportExtensions: the rule mistakes the declaration file for the module.
 import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { anyMessage, type Field, messageType, scalars } from "./message-fields.ts";
-import { readPlain } from "./plain-reader.ts";
+import { forEachValue, readPlain } from "./plain-reader.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
@@ -244,33 +244,9 @@ function emptyMessage(name: string): Fields {
   return message;
 }
 
-/**
- * Merges the reader's fields into `message`. Like protobuf-go, it skips a known field that has the wrong wire
- * type.
- */
+/** Merges the reader's fields into `message`. */
 function readFields(reader: Reader, name: string, message: Fields, count: (field: Field) => void): Fields {
-  const { byNumber } = messageType(name);
-  while (reader.more()) {
-    const tag = reader.tag();
-    const field = byNumber[tag >>> 3];
-    if (field === undefined || field.label === "map") {
-      reader.skip(tag);
-      continue;
-    }
-
-    const wireType = tag & 7;
-    const expectedWireType = field.isInteger ? 0 : 2;
-    const isPacked = field.isInteger && field.label === "list" && wireType === 2;
-    if (isPacked) {
-      const outer = reader.enter();
-      while (reader.more()) readValue(reader, field, message, count);
-      reader.leave(outer);
-    } else if (wireType === expectedWireType) {
-      readValue(reader, field, message, count);
-    } else {
-      reader.skip(tag);
-    }
-  }
+  forEachValue(reader, messageType(name).byNumber, (field) => readValue(reader, field, message, count));
   return message;
 }
 

@@ -25,12 +25,15 @@ function readByTable(reader: Reader, name: string, earlier: Fields | undefined):
   const { fields, byNumber } = messageType(name);
   const values = fields.map((field) => earlier?.[field.name] ?? defaultOf(field));
 
-  while (reader.more()) {
-    const tag = reader.tag();
-    const field = byNumber[tag >>> 3];
-    if (field === undefined || field.label === "map") reader.skip(tag);
-    else readField(reader, tag, field, fields, values);
-  }
+  forEachValue(reader, byNumber, (field) => {
+    const earlier = values[field.index];
+    if (field.label === "list") {
+      (earlier as unknown[]).push(readValue(reader, field));
+    } else {
+      if (field.oneof !== undefined) clearOneof(field.oneof, fields, values);
+      values[field.index] = readValue(reader, field, earlier);
+    }
+  });
 
   // The properties are in the order of the field numbers, which shows when a message is printed.
   const message: Fields = {};
@@ -45,33 +48,36 @@ function defaultOf({ label, zero }: Field): unknown {
   return label === undefined ? zero : undefined;
 }
 
-/** Merges one occurrence of `field` into `values`, which has an element for each of `fields`. */
-function readField(
+/**
+ * Calls `read` with the reader at each value in the rest of its current message. Like protobuf-go, it skips a
+ * known field that has the wrong wire type. It also skips maps.
+ */
+export function forEachValue(
   reader: Reader,
-  tag: number,
-  field: Field,
-  fields: readonly Field[],
-  values: unknown[],
+  byNumber: Readonly<Record<number, Field>>,
+  read: (field: Field) => void,
 ): void {
-  const { index, isInteger, oneof } = field;
-  const wireType = tag & 7;
-  const expectedWireType = isInteger ? 0 : 2;
-  const isList = field.label === "list";
-  const isPacked = isList && isInteger && wireType === 2;
-  const earlier = values[index];
+  while (reader.more()) {
+    const tag = reader.tag();
+    const field = byNumber[tag >>> 3];
+    if (field === undefined || field.label === "map") {
+      reader.skip(tag);
+      continue;
+    }
 
-  if (isPacked) {
-    const outer = reader.enter();
-    while (reader.more()) (earlier as unknown[]).push(readValue(reader, field));
-    reader.leave(outer);
-  } else if (wireType !== expectedWireType) {
-    reader.skip(tag);
-  } else if (isList) {
-    (earlier as unknown[]).push(readValue(reader, field));
-  } else {
-    if (oneof !== undefined) clearOneof(oneof, fields, values);
-    values[index] = readValue(reader, field, earlier);
+    const wireType = tag & 7;
+    const expectedWireType = field.isInteger ? 0 : 2;
+    const isPacked = field.isInteger && field.label === "list" && wireType === 2;
+    if (isPacked) readPacked(reader, field, read);
+    else if (wireType === expectedWireType) read(field);
+    else reader.skip(tag);
   }
+}
+
+function readPacked(reader: Reader, field: Field, read: (field: Field) => void): void {
+  const outer = reader.enter();
+  while (reader.more()) read(field);
+  reader.leave(outer);
 }
 
 function clearOneof(oneof: string, fields: readonly Field[], values: unknown[]): void {
