@@ -1,6 +1,8 @@
 /** Base64 decoding for modules that cannot use runtime APIs. */
+import { fromBinaryKey } from "./binary-key.ts";
 
-const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/** Every runtime has it, but the ECMAScript library does not declare it. */
+const { atob } = globalThis as unknown as { atob(text: string): string };
 
 /**
  * Decodes like Go's `base64.StdEncoding`: padding is required and line breaks are ignored. Returns undefined
@@ -9,17 +11,5 @@ const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
 export function decodeBase64(text: string): Uint8Array | undefined {
   const body = text.replace(/[\r\n]/g, "");
   if (!/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(body)) return undefined;
-  const digits = body.replace(/=+$/, "");
-  const bytes = new Uint8Array(Math.floor((digits.length * 3) / 4));
-  let bits = 0;
-  let held = 0;
-  let at = 0;
-  for (const digit of digits) {
-    held = ((held << 6) | alphabet.indexOf(digit)) & 0xfff;
-    bits += 6;
-    if (bits < 8) continue;
-    bits -= 8;
-    bytes[at++] = (held >> bits) & 0xff;
-  }
-  return bytes;
+  return fromBinaryKey(atob(body));
 }

@@ -1,5 +1,6 @@
 /** Streams a snapshot of the running store as an etcd database file followed by its SHA-256. */
 import { createHash } from "node:crypto";
+import { abortable } from "../../lib/aborted.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../state/snapshot/database-snapshot.ts";
 import type { BackedUpServer } from "./dependencies.ts";
@@ -18,9 +19,11 @@ export async function* snapshotContent(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const hash = createHash("sha256");
   for (;;) {
-    const batch = await untilAborted<Uint8Array[]>(signal, (resolve, reject) =>
-      server.runSteps(nextBatch(snapshot), resolve, reject, () => signal.aborted),
-    );
+    signal.throwIfAborted();
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array[]>();
+    server.runSteps(nextBatch(snapshot), resolve, reject, () => signal.aborted);
+    // Cancelled steps call neither callback.
+    const batch = await abortable(promise, signal);
     if (batch.length === 0) break;
     for (const chunk of batch) {
       hash.update(chunk);
@@ -45,21 +48,4 @@ function* nextBatch({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
     yield undefined;
   }
   return batch;
-}
-
-/** Rejects on abort, because cancelled steps call neither callback. */
-async function untilAborted<T>(
-  signal: AbortSignal,
-  run: (resolve: (value: T) => void, reject: (error: Error) => void) => void,
-): Promise<T> {
-  signal.throwIfAborted();
-  const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const abort = () => reject(signal.reason);
-  signal.addEventListener("abort", abort);
-  try {
-    run(resolve, reject);
-    return await promise;
-  } finally {
-    signal.removeEventListener("abort", abort);
-  }
 }

@@ -4,13 +4,14 @@
  * in flight fail, so an attempt that fails or is aborted leaves nothing behind.
  */
 import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { abortable } from "../../lib/aborted.ts";
 import { timerMsMax } from "../../lib/sleep.ts";
 import { ClientError, LeaseLostError, rejectionCodes } from "../client-error.ts";
 import { Queue, QueueEntry } from "../concurrency/queue.ts";
 import { createdAt } from "../concurrency/waiter-keys.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { type Bytes, toByteString, toText } from "../text.ts";
-import { childController, onAbort, pause, repeat } from "../waiting.ts";
+import { childController, pause, repeat } from "../waiting.ts";
 import { bytesOf, check, checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import { type CallOptions, callRules, closedError, type Keyspace, waitTimeoutError } from "./keyspace.ts";
@@ -78,7 +79,7 @@ export async function acquire(
   // `tryLock` has a queue of its own, because it must not wait for a release.
   const ticket = space.connection.lockWaiters.enter([`${waits} ${toByteString(queue.prefix)}`]);
   try {
-    if (ticket.admitted) await untilAborted(ticket.admitted, wait.signal);
+    if (ticket.admitted) await abortable(ticket.admitted, wait.signal);
 
     // Without a limit on the wait, the client's timeout still reports an unreachable cluster.
     owned = await openSession(space, ttlSeconds, {
@@ -106,13 +107,6 @@ export async function acquire(
     ticket.leave();
     if (owned && !acquired) await pause(cleanupWaitMs, undefined, owned.release());
   }
-}
-
-function untilAborted(promise: Promise<void>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    onAbort(signal, () => reject(signal.reason));
-    void promise.then(resolve);
-  });
 }
 
 /** A lock that this client holds. `signal` also aborts if the lock's key is deleted. */

@@ -41,16 +41,9 @@ export async function openDriver(): Promise<SqliteDriver> {
       return {
         exec: (sql) => db.exec(sql),
         prepare: <Row>(sql: string) => db.prepare(sql) as unknown as SqliteStatement<Row>,
-        close: () => {
-          try {
-            // Also finalizes statements. Otherwise the connection and its -wal file remain until they are
-            // garbage collected.
-            db.close(true);
-          } catch {
-            // Earlier versions of Bun throw if there are statements.
-            db.close(false);
-          }
-        },
+        // This also finalizes the statements. Otherwise the connection and its -wal file remain until they
+        // are garbage collected.
+        close: () => db.close(true),
       };
     },
   };
