@@ -1,7 +1,6 @@
 /** Divides `--memory-limit` among the caches, queues and buffers of a member. */
+import { MiB } from "../lib/scales.ts";
 import type { Settings } from "./config.ts";
-
-const MiB = 1024 * 1024;
 
 /** The smallest limit that has memory for the code of a JIT compiler. */
 const compileBytesMin = 96 * MiB;

@@ -1,7 +1,7 @@
 /** The delays between the attempts of a recovery. */
+import { dayMs } from "./scales.ts";
 
 const minuteMs = 60_000;
-const dayMs = 86_400_000;
 /** Failed transfers cost about this much in the long run, or one attempt's bytes if that is more. */
 const retryBytesPerDay = 100_000_000;
 

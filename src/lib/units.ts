@@ -1,5 +1,7 @@
 /** Sizes and durations with a unit, for settings that etcd takes as bare integers. */
+
 import { parseGoDuration } from "./go-duration.ts";
+import { dayMs } from "./scales.ts";
 
 /**
  * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000.
@@ -18,8 +20,6 @@ export function parseBytes(text: string): number | undefined {
 
 /** A number, which may have a fraction only before a prefix; the prefix; and the "i" of a binary prefix. */
 const sizePattern = /^(\d+(?:\.\d+(?= ?[kKMGT]))?) ?(?:([kKMGT])(i)?)?B?$/;
-
-const dayMs = 24 * 3_600_000;
 
 /** What a bare integer counts. `scale` is in bytes for a size, and in milliseconds for a duration. */
 export const units = {

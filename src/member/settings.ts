@@ -3,11 +3,10 @@
 import type { Config } from "../config/config.ts";
 import { followMemoryBudget, type MemoryBudget } from "../config/memory-budget.ts";
 import { systemMemory } from "../lib/runtime/memory/system-memory.ts";
+import { MiB } from "../lib/scales.ts";
 import { repairCommand } from "../recovery/commands.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
-
-const MiB = 1024 * 1024;
 
 /** Returns a function that gives the current budget, which follows the cgroup's limit. */
 export function memoryBudgetOf(config: Config): () => MemoryBudget {

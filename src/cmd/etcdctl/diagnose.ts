@@ -2,11 +2,13 @@
  * Diagnoses a failed connection and suggests a fix. It probes the port again, with TLS but no certificate
  * verification, and in plaintext.
  */
+
 import { X509Certificate } from "node:crypto";
 import { connect as connectPlain, isIPv6 } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { type Endpoint, usesTls } from "../../client/endpoint.ts";
 import { socketLookup } from "../../lib/runtime/dns/lookup-host.ts";
+import { dayMs } from "../../lib/scales.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { clientPreface, frameSettings } from "../../transport/http2/protocol.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "../../transport/tls/certificate-names.ts";
@@ -20,7 +22,6 @@ export interface Diagnosis {
 
 /** Timeout for a probe connection. */
 const probeTimeoutMs = 1_500;
-const dayMs = 86_400_000;
 
 const permanent = (text: string): Diagnosis => ({ text, isPermanent: true });
 const transient = (text: string): Diagnosis => ({ text, isPermanent: false });

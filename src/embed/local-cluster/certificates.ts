@@ -2,13 +2,14 @@
  * Generates a CA, a server certificate and a client certificate for a local cluster. The CA's key is never
  * stored.
  */
+
 import { randomBytes, X509Certificate } from "node:crypto";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { resolve } from "node:path";
 import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { dayMs } from "../../lib/scales.ts";
 import { generateKeys, issue } from "../../transport/tls/issue.ts";
 
-const dayMs = 86_400_000;
 /** macOS rejects server certificates that are valid for more than 825 days. */
 const validityMs = 800 * dayMs;
 

@@ -8,11 +8,11 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Labels, Metrics } from "../../lib/metrics.ts";
 import { readPem } from "../../lib/runtime/files/read-user-file.ts";
+import { dayMs } from "../../lib/scales.ts";
 import { formatName } from "../../transport/tls/certificate-names.ts";
 import { certificatesIn } from "../../transport/tls/read-pem.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
-const dayMs = 24 * 3_600_000;
 const warnDays = 30;
 export const expiryWarningMs = warnDays * dayMs;
 /** Interval between checks for changed certificate files. */

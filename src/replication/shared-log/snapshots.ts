@@ -9,6 +9,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
+import { dayMs } from "../../lib/scales.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import { fillNextStore, type NextStoreOptions } from "../../state/snapshot/next-store.ts";
 import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-spool.ts";
@@ -20,7 +21,6 @@ import type { SharedLogMetrics } from "./metrics.ts";
 import { addChecksum, checksumBytes, corrupt, verifyChecksum } from "./record.ts";
 import { type RetryOptions, retrying } from "./retry.ts";
 
-const dayMs = 24 * 60 * 60 * 1000;
 /** The delay after a failure starts at the first value, and doubles up to the second. */
 const [retryMsMin, retryMsMax] = [10_000, 600_000];
 /** The leader asks at this interval whether a starting member has found corruption. */

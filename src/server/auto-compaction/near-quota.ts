@@ -7,10 +7,12 @@
  * History is compacted by halves because a synced watcher needs none, and one that reconnects quickly needs
  * only the most recent part.
  */
+
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { dayMs } from "../../lib/scales.ts";
 import type { AutoCompactor } from "./auto-compactor.ts";
 
 export interface NearQuotaOptions {
@@ -40,7 +42,6 @@ export interface NearQuotaOptions {
 }
 
 const checkIntervalMs = 1_000;
-const dayMs = 24 * 3_600_000;
 /**
  * Fractions of the quota: compaction starts at `nearQuotaRatio`, and NOSPACE is disarmed below `disarmRatio`.
  */

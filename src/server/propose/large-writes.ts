@@ -3,11 +3,11 @@
  * waiting write has not started, so a burst takes longer instead of failing, and small writes do not queue
  * behind it.
  */
+
 import { type ByteLimit, scaledLimit } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { MiB } from "../../lib/scales.ts";
 import { Turns } from "../turns.ts";
-
-const MiB = 1024 * 1024;
 
 /** Requests up to this size are proposed at once. */
 export const smallWriteBytesMax = 16 * 1024;

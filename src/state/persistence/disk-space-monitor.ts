@@ -15,10 +15,12 @@
  * An embedded store's reserve starts small and grows with the database, because its directory ends up in
  * container images and caches.
  */
+
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { DiskSpace } from "../../lib/disk.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { dayMs } from "../../lib/scales.ts";
 import {
   floorBytes,
   isReserveComplete,
@@ -90,7 +92,6 @@ const reclaimPollIntervalMs = 50;
 const walBytesMin = 256 * 1024;
 /** Delay before a write to a full disk is retried. */
 const retryMs = 1_000;
-const dayMs = 24 * 3_600_000;
 /** Disk space is low below 10% of the disk or 4 GiB, whichever is less. */
 const lowFraction = 0.1;
 const lowBytesMax = 4 * 1024 ** 3;

@@ -1,8 +1,10 @@
 /** What the admission policy knows of one connection: whether it has an identity, its memory and its rate. */
+
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { memoryShortText } from "../../codec/errors/reasons.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
+import { KiB } from "../../lib/scales.ts";
 import { type ClientMemory, type MemoryRequest, requestWaitMs } from "./client-memory.ts";
 import type { ConnectionSendBudget, SendingConnection } from "./connection-send-budget.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";
@@ -13,8 +15,6 @@ import {
   type RequestBudget,
 } from "./request-budget.ts";
 import type { ServerSendBudget } from "./send-budget.ts";
-
-const KiB = 1024;
 
 /** Measured memory of the objects behind a request, in addition to its head and its message. */
 export const overheadBytes = {

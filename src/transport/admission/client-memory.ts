@@ -6,8 +6,7 @@
 
 import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
-
-const KiB = 1024;
+import { KiB } from "../../lib/scales.ts";
 
 /**
  * What heavy load takes besides the quarter of the limit for caches and queues: garbage, copies and the

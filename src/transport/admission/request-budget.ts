@@ -8,8 +8,7 @@
 
 import { type ByteLimit, Carryover, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
-
-const KiB = 1024;
+import { KiB } from "../../lib/scales.ts";
 
 /**
  * The largest message that needs no reservation, and the largest that a connection without an identity may

@@ -19,6 +19,7 @@
 
 import { type ByteLimit, Carryover, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { MiB } from "../../lib/scales.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
 import { ClientProgress, checkIntervalMs } from "./client-progress.ts";
 import {
@@ -28,8 +29,6 @@ import {
   type SendingConnection,
 } from "./connection-send-budget.ts";
 import type { ReadReservation } from "./read-reservation.ts";
-
-const MiB = 1024 * 1024;
 
 /** Why `abortUnread` closes a connection that has no unread stream left to reset. */
 export const notReadingReason = "client is not reading responses and the server send budget is exhausted";

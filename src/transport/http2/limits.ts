@@ -2,9 +2,7 @@
  * All per-connection limits. A well-behaved client reaches none of them; each bounds the cost of a
  * misbehaving one.
  */
-
-const KiB = 1024;
-const MiB = 1024 * KiB;
+import { KiB, MiB } from "../../lib/scales.ts";
 
 export interface ConnectionLimits {
   /** The highest SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */

@@ -7,10 +7,12 @@
  * timestamps in the names do not give the order of the files. Instead, each rotated file gets an mtime later
  * than that of all earlier ones.
  */
+
 import { appendFileSync, createReadStream, type Stats } from "node:fs";
 import { mkdir, open, readdir, rename, stat, unlink, utimes } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { dayMs } from "../../scales.ts";
 import { syncHandle } from "../disk/drive-cache.ts";
 import { syncDir } from "../disk/sync-dir.ts";
 import { zlib } from "../lazy-builtins.ts";
@@ -28,7 +30,6 @@ export interface LogRotation {
   readonly compress: boolean;
 }
 
-const dayMs = 24 * 60 * 60 * 1000;
 /** A larger gap between two consecutive files is treated as a clock change. */
 const clockJumpMs = 365 * dayMs;
 /**

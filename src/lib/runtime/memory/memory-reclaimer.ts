@@ -3,10 +3,10 @@
  * old ones only when the heap has doubled, and a dead socket holds far more native memory than the heap
  * accounts for. Buffers and caches also keep the size that the last burst gave them.
  */
-import type { Clock } from "../../clock.ts";
-import type { ProcessMemory } from "./memory-pressure.ts";
 
-const MiB = 1024 * 1024;
+import type { Clock } from "../../clock.ts";
+import { MiB } from "../../scales.ts";
+import type { ProcessMemory } from "./memory-pressure.ts";
 
 /** The shortest time over which the load is measured. */
 const windowMs = 5_000;
