@@ -65,7 +65,9 @@ export async function cpuMsOf(command: readonly string[], input = "", cwd?: stri
   return 1000 * (Number(user) + Number(system));
 }
 
-/** Like `cpuMsOf`, for a command that never ends. `isDone` receives the number of lines that it has printed. */
+/**
+ * Like `cpuMsOf`, for a command that never ends. `isDone` receives the number of lines that it has printed.
+ */
 export async function cpuMsUntil(
   [program, ...args]: readonly string[],
   isDone: (lines: number) => boolean | Promise<boolean>,

@@ -38,7 +38,9 @@ export function writeRevisionKey(
   return at + tombstoneKeyBytes;
 }
 
-/** Decodes the bytes [from, to). Returns undefined if the key is malformed or a number is not a safe integer. */
+/**
+ * Decodes the bytes [from, to). Returns undefined if the key is malformed or a number is not a safe integer.
+ */
 export function decodeRevisionKey(bytes: Uint8Array, from = 0, to = bytes.length): RevisionKey | undefined {
   const isTombstone = to - from === tombstoneKeyBytes;
   if (!isTombstone && to - from !== revisionKeyBytes) return undefined;

@@ -22,7 +22,9 @@ export interface FileCheck {
 /** Receives each valid leaf in key order, with the names of the nested buckets that contain it. */
 export type LeafVisitor = (leaf: NodePage, buckets: readonly string[]) => void;
 
-/** Checks the file and returns any corruption as problems. Rejects only on I/O errors, or if `visit` throws. */
+/**
+ * Checks the file and returns any corruption as problems. Rejects only on I/O errors, or if `visit` throws.
+ */
 export async function checkFile(file: DatabaseFile, visit: LeafVisitor = () => {}): Promise<FileCheck> {
   const checker = new Checker(file, visit);
   await checker.run();

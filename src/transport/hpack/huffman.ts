@@ -56,8 +56,8 @@ const stateShift = 12;
 
 /**
  * State machine that consumes four bits per step: `transitions[state * 16 + nibble]`. Each state is an inner
- * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol. Built on
- * first use, because a client of etclite's server never needs it.
+ * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol. Built
+ * on first use, because a client of etclite's server never needs it.
  */
 let builtTransitions: Int32Array | undefined;
 
