@@ -1,7 +1,8 @@
 /** The data that released versions have written. test/fixtures has one directory per version. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { extract } from "tar";
 import { repository } from "../framework/paths.ts";
 import type { Released } from "../framework/released.ts";
 import type { Login, TestClient } from "../framework/test-client.ts";
@@ -19,9 +20,32 @@ export interface Recorded {
   readonly [name: string]: unknown;
 }
 
+/** Where a host from `init` was set up. Its settings and its token contain both. */
+export interface RecordedHost {
+  readonly dir: string;
+  readonly port: number;
+}
+
+export interface RecordedEmbedded {
+  /** A Unix time just after the last write. */
+  readonly writtenAtMs: number;
+  /** All keys, except for `brief`, which expires within seconds. */
+  readonly keys: readonly { key: string; value: string; modRevision: number }[];
+}
+
+/** The TTL of the embedded store's key `daily`. */
+export const dailyTtlSeconds = 86_400;
+
 export const fixturesOf = (version: Released): string => join(repository, "test", "fixtures", version);
 
-export const recordedIn = (version: Released, name: string): Recorded =>
+/** Resolves with a new directory in `parent` that has the contents of an archive. */
+export async function unpackFixture(version: Released, name: string, parent: string): Promise<string> {
+  const dir = mkdtempSync(join(parent, `${name}-`));
+  await extract({ file: join(fixturesOf(version), `${name}.tar.gz`), cwd: dir });
+  return dir;
+}
+
+export const recordedIn = <Content = Recorded>(version: Released, name: string): Content =>
   JSON.parse(readFileSync(join(fixturesOf(version), `${name}.json`), "utf8"));
 
 export const pick = (state: Readonly<Record<string, unknown>>, names: readonly string[]): object =>

@@ -1,10 +1,10 @@
 /**
- * `bun test/release/make-fixtures.ts 0.1.0` builds a released version, has it write the fixtures in
- * test/fixtures/0.1.0, and records its responses. It needs PostgreSQL. The README.md there describes the
- * contents.
+ * `bun test/release/make-fixtures.ts VERSION` builds a released version, has it write the fixtures that
+ * test/fixtures/VERSION lacks, and records its responses. It needs PostgreSQL. test/fixtures/README.md
+ * describes the contents.
  */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
@@ -12,10 +12,12 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { create } from "tar";
 import { Permission_Type } from "../../src/codec/gen/authpb/auth_pb.ts";
 import { Auth, KV, Lease } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
+import { StoreProcess } from "../../src/embed/testing/store-process.ts";
 import { eventually } from "../../src/lib/testing/eventually.ts";
 import { Cluster, flagsOf } from "../framework/cluster/cluster.ts";
 import { ClusterMember } from "../framework/cluster/member.ts";
 import { mustExec } from "../framework/exec.ts";
+import { projectOf } from "../framework/npm-package.ts";
 import { repository } from "../framework/paths.ts";
 import { PostgresServer } from "../framework/postgres.ts";
 import { type Released, releasedBuild } from "../framework/released.ts";
@@ -23,12 +25,21 @@ import { runRestoreStep } from "../framework/restore-procedure.ts";
 import { scratchDir } from "../framework/scratch.ts";
 import type { Login, TestClient } from "../framework/test-client.ts";
 import { untilRedundant } from "../robustness/witness/test-witness.ts";
-import { fixturesOf, witnessKey } from "./fixtures.ts";
+import { setUpEncryptedHost } from "./encrypted-host.ts";
+import {
+  dailyTtlSeconds,
+  fixturesOf,
+  type RecordedEmbedded,
+  type RecordedHost,
+  witnessKey,
+} from "./fixtures.ts";
 import { agreedState, storedState } from "./state.ts";
+import { Host } from "./upgrade/host.ts";
 
 const version = process.argv[2] as Released;
 const scratch = scratchDir("fixtures");
-const { binary } = await releasedBuild(version);
+const build = await releasedBuild(version);
+const { binary } = build;
 const fixtures = fixturesOf(version);
 mkdirSync(fixtures, { recursive: true });
 
@@ -120,11 +131,11 @@ async function killAfterWrites(cluster: Cluster, login?: Login): Promise<JsonObj
 const saveJson = (name: string, recorded: object): void =>
   writeFileSync(join(fixtures, `${name}.json`), JSON.stringify(recorded));
 
-/** Saves `paths`, which are relative to the directory `name`. */
-async function saveFiles(name: string, paths: readonly string[]): Promise<void> {
-  const options = { cwd: join(scratch, name), gzip: { level: 9 }, portable: true, mtime: new Date(0) };
-  // The disk reserve is 64 MiB of zeros, which a member creates again.
-  const filter = (path: string) => !path.endsWith("/reserve");
+/** Saves `paths`, which are relative to `cwd`. */
+async function saveFiles(name: string, paths: readonly string[], cwd = join(scratch, name)): Promise<void> {
+  const options = { cwd, gzip: { level: 9 }, portable: true, mtime: new Date(0) };
+  // The disk reserve is 64 MiB of zeros, which a member creates again. The holder's record has a local path.
+  const filter = (path: string) => !path.endsWith("/reserve") && !path.endsWith("/processes/holder");
   await create({ file: join(fixtures, `${name}.tar.gz`), filter, ...options }, [...paths]);
 }
 
@@ -204,6 +215,54 @@ async function sharedLog(): Promise<void> {
   copyFileSync(join(dir, "etclite.dump"), join(fixtures, "shared-log.dump"));
 }
 
-for (const write of [alone, three, pair, sharedLog]) await write();
+async function init(): Promise<void> {
+  // `init` writes absolute paths, so this one is the same on every machine. It must not exist yet.
+  const dir = "/tmp/etclite-fixture";
+  mkdirSync(dir, { mode: 0o700 });
+  try {
+    await using host = await Host.create("n1", dir, build);
+    await setUpEncryptedHost(host, join(dir, "backup"));
+    writeFileSync(join(dir, "token"), await host.printToken());
+    await host.stop("SIGTERM");
+
+    rmSync(join(host.dir, "log"));
+    await saveFiles("init", [host.name, "backup", "token"], dir);
+    saveJson("init", { dir, port: host.port } satisfies RecordedHost);
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
+}
+
+/** An application on this runtime is closed once, and then killed. */
+async function embedded(): Promise<void> {
+  const packageDir = join(await projectOf(build.tarball), "node_modules", "etclite");
+  const env = { ETCLITE_MAIN: join(packageDir, "dist", "npm", "cmd", "package-main.js") };
+  const start = () => StoreProcess.start({ dataDir: join(scratch, "embedded", "data") }, { env });
+
+  await using closed = await start();
+  await closed.run(`
+    await kv.put("permanent", "no TTL");
+    await kv.put("daily", "in the database", { ttlSeconds: ${dailyTtlSeconds} });
+    await kv.put("leased", "an ordinary lease", { lease: await client.lease.grant(${dailyTtlSeconds}) });
+    await kv.put("persisted", "with a TTL", { ttlSeconds: 600 });
+    await kv.put("persisted", "its TTL was removed");
+    await etcd.close();`);
+
+  await using killed = await start();
+  const keys = await killed.run<RecordedEmbedded["keys"]>(`
+    await kv.put("replaced", "first TTL", { ttlSeconds: 600 });
+    await kv.put("replaced", "second TTL", { ttlSeconds: ${dailyTtlSeconds} });
+    const keys = await kv.list("");
+    await kv.put("brief", "expires first", { ttlSeconds: 3 });
+    return keys.map(({ key, value, modRevision }) => ({ key, value, modRevision }));`);
+  await killed.kill();
+
+  await saveFiles("embedded", ["data"]);
+  saveJson("embedded", { writtenAtMs: Date.now(), keys } satisfies RecordedEmbedded);
+}
+
+for (const [name, write] of Object.entries({ alone, three, pair, "shared-log": sharedLog, init, embedded })) {
+  if (!existsSync(join(fixtures, `${name}.json`))) await write();
+}
 await mustExec("npx", ["biome", "format", "--write", fixtures], { cwd: repository });
 process.exit();

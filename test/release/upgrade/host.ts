@@ -8,8 +8,11 @@ import type { Settings } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePortPair } from "../../framework/ports.ts";
 import type { Build } from "../../framework/released.ts";
-import { cleanEnvironment, ServerProcess } from "../../framework/server-process.ts";
+import { cleanEnvironment, type ServerOptions, ServerProcess } from "../../framework/server-process.ts";
 import { prepareStartOf } from "./downgrade-step.ts";
+
+/** A binary, or a runtime with the arguments that make it run the sources. */
+export type Program = Pick<Build, "name"> & Pick<ServerOptions, "binary" | "leadingArgs">;
 
 export type Signal = "SIGTERM" | "SIGKILL";
 
@@ -23,14 +26,14 @@ export class Host {
   /** The client port. As `init` requires, the peer port is the next one. */
   readonly port: number;
   /** The version that commands and the next start use. */
-  installed: Build;
+  installed: Program;
   /** For `ctl` on a host without the context that `init` and `join` write. */
   ctlFlags: { endpoints?: string; user?: string } = {};
   #server: ServerProcess | undefined;
   /** The length of the server log before the last start. */
   #logOffset = 0;
 
-  private constructor(name: string, dir: string, port: number, installed: Build) {
+  private constructor(name: string, dir: string, port: number, installed: Program) {
     this.name = name;
     this.dir = dir;
     this.port = port;
@@ -38,7 +41,7 @@ export class Host {
     mkdirSync(dir, { recursive: true });
   }
 
-  static async create(name: string, parent: string, installed: Build): Promise<Host> {
+  static async create(name: string, parent: string, installed: Program): Promise<Host> {
     return new Host(name, join(parent, name), await freePortPair(), installed);
   }
 
@@ -66,12 +69,17 @@ export class Host {
 
   async #run(args: readonly string[], input = ""): Promise<string> {
     const options = { cwd: this.dir, env: this.#env, input, timeoutMs: 120_000 };
-    return (await mustExec(this.installed.binary, args, options)).stdout.trim();
+    const { binary, leadingArgs = [] } = this.installed;
+    return (await mustExec(binary, [...leadingArgs, ...args], options)).stdout.trim();
   }
 
   /** Runs a command as root, and resolves with its output. */
   ctl(...args: string[]): Promise<string> {
     return this.#ctlWith(this.ctlFlags, args);
+  }
+
+  utl(...args: string[]): Promise<string> {
+    return this.#run(["utl", ...args]);
   }
 
   async saveSnapshot(endpoint: string, file: string): Promise<void> {
@@ -100,16 +108,16 @@ export class Host {
   }
 
   /** Configures this host as the only one of a lost cluster. */
-  async initFrom(token: string): Promise<void> {
-    await this.#run(["init", "--from-token", `--config-file=${this.#configFile}`], token);
+  async initFrom(token: string, ...args: string[]): Promise<void> {
+    await this.#run(["init", "--from-token", `--config-file=${this.#configFile}`, ...args], token);
   }
 
   printToken(): Promise<string> {
-    return this.#run(["utl", "join-token", `--config-file=${this.#configFile}`]);
+    return this.utl("join-token", `--config-file=${this.#configFile}`);
   }
 
   printBackupKey(): Promise<string> {
-    return this.#run(["utl", "keygen"]);
+    return this.utl("keygen");
   }
 
   /** Appends to the configuration file. */
@@ -122,7 +130,7 @@ export class Host {
     prepareStartOf(this.installed.name, this.dataDir);
     this.#logOffset = this.#server?.log().length ?? 0;
     this.#server = new ServerProcess({
-      binary: this.installed.binary,
+      ...this.installed,
       dir: this.dir,
       clientPort: this.port,
       peerPort: this.port + 1,
@@ -144,7 +152,7 @@ export class Host {
   }
 
   /** Stops the member, and starts it with `build`. Resolves once the cluster is healthy. */
-  async switchTo(build: Build, signal: Signal): Promise<void> {
+  async switchTo(build: Program, signal: Signal): Promise<void> {
     await this.stop(signal);
 
     this.installed = build;
@@ -153,7 +161,7 @@ export class Host {
   }
 
   /** Replaces this host with an empty one that has `build`. Resolves once the cluster is healthy. */
-  async replace(build: Build, setUp: () => Promise<void>): Promise<void> {
+  async replace(build: Program, setUp: () => Promise<void>): Promise<void> {
     await this.#server!.kill();
     rmSync(this.dir, { recursive: true });
     mkdirSync(this.dir);
