@@ -45,38 +45,20 @@ const counter = `limits/${name}`;
 
 const load = (specifier: string) => import(specifier);
 
-async function openEtclite(packageName: string) {
-  const library: typeof import("../src/embed/index.ts") = await load(packageName);
-  const { kv } = (await library.Etcd.start({ dataDir: address })).client;
-  const seed = (key: string, isDue: boolean) => kv.put(key, textOf(isDue), { ttlSeconds });
-  return { kv, seed, put: async (key: string) => (await seed(key, false)) > 0 };
-}
-
 const stores: Readonly<Record<string, () => Promise<Store>>> = {
   async etclite() {
-    const { kv, seed, put } = await openEtclite("etclite");
+    const library: typeof import("../src/embed/index.ts") = await load("etclite");
+    const { kv } = (await library.Etcd.start({ dataDir: address })).client;
+    const seed = (key: string, isDue: boolean) => kv.put(key, textOf(isDue), { ttlSeconds });
     const { Sessions } = await load("./sessions.ts");
     const { isAllowed } = await load("./rate-limiter.ts");
     const sessions = new Sessions(kv, ttlSeconds);
     return {
       seed,
-      put,
+      put: async (key) => (await seed(key, false)) > 0,
       expire: (key) => kv.expire(key, ttlSeconds),
       readSession: async (key) => (await sessions.read(key))?.user === session.user,
       limit: async () => !(await isAllowed(kv, counter, limit)),
-    };
-  },
-
-  /** What the documentation of 0.3.0 advises. */
-  async reference() {
-    const { kv, seed, put } = await openEtclite("reference");
-    const count = () => kv.updateJson<number>(counter, (n = 0) => n + 1, { ttlSeconds: limit.windowSeconds });
-    return {
-      seed,
-      put,
-      expire: put,
-      readSession: async (key) => isSession((await kv.get(key))?.value) && put(key),
-      limit: async () => (await count())! > limit.requests,
     };
   },
 

@@ -1,11 +1,11 @@
 /**
- * Compares the keys that expire in an embedded store with those of version 0.3.0 and of Valkey, on Node:
- * `bun bench/expiring-keys.ts --against TARBALL --valkey PATH`, after `npm run pack`. See DESIGN.md.
+ * Compares the keys that expire in an embedded store with those of Valkey, on Node:
+ * `bun bench/expiring-keys.ts --valkey PATH`, after `npm run pack`. See DESIGN.md.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { basename, join } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
 import { killOnExit } from "../test/framework/exec.ts";
@@ -25,13 +25,11 @@ const { values: options } = parseArgs({
   options: {
     dir: commonOptions.dir,
     rounds: { type: "string", default: "3" },
-    against: { type: "string" },
     valkey: { type: "string", default: "valkey-server" },
   },
 });
-if (options.against === undefined) throw new Error("expected --against, the tarball of version 0.3.0");
 
-const subjects = ["etclite", "reference", "Valkey"] as const;
+const subjects = ["etclite", "Valkey"] as const;
 type Subject = (typeof subjects)[number];
 
 const syncDelayMs = 10;
@@ -41,7 +39,7 @@ const warmUpMs = 3000;
 const noneDue = Number.MAX_SAFE_INTEGER;
 
 const scratch = scratchDir("bench-expiring-keys", options);
-const project = await projectWith(`reference@file:${resolve(options.against)}`, "iovalkey@0.4.0");
+const project = await projectWith("iovalkey@0.4.0");
 const nodeBinary = await fetchBinary(node);
 const script = "bench/expiring-keys-worker.ts";
 for (const file of [script, "examples/from-redis/sessions.ts", "examples/from-redis/rate-limiter.ts"]) {
@@ -149,7 +147,7 @@ class Application implements AsyncDisposable {
   }
 }
 
-const results = new Results("reference");
+const results = new Results("Valkey");
 const titles = new Set<string>();
 
 function record(line: string, processCount: number, subject: Subject, value: number): void {
@@ -211,11 +209,8 @@ for (let round = 0; round < Number(options.rounds); round++) {
 }
 
 const rows = [...titles].map((title) => {
-  const [own, ...others] = subjects.map((subject) => results.median(title, subject));
-  const figures = [own, ...others].map((median) => median?.toFixed(1) ?? "-");
-  return [title, ...figures, ...others.map((other) => (other ? (own! / other).toFixed(2) : "-"))];
+  const [own, valkey] = subjects.map((subject) => results.median(title, subject));
+  const figures = [own, valkey].map((median) => median?.toFixed(1) ?? "-");
+  return [title, ...figures, valkey ? (own! / valkey).toFixed(2) : "-"];
 });
-printTable(
-  [`medians of ${options.rounds} rounds`, "etclite", "0.3.0", "Valkey", "to 0.3.0", "to Valkey"],
-  rows,
-);
+printTable([`medians of ${options.rounds} rounds`, "etclite", "Valkey", "to Valkey"], rows);

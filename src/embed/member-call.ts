@@ -46,7 +46,7 @@ export class MemberCall implements OpenCall {
   ) {
     const { deadlineMs, guestWriteId } = head;
     const metadata = new CallMetadata(head.metadata);
-    // To the server, it is a put. Its own path only makes a holder of 0.3.0 reject it.
+    // To the server, it is a put.
     const isPutWithGrant = head.path === putWithGrant.path;
     const path = isPutWithGrant ? put.path : head.path;
     const grantTtlSeconds = isPutWithGrant ? Number(metadata.get(grantTtlHeader)) : undefined;

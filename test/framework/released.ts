@@ -18,6 +18,9 @@ export type Released = keyof typeof commits;
 
 export const releasedVersions = Object.keys(commits) as readonly Released[];
 
+/** The only version that must run beside the current build, and to which that can go back. */
+export const previousRelease = releasedVersions.at(-1)!;
+
 /** A version of etclite, and the paths of its files. */
 export interface Build {
   readonly name: string;

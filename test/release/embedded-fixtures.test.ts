@@ -1,4 +1,4 @@
-/** Tests the current code on the embedded store of each released version, at fixed times after its last write. */
+/** Tests the current code on each release's embedded store, at fixed times after its last write. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, it } from "node:test";

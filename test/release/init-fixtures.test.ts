@@ -1,4 +1,4 @@
-/** Tests the current code on the files of `init`, the token and the encrypted backup of each released version. */
+/** Tests the current code on each release's files of `init`, its token and its encrypted backup. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -14,7 +14,7 @@ const current = { name: "the current code", ...sourceCommand() };
 const scratch = scratchDir("init-fixtures");
 const slow = { timeout: 180_000 };
 
-/** Replaces the recorded directory and ports in the settings and the context, as an operator who moves a host does. */
+/** Replaces the recorded directory and ports in the settings and the context. */
 function relocate(host: Host, dir: string, recorded: RecordedHost): void {
   const ports = new RegExp(`(?<=127\\.0\\.0\\.1:)(${recorded.port}|${recorded.port + 1})\\b`, "g");
   const movePort = (port: string) => `${Number(port) - recorded.port + host.port}`;

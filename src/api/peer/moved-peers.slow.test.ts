@@ -133,7 +133,7 @@ describe("a member that has moved", () => {
     await eventually("a snapshot arrives", () => sendSnapshot(leader, moved));
   });
 
-  it("finds a moved peer in the membership of a third member, such as one of version 0.4.0", async () => {
+  it("finds a moved peer in the membership of a third member that does not follow moves", async () => {
     const first = await start(1, { stored: { 2: oldUrl } });
     const third = await start(3, { stored: { 1: first.url, 2: oldUrl }, followsMoves: false });
     const second = await start(2, { stored: { 1: oldUrl, 3: third.url } });

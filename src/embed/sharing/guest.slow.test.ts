@@ -10,6 +10,7 @@ import { storeSettingsOf } from "../store-settings.ts";
 import { listenPrivately } from "./address.ts";
 import { FrameSocket, FrameType, type Greeting, sharingVersion, toJson } from "./frames.ts";
 import { Guest } from "./guest.ts";
+import { obstacles } from "./obstacles.ts";
 
 const ignore = () => {};
 const settings = storeSettingsOf(undefined, { dataDir: "unused" });
@@ -21,8 +22,12 @@ const greeting: Greeting = {
   firstQuery: { run: 7, id: 100, revision: 10 },
 };
 
-/** The holder runs `respond` when two puts have arrived, and ends. Resolves with the guest's queries. */
-async function queriesAfter(respond: (responses: FrameSocket) => void) {
+/** Attaches to a holder that runs `respond` when two puts have arrived, and ends. Resolves as `use` does. */
+async function withHolder<T>(
+  greeting: Greeting,
+  respond: (responses: FrameSocket) => void,
+  use: (attached: Awaited<ReturnType<typeof Guest.attach>>) => Promise<T>,
+): Promise<T> {
   const sockets: FrameSocket[] = [];
   const onFrame = (type: FrameType, id: number) => {
     const responses = sockets[0]!;
@@ -49,16 +54,34 @@ async function queriesAfter(respond: (responses: FrameSocket) => void) {
       logger,
       signal: new AbortController().signal,
     });
-    assert.ok(guest instanceof Guest);
-
-    for (const _ of [1, 2])
-      guest.openNow({ path: put.path, metadata: [] }, { onMessage: () => true, onEnd: ignore });
-    return (await guest.disconnected).map(({ query }) => query);
+    return await use(guest);
   } finally {
     listening.close();
     releaseProcess();
   }
 }
+
+/** Resolves with the guest's queries. */
+const queriesAfter = (respond: (responses: FrameSocket) => void) =>
+  withHolder(greeting, respond, async (guest) => {
+    assert.ok(guest instanceof Guest);
+
+    for (const _ of [1, 2])
+      guest.openNow({ path: put.path, metadata: [] }, { onMessage: () => true, onEnd: ignore });
+    return (await guest.disconnected).map(({ query }) => query);
+  });
+
+describe("a guest", { timeout: 120_000 }, () => {
+  it("rejects a holder that has another protocol, or cannot report the outcome of a write", async () => {
+    const { firstQuery: _, ...withoutQuery } = greeting;
+    for (const other of [{ ...greeting, version: sharingVersion + 1 }, withoutQuery]) {
+      await withHolder(other, ignore, async (attached) => {
+        assert.ok(attached !== undefined && !(attached instanceof Guest));
+        assert.ok(Object.values(attached).includes(obstacles.version));
+      });
+    }
+  });
+});
 
 describe("a guest whose holder has ended", { timeout: 120_000 }, () => {
   it("names an announced revision for a write that the holder had not received", async () => {

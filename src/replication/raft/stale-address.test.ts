@@ -10,7 +10,7 @@ import { StaleAddressMonitor, type StaleAddressOptions } from "./stale-address.t
 
 const tickMs = 100;
 
-/** The text is literal, because 0.4.0 sends it. */
+/** The text is literal, because members of the previous release send it too. */
 const cannotReach = (id: number) =>
   problemOf({ kind: "peer", text: `cannot reach member ${id}: i/o timeout` });
 const reportOf = (...unreached: number[]): PeerProgress => ({

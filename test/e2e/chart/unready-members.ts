@@ -118,7 +118,7 @@ export async function unreadyMemberChecks(context: Context, dir: string, report:
       tagged("second"),
     );
 
-    // As the README advises. Depending on its version, the controller has already deleted this Pod or the last one.
+    // As the README advises. From Kubernetes 1.37, the controller may have done that already.
     await context.client.send("DELETE", release.podPath(0));
     await release.untilRuns(0, "second");
     await release.assertRejected(tagged("third"), /not ready: etclite-0\).*forceUpgradeRevision=3,/);

@@ -8,9 +8,7 @@ import type { EtcdOptions, User } from "../../../src/embed/index.ts";
 import type { Observation, Revisions } from "../../framework/ledger.ts";
 import { type LoadOptions, readStored, runLoad } from "./load.ts";
 
-export interface ApplicationOptions extends Pick<LoadOptions, "name"> {
-  /** See `LoadOptions`. Default: the revision after that of the start. */
-  readonly watchFrom?: number;
+export interface ApplicationOptions extends Pick<LoadOptions, "name" | "watchFrom"> {
   /** The directory of a project that has the package installed. */
   readonly project: string;
   readonly settings: EtcdOptions;
@@ -18,9 +16,9 @@ export interface ApplicationOptions extends Pick<LoadOptions, "name"> {
 }
 
 /** The first report has the keys that the store had at its start. */
-export type Report = { readonly stored: Revisions; readonly watchFrom: number } | Observation;
+export type Report = { readonly stored: Revisions } | Observation;
 
-const { project, settings, user, name, ...options }: ApplicationOptions = JSON.parse(process.argv[2]!);
+const { project, settings, user, name, watchFrom }: ApplicationOptions = JSON.parse(process.argv[2]!);
 const { Etcd }: typeof import("../../../src/embed/index.ts") = createRequire(join(project, "app.js"))(
   "etclite",
 );
@@ -31,7 +29,6 @@ process.once("SIGTERM", () => loading.abort());
 
 const etcd = await Etcd.start(settings);
 const client = etcd.clientAs(user);
-const watchFrom = options.watchFrom ?? (await client.kv.page("any")).revision + 1;
-report({ stored: await readStored(client), watchFrom });
+report({ stored: await readStored(client) });
 await runLoad(client, { name, watchFrom, observe: report, signal: loading.signal });
 await etcd.close();

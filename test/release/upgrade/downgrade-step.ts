@@ -5,7 +5,7 @@ import { memberDirOf } from "../../../src/server/datadir/layout.ts";
 import { isStopSnapshot } from "../../../src/server/datadir/stop-snapshot-header.ts";
 
 /** These take the snapshot of a stopped member for etcd's database. */
-const versionsWithoutSnapshot = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const versionsWithoutSnapshot = ["0.5.0"];
 
 export function prepareStartOf(version: string, dataDir: string): void {
   const path = databaseIn(memberDirOf(dataDir));

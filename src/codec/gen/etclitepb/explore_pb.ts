@@ -541,7 +541,7 @@ export type FindKeysResponse = Message<"etclitepb.FindKeysResponse"> & {
   lookedAt: bigint;
 
   /**
-   * The revision that was searched. 0 from etclite 0.3 and older, which ignore `in_values` and `revision`.
+   * The revision that was searched.
    *
    * @generated from field: int64 revision = 5;
    */

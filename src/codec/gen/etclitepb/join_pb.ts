@@ -94,7 +94,7 @@ export type Unjoined = Message<"etclitepb.Unjoined"> & {
   claim?: Claim | undefined;
 
   /**
-   * Set if its database is unusable, and it has read its WAL. Not sent by 0.2.0.
+   * Set if its database is unusable, and it has read its WAL.
    *
    * @generated from field: etclitepb.RemainingLog log = 6;
    */
