@@ -12,7 +12,7 @@ import { cleanEnvironment, type ServerOptions, ServerProcess } from "../../frame
 import { prepareStartOf } from "./downgrade-step.ts";
 
 /** A binary, or a runtime with the arguments that make it run the sources. */
-export type Program = Pick<Build, "name"> & Pick<ServerOptions, "binary" | "leadingArgs">;
+export type Executable = Pick<Build, "name"> & Pick<ServerOptions, "binary" | "leadingArgs">;
 
 export type Signal = "SIGTERM" | "SIGKILL";
 
@@ -26,14 +26,14 @@ export class Host {
   /** The client port. As `init` requires, the peer port is the next one. */
   readonly port: number;
   /** The version that commands and the next start use. */
-  installed: Program;
+  installed: Executable;
   /** For `ctl` on a host without the context that `init` and `join` write. */
   ctlFlags: { endpoints?: string; user?: string } = {};
   #server: ServerProcess | undefined;
   /** The length of the server log before the last start. */
   #logOffset = 0;
 
-  private constructor(name: string, dir: string, port: number, installed: Program) {
+  private constructor(name: string, dir: string, port: number, installed: Executable) {
     this.name = name;
     this.dir = dir;
     this.port = port;
@@ -41,7 +41,7 @@ export class Host {
     mkdirSync(dir, { recursive: true });
   }
 
-  static async create(name: string, parent: string, installed: Program): Promise<Host> {
+  static async create(name: string, parent: string, installed: Executable): Promise<Host> {
     return new Host(name, join(parent, name), await freePortPair(), installed);
   }
 
@@ -152,7 +152,7 @@ export class Host {
   }
 
   /** Stops the member, and starts it with `build`. Resolves once the cluster is healthy. */
-  async switchTo(build: Program, signal: Signal): Promise<void> {
+  async switchTo(build: Executable, signal: Signal): Promise<void> {
     await this.stop(signal);
 
     this.installed = build;
@@ -161,7 +161,7 @@ export class Host {
   }
 
   /** Replaces this host with an empty one that has `build`. Resolves once the cluster is healthy. */
-  async replace(build: Program, setUp: () => Promise<void>): Promise<void> {
+  async replace(build: Executable, setUp: () => Promise<void>): Promise<void> {
     await this.#server!.kill();
     rmSync(this.dir, { recursive: true });
     mkdirSync(this.dir);
