@@ -7,12 +7,14 @@
  * uses the sources.
  */
 import { join } from "node:path";
-import { finishWith, sumOf } from "../framework/counts.ts";
+import { type Counts, finishWith, sumOf } from "../framework/counts.ts";
 import { mustExec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 import { scratchDir } from "../framework/scratch.ts";
+import { canImitate, imitating, systems } from "../framework/systems/imitate.ts";
 import { bunTest, engineSettings } from "./bun-test.ts";
 import { testFiles } from "./files.ts";
+import { imitatedFiles } from "./imitated.ts";
 import { buildJitBinary } from "./jit-binary.ts";
 
 /** More than the cores of a small host, because many tests wait for timers or disk I/O. */
@@ -39,7 +41,8 @@ async function buildWorker(): Promise<string> {
 }
 
 const [server, worker] = await Promise.all([buildJitBinary(dir), buildWorker()]);
-const flags = [`--parallel=${workers}`, "--no-isolate", "--preload=./test/framework/use-built-worker.ts"];
+const builtWorker = "--preload=./test/framework/use-built-worker.ts";
+const flags = [`--parallel=${workers}`, "--no-isolate", builtWorker];
 const variables = { ...engineSettings, ETCLITE_PROGRAM: server, ETCLITE_SQLITE_WORKER: worker };
 const files = testFiles("integration");
 
@@ -53,6 +56,12 @@ const onRaft = await bunTest(
 console.log("\nThe API on a shared log:");
 const onSharedLog = await bunTest(testFiles().filter(isApiTest), flags, { ...variables, TEST_LOG: "shared" });
 
+const imitated: Counts[] = [];
+for (const system of canImitate ? systems : []) {
+  console.log(`\nStorage and recovery on an imitation of ${system}:`);
+  imitated.push(await bunTest(imitatedFiles, [builtWorker], { ...variables, ...imitating(system) }));
+}
+
 // The simulations only compute, so they get one process per core and every compiler tier.
 console.log("\nSimulations:");
 const simulated = await bunTest(files.filter(isSimulation), ["--parallel", "--no-isolate"]);
@@ -60,4 +69,4 @@ const simulated = await bunTest(files.filter(isSimulation), ["--parallel", "--no
 console.log(
   "\nThis was the integration tier. The next ones are: npm run test:compat, test:e2e and test:robustness",
 );
-finishWith(sumOf([onRaft, onSharedLog, simulated]));
+finishWith(sumOf([onRaft, onSharedLog, ...imitated, simulated]));

@@ -1,10 +1,12 @@
 /**
  * Imitates the files and signals of Windows, as libuv presents them; see imitate.ts.
  * - A file that was opened for appending cannot be truncated, and one that is read-only cannot be synced.
+ * - A directory can be opened for writing.
  * - A file that SQLite has open cannot be renamed or removed. No open file can be replaced, and no directory
  *   that contains one can be renamed. Only the files of this process count.
  * - `process.kill` cannot send SIGHUP or SIGBREAK. Linux has no SIGBREAK, so SIGQUIT stands for it.
  */
+import type { PathLike } from "node:fs";
 import { becomePlatform } from "./imitate.ts";
 
 const fs = process.getBuiltinModule("node:fs");
@@ -36,7 +38,10 @@ function openFiles(): { readonly path: string; readonly isSqlite: boolean }[] {
 const isBelow = (path: string, dir: string): boolean => path.startsWith(`${resolve(dir)}/`);
 
 const truncating: Rule = (fd: number) => (flagsOf(fd) & O_APPEND ? "EPERM" : undefined);
-const syncing: Rule = (fd: number) => (flagsOf(fd) & (O_WRONLY | O_RDWR) ? undefined : "EPERM");
+const syncing: Rule = (fd: number) => {
+  const maySync = (flagsOf(fd) & (O_WRONLY | O_RDWR)) !== 0 || fs.fstatSync(fd).isDirectory();
+  return maySync ? undefined : "EPERM";
+};
 
 function removing(target: string): string | undefined {
   const isAffected = (path: string) => path === resolve(String(target)) || isBelow(path, String(target));
@@ -77,9 +82,17 @@ for (const [name, rule] of Object.entries({ ...byPath, ...byDescriptor })) {
   if (name in byPath) restrict(fs.promises, name, rule, "promise");
 }
 
+function onLinux<Flags>(path: PathLike, flags: Flags): Flags | "r" {
+  const isWritableDir = flags === "r+" && fs.statSync(path, { throwIfNoEntry: false })?.isDirectory();
+  return isWritableDir ? "r" : flags;
+}
+
+const { openSync } = fs;
+fs.openSync = (path, flags, mode) => openSync(path, onLinux(path, flags), mode);
+
 const { open } = fs.promises;
-fs.promises.open = async (...args) => {
-  const handle = await open(...args);
+fs.promises.open = async (path, flags, mode) => {
+  const handle = await open(path, onLinux(path, flags), mode);
   restrict(handle, "truncate", truncating, "handle");
   for (const name of ["sync", "datasync"]) restrict(handle, name, syncing, "handle");
   return handle;

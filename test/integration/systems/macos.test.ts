@@ -70,7 +70,7 @@ describe("on an imitation of macOS", { skip: !canImitate && "needs Bun on Linux"
 
   it("`etclite run` passes SIGHUP to its command", async (t) => {
     const host = new ImitatedHost("macos", t);
-    const script = "trap 'exit 7' HUP; kill -HUP $PPID; while :; do sleep 0.1; done";
+    const script = "trap 'exit 7' HUP; kill -HUP $PPID; while kill -0 $PPID; do sleep 0.1; done";
     assert.equal((await host.run("run", "--", "sh", "-c", script)).status, 7);
   });
 });

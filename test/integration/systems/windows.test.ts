@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { corruptText, databaseOf, simulateReboot } from "../../framework/corrupt-files.ts";
+import { exec } from "../../framework/exec.ts";
+import { repository } from "../../framework/paths.ts";
 import { canImitate } from "../../framework/systems/imitate.ts";
 import { ImitatedHost } from "./imitated-host.ts";
 
@@ -32,6 +35,19 @@ describe("on an imitation of Windows", { skip: !canImitate && "needs Bun on Linu
       server.signal(signal);
       assert.deepEqual(await server.exited, { status: 0, signal: null });
       assert.equal(existsSync(`${databaseOf(server.dataDir)}-wal`), false);
+    });
+
+    it(`a command removes its temporary directory and ends on ${event}`, async (t) => {
+      const { dir, env } = new ImitatedHost("windows", t);
+      const script = `
+        import { withTemporaryDir } from "./src/lib/runtime/files/temporary-dir.ts";
+        await withTemporaryDir(process.argv[1], async () => {
+          Bun.spawnSync(["sh", "-c", "kill -s ${signal.slice(3)} $PPID"]);
+          await Bun.sleep(600_000);
+        });`;
+      const args = ["--eval", script, join(dir, "copy-")];
+      const { stderr, timedOut } = await exec(process.execPath, args, { cwd: repository, env });
+      assert.deepEqual([stderr, timedOut, readdirSync(dir)], ["", false, []]);
     });
   }
 });
