@@ -66,7 +66,10 @@ async function takeBase(step: RebaseStep, options: OperatorOptions): Promise<Out
   // The backup may be the only copy of what this repair would give up.
   if (result.kind === "blocked") {
     const withoutBackup = "pass only --data-dir and any --wal-dir";
-    throw new Error(`${problem}. Try again, or repair without the backup: ${withoutBackup}`);
+    throw new Error(
+      `${problem}. Try again once the backup can be read. ` +
+        `Only if it is lost for good, repair without the backup, which may lose writes: ${withoutBackup}`,
+    );
   }
 
   options.onWarning(problem);
