@@ -332,7 +332,7 @@ The setting \`recovery\` decides what a member does by itself if its data is mis
 | \`recovery\` | The member |
 | --- | --- |
 | Not set | Repairs its data, unless that gives up a write that it can still apply or fetch. With \`initial-cluster-state: auto\`, it also restores the backup into an empty directory, and rejoins its cluster. |
-| \`automatic\` | Also restores the backup without \`auto\`, and may give up a single member's last writes. Choose it for a site without an operator. |
+| \`automatic\` | A single member also restores the backup without \`auto\`, and may give up its last writes. A cluster needs \`auto\` for this value. Choose it for a site without an operator. |
 | \`manual\` | Neither repairs nor restores, and logs the command for you. |
 | \`off\` | Repairs nothing, and starts empty or with stale data whatever the backup has, as etcd does. |
 
