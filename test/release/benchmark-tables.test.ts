@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { compare } from "../../bench/comparison.ts";
 import { Results } from "../../bench/results.ts";
 
-it("a benchmark table lists the printed ratios from 0.95 to 1.05 as ties, in both directions", async () => {
+it("a benchmark table marks etcd's wins in both directions, but no printed ratio from 0.95 to 1.05", async () => {
   const values: Record<string, number> = { a: 94, b: 94.6, c: 105.4, d: 106 };
   const results = new Results("etcd");
   const subjects = (["etcd", "etclite"] as const).map((name) => ({ name, binary: "" }));
@@ -20,10 +20,9 @@ it("a benchmark table lists the printed ratios from 0.95 to 1.05 as ties, in bot
     },
   ]);
 
-  assert.deepEqual(results.markdown().split("\n").slice(-2), [
-    "- time: d (1.06); tied: b (0.95), c (1.05)",
-    "- rate: a (0.94); tied: b (0.95), c (1.05)",
-  ]);
+  const rows = results.markdown().match(/^\| [a-d] .*/gm)!;
+  const ratios = rows.map((row) => row.match(/\S*\d\.\d\d\S*/g)!.join(" "));
+  assert.deepEqual(ratios, ["0.94 **0.94**", "0.95 0.95", "1.05 1.05", "**1.06** 1.06"]);
 });
 
 it("a benchmark table omits the goals", () => {
