@@ -87,7 +87,7 @@ export class SmallS3 {
   /** The variables with which a client uses this server, if it has no TLS. */
   get variables(): Record<string, string> {
     return {
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
+      AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: this.accessKeyId,
       AWS_SECRET_ACCESS_KEY: "testsecret",
       AWS_REGION: "us-east-1",

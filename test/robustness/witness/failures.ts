@@ -338,6 +338,10 @@ export const failures: Readonly<Record<string, Scenario>> = {
     await old.client.put("diverged", "kept");
     await pair.cluster.startMember(intact);
     for (const member of [intact, old]) await assertStatus(pair, member, /split brain/);
+
+    // The status also has the peer's view, which may show the split before this member has stopped serving.
+    const hasStopped = async () => (await witnessMetric(old.clientPort, "solo")) === 0;
+    await eventually(`${old.name} has stopped leading`, hasStopped, { timeoutMs: 30_000 });
     pair.isIdle = false;
     await pair.untilWritten();
     assert.match((await pair.ctl(old, "get", "diverged", "--consistency", "s")).output, /kept/);
