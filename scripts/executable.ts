@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { workerPaths } from "../src/lib/runtime/start-worker.ts";
+import { workerPaths } from "../src/runtime/start-worker.ts";
 import { arm64Bun, emulatedTarget } from "./release/emulation.ts";
 import { commonDefinitions, root } from "./release/paths.ts";
 import { removedFeatures, removedFromAot } from "./removed-features.ts";
@@ -74,7 +74,7 @@ export type Build = keyof typeof configByBuild;
  * Only machine code needs this. In the JIT build, the absolute path would change the names of the chunks.
  */
 const withoutFallbackDriver = {
-  [join(root, "src/lib/runtime/sqlite/sqlite-better.ts")]: "export declare function openDriver(): never;",
+  [join(root, "src/runtime/sqlite/sqlite-better.ts")]: "export declare function openDriver(): never;",
 };
 
 export interface BuildOptions {

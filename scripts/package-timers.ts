@@ -1,10 +1,10 @@
-/** Makes the npm package's bundles use lib/runtime/timers/real-timers.ts instead of the global timers. */
+/** Makes the npm package's bundles use runtime/timers/real-timers.ts instead of the global timers. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, relative } from "node:path";
 
 declare const Bun: { Transpiler: new () => { scan(code: string): unknown } };
 
-export const realTimersSource = "src/lib/runtime/timers/real-timers.ts";
+export const realTimersSource = "src/runtime/timers/real-timers.ts";
 
 const globals = /\b(?:(?:set|clear)(?:Timeout|Interval|Immediate)|queueMicrotask|performance)\b/g;
 const promisesImport = /^import \{([^}]*)\} from "node:timers\/promises";$/gm;

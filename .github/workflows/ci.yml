@@ -77,7 +77,7 @@ jobs:
       - run: npm run suite -- compiled
         shell: bash # PowerShell removes the `--`
       - if: runner.os == 'macOS'
-        run: npx bun test ./src/lib/runtime/disk/drive-cache.slow.test.ts
+        run: npx bun test ./src/runtime/disk/drive-cache.slow.test.ts
 
   # The archives for these systems keep the JIT build until this job has passed. It does not block a merge.
   smoke-aot:

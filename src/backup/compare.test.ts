@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { inSync, newGeneration, type Staleness } from "../server/datadir/history-state.ts";
+import { inSync, newGeneration, type Staleness } from "../datadir/history-state.ts";
 import { readCatalog } from "./catalog.ts";
 import { compareWithBackup, endOf, type LocalHistory, relatedHistories, revisionOf } from "./compare.ts";
 import type { History } from "./histories.ts";

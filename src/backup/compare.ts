@@ -2,9 +2,9 @@
  * Compares a member's data with the histories in its backup. Pure, and needs only the end of each history.
  */
 
+import type { HistoryState, Staleness } from "../datadir/history-state.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
-import type { HistoryState, Staleness } from "../server/datadir/history-state.ts";
 import { generationOf, type History, isReplacedBy, withoutReplaced } from "./histories.ts";
 import type { BackupPosition } from "./position.ts";
 import { describeTimeline, type TimelineLink } from "./timeline-file.ts";

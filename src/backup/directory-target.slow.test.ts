@@ -15,7 +15,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../lib/runtime/disk/disk.ts";
+import { nodeDisk } from "../runtime/disk/disk.ts";
 import { DirectoryTarget, linkOrRename } from "./directory-target.ts";
 import { timelineId } from "./names.ts";
 import { sortedNamesInWorker } from "./sorted-names.ts";

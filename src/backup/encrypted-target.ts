@@ -4,7 +4,7 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { concatBytes } from "../lib/bytes.ts";
 import { messageOf } from "../lib/caught.ts";
-import { compileBriefly } from "../lib/runtime/memory/jit.ts";
+import { compileBriefly } from "../runtime/memory/jit.ts";
 import { EntriesFileError } from "./entries-file.ts";
 import { ageMagic, type BackupKeys } from "./keys.ts";
 import { parseName } from "./names.ts";

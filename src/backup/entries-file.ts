@@ -146,7 +146,7 @@ export class EntriesWriter {
 
   /**
    * Fills each chunk completely, so that full pages can be written without copying
-   * (lib/runtime/disk/new-file.ts).
+   * (runtime/disk/new-file.ts).
    */
   #add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length;) {

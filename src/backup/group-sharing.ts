@@ -5,7 +5,7 @@
 import type { Stats } from "node:fs";
 import { lstat, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { unlessMissing } from "../lib/runtime/files/exists.ts";
+import { unlessMissing } from "../runtime/files/exists.ts";
 import { isTimelineId } from "./names.ts";
 
 export interface Owned {

@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import type { Decrypter, Encrypter } from "age-encryption";
 import { messageOf } from "../lib/caught.ts";
-import { readText } from "../lib/runtime/files/read-user-file.ts";
+import { readText } from "../runtime/files/read-user-file.ts";
 
 /** The first bytes of every age file. */
 export const ageMagic = Buffer.from("age-encryption.org/v1\n");

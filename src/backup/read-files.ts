@@ -3,8 +3,8 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { Entry } from "../codec/raftpb/entry.ts";
-import { confirmRead } from "../lib/runtime/disk/confirm-read.ts";
 import { UnknownFormatError } from "../lib/unknown-format-error.ts";
+import { confirmRead } from "../runtime/disk/confirm-read.ts";
 import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";

@@ -3,8 +3,8 @@
  * is sent in response to a message with the query.
  */
 import { closeSync, opendirSync, openSync } from "node:fs";
-import { openLibc } from "../lib/runtime/libc.ts";
-import { connectToParent } from "../lib/runtime/start-worker.ts";
+import { openLibc } from "../runtime/libc.ts";
+import { connectToParent } from "../runtime/start-worker.ts";
 import { type NameMessage, type NameQuery, pageNames } from "./sorted-names.ts";
 
 /** Bun's `opendir` holds every name in memory, so on Linux the system call is used directly. */

@@ -2,7 +2,7 @@
 import { on } from "node:events";
 import { readdir, stat } from "node:fs/promises";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { startWorker } from "../lib/runtime/start-worker.ts";
+import { startWorker } from "../runtime/start-worker.ts";
 
 export interface NameQuery {
   readonly dir: string;

@@ -10,7 +10,7 @@ import "./etcdctl/context-file.ts";
 import "./etcdctl/environment.ts";
 import "./etcdctl/print/display.ts";
 import "./etcdctl/print/simple.ts";
-import { recordInheritedFds } from "../lib/runtime/process/inherited-fds.ts";
+import { recordInheritedFds } from "../runtime/process/inherited-fds.ts";
 import { runMain } from "./run-main.ts";
 import { startCtl } from "./start-ctl.ts";
 

@@ -1,10 +1,10 @@
 /** The server log of the binary. Neither a request nor the exit waits for its reader without a limit. */
 import type { LoggingSettings } from "../config/config.ts";
 import { createLogger, type RootLogger } from "../lib/logger.ts";
-import { type LogOutput, openLogOutput } from "../lib/runtime/logs/log-output.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
-import { openLocalZone, preciseWallMs } from "../lib/runtime/wall-clock.ts";
 import { waitAtMost } from "../lib/wait-at-most.ts";
+import { type LogOutput, openLogOutput } from "../runtime/logs/log-output.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { openLocalZone, preciseWallMs } from "../runtime/wall-clock.ts";
 
 /** A write cannot be canceled, so the last lines must not wait behind a large one. This is a pipe's page. */
 const slowBatchBytes = 4096;

@@ -1,8 +1,8 @@
 /** Turns signals and fatal errors into a shutdown request. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../lib/logger.ts";
-import { exitProcess } from "../lib/runtime/process/stdio.ts";
-import { stopSignals } from "../lib/runtime/process/stop-signals.ts";
+import { exitProcess } from "../runtime/process/stdio.ts";
+import { stopSignals } from "../runtime/process/stop-signals.ts";
 
 export interface Stop {
   /** Resolves to the exit status when shutdown is requested. */

@@ -3,7 +3,7 @@
  */
 import { goQuote, goQuoteList } from "../lib/go-quote.ts";
 import { logLevels, parseLogLevel } from "../lib/logger.ts";
-import type { LogRotation } from "../lib/runtime/logs/rotating-file.ts";
+import type { LogRotation } from "../runtime/logs/rotating-file.ts";
 import { ConfigError, type FieldName, type LoggingSettings, type Notice, type Settings } from "./config.ts";
 
 const journal = "systemd/journal";

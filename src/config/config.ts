@@ -4,8 +4,8 @@
  */
 
 import type { LogFormat, LogLevel } from "../lib/logger.ts";
-import type { LogRotation } from "../lib/runtime/logs/rotating-file.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
+import type { LogRotation } from "../runtime/logs/rotating-file.ts";
 import type { Option } from "./option.ts";
 import { authOptions } from "./options/auth.ts";
 import { backupOptions } from "./options/backup.ts";

@@ -1,7 +1,7 @@
 /** How every command gives the loader of the configuration access to this host. */
-import { listIfExists } from "../lib/runtime/files/exists.ts";
-import { readText } from "../lib/runtime/files/read-user-file.ts";
-import { defaultHost } from "../lib/runtime/net/default-host.ts";
+import { listIfExists } from "../runtime/files/exists.ts";
+import { readText } from "../runtime/files/read-user-file.ts";
+import { defaultHost } from "../runtime/net/default-host.ts";
 import type { ConfigSources } from "./load.ts";
 
 /** A data directory has `member`. A WAL directory has etclite's subdirectory, or the segments of etcd. */

@@ -1,6 +1,6 @@
 import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger, type LogLevel, type LogSink, silentLogger } from "../lib/logger.ts";
-import { preciseWallMs } from "../lib/runtime/wall-clock.ts";
+import { preciseWallMs } from "../runtime/wall-clock.ts";
 
 /** The logger of an embedded server, which passes each line to the application's `onLog`, if there is one. */
 export function callbackLogger(onLog: ((line: string) => void) | undefined, level: LogLevel): Logger {

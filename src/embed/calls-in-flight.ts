@@ -1,7 +1,7 @@
 /** The calls of one in-process client that its `close` lets complete. */
 import type { CallTracker } from "../client/api/keyspace.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { shutdownGraceMs } from "../member/shutdown.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 
 export class CallsInFlight implements CallTracker {
   #count = 0;

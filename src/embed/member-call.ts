@@ -8,7 +8,7 @@ import { EtcdError } from "../codec/errors/etcd-error.ts";
 import { KV } from "../codec/gen/services.ts";
 import { methodsOf } from "../codec/services.ts";
 import { concatBytes } from "../lib/bytes.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../transport/grpc.ts";
 import {
   joinParts,

@@ -8,8 +8,8 @@ import { revisionOf } from "../backup/compare.ts";
 import { DirectoryTarget } from "../backup/directory-target.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
 import { compare, connect } from "../client/entry/client.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { eventually } from "../lib/testing/eventually.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { Etcd, type EtcdOptions } from "./index.ts";
 import { newDataDir, newDir, StoreProcess } from "./testing/store-process.ts";
 

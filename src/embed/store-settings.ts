@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { type Config, ConfigError, entries } from "../config/config.ts";
 import { libraryConfig, type SettingsInput } from "../config/from-object.ts";
 import { pathMistake } from "../lib/mistaken-path.ts";
-import { newPathMistake } from "../lib/runtime/files/new-path.ts";
+import { newPathMistake } from "../runtime/files/new-path.ts";
 
 export const anyPort = "http://127.0.0.1:0";
 

@@ -1,5 +1,5 @@
 /**
- * An injectable file system. The server uses the real one (`lib/runtime/disk/disk.ts`). Tests and the
+ * An injectable file system. The server uses the real one (`runtime/disk/disk.ts`). Tests and the
  * simulation use an in-memory one that can lose, tear and fail writes (`lib/testing/fault-disk.ts`).
  *
  * It covers only what a durable log needs. Every operation is asynchronous, because none may block the event

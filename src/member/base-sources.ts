@@ -6,9 +6,10 @@ import { openTarget } from "../backup/open-target.ts";
 import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
+import { readHistoryState } from "../datadir/history-state.ts";
+import { storesDirOf } from "../datadir/layout.ts";
 import { abortable } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
 import { recoveryOfflineAfterMs } from "../recovery/decide-history.ts";
 import { backupBase } from "../recovery/rebuild/backup-base.ts";
@@ -17,8 +18,7 @@ import { peerBases } from "../recovery/rebuild/peer-base.ts";
 import type { Uploads, WithSources } from "../recovery/rebuild/perform.ts";
 import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
-import { readHistoryState } from "../server/datadir/history-state.ts";
-import { storesDirOf } from "../server/datadir/layout.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
 
 interface Environment {

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
+import { openData } from "../datadir/open-data.ts";
 import { createLogger } from "../lib/logger.ts";
 import { eventually } from "../lib/testing/eventually.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import { openData } from "../server/datadir/open-data.ts";
 import { startUnsupervised } from "./testing/start-unsupervised.ts";
 
 describe("a server that cannot be started", () => {

@@ -2,17 +2,17 @@
 
 import { basename } from "node:path";
 import type { Config } from "../config/config.ts";
+import { KilledRepairs } from "../datadir/killed-repairs.ts";
+import { dirsOf, storesDirOf } from "../datadir/layout.ts";
+import type { DataDir } from "../datadir/open-data.ts";
+import { listRepairs } from "../datadir/repair-records.ts";
 import type { Fault } from "../lib/problems.ts";
-import { nodeDisk } from "../lib/runtime/disk/disk.ts";
-import { existsBlocking } from "../lib/runtime/files/exists.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { policyOf } from "../recovery/policy.ts";
 import { walExtentOf } from "../recovery/rebuild/wal-extent.ts";
+import { nodeDisk } from "../runtime/disk/disk.ts";
+import { existsBlocking } from "../runtime/files/exists.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import type { RepairEnvironment } from "../server/corruption/prospects.ts";
-import { KilledRepairs } from "../server/datadir/killed-repairs.ts";
-import { dirsOf, storesDirOf } from "../server/datadir/layout.ts";
-import type { DataDir } from "../server/datadir/open-data.ts";
-import { listRepairs } from "../server/datadir/repair-records.ts";
 
 /** Undefined if the settings permit no repair. */
 export function repairEnvironmentOf(
@@ -24,7 +24,7 @@ export function repairEnvironmentOf(
   if (!mayRepair || walDir === undefined) return undefined;
 
   const requireSpace = async (bytes: number) => {
-    const { requireSpaceForRepair } = await import("../server/datadir/copy-space.ts");
+    const { requireSpaceForRepair } = await import("../datadir/copy-space.ts");
     return requireSpaceForRepair(dirsOf(config), bytes);
   };
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);

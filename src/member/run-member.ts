@@ -6,12 +6,12 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { disableJit, enableJit } from "../lib/runtime/memory/jit.ts";
-import { collectUnderPressure, processMemory } from "../lib/runtime/memory/memory-pressure.ts";
-import { MemoryReclaimer } from "../lib/runtime/memory/memory-reclaimer.ts";
-import { refreshSystemMemory } from "../lib/runtime/memory/system-memory.ts";
-import { holdProcess } from "../lib/runtime/process/lifetime.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
+import { disableJit, enableJit } from "../runtime/memory/jit.ts";
+import { collectUnderPressure, processMemory } from "../runtime/memory/memory-pressure.ts";
+import { MemoryReclaimer } from "../runtime/memory/memory-reclaimer.ts";
+import { refreshSystemMemory } from "../runtime/memory/system-memory.ts";
+import { holdProcess } from "../runtime/process/lifetime.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import type { RunningMember } from "./member.ts";
 import { probePorts } from "./ports/listen.ts";
 import { memoryBudgetOf } from "./settings.ts";

@@ -2,9 +2,9 @@
 
 import type { Config } from "../config/config.ts";
 import { followMemoryBudget, type MemoryBudget } from "../config/memory-budget.ts";
-import { systemMemory } from "../lib/runtime/memory/system-memory.ts";
 import { MiB } from "../lib/scales.ts";
 import { repairCommand } from "../recovery/commands.ts";
+import { systemMemory } from "../runtime/memory/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { databaseIn, occupantOf, snapDirIn, writeEtcdGuardFile } from "../datadir/etcd-guard-file.ts";
+import { storesDirIn } from "../datadir/layout.ts";
 import { type LogFields, silentLogger } from "../lib/logger.ts";
-import { databaseIn, occupantOf, snapDirIn, writeEtcdGuardFile } from "../server/datadir/etcd-guard-file.ts";
-import { storesDirIn } from "../server/datadir/layout.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { type StopSnapshotLimits, saveStopSnapshot } from "./stop-snapshot.ts";
 

@@ -1,24 +1,24 @@
 /**
  * Writes a snapshot into `member/snap/db` at a clean stop. etcd's and Kubernetes' guides allow a copy of that
- * file as a backup. See server/datadir/DESIGN.md.
+ * file as a backup. See datadir/DESIGN.md.
  */
 import { join } from "node:path";
 import { contentBytes, snapshotContent } from "../backup/writer/snapshot-content.ts";
+import { type FreeBytes, freeOnDisk } from "../datadir/copy-space.ts";
+import { databaseIn, snapDirIn } from "../datadir/etcd-guard-file.ts";
+import { names } from "../datadir/layout.ts";
+import { restoreGuard } from "../datadir/restore-guard.ts";
+import { stopSnapshotHeader } from "../datadir/stop-snapshot-header.ts";
+import { readBinding } from "../datadir/wal-binding.ts";
 import { abortable } from "../lib/aborted.ts";
 import { messageOf } from "../lib/caught.ts";
 import type { DiskFile } from "../lib/disk.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import type { Logger } from "../lib/logger.ts";
-import { rm } from "../lib/runtime/disk/claimed-files.ts";
-import { nodeDisk } from "../lib/runtime/disk/disk.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
-import { type FreeBytes, freeOnDisk } from "../server/datadir/copy-space.ts";
-import { databaseIn, snapDirIn } from "../server/datadir/etcd-guard-file.ts";
-import { names } from "../server/datadir/layout.ts";
-import { restoreGuard } from "../server/datadir/restore-guard.ts";
-import { stopSnapshotHeader } from "../server/datadir/stop-snapshot-header.ts";
-import { readBinding } from "../server/datadir/wal-binding.ts";
+import { rm } from "../runtime/disk/claimed-files.ts";
+import { nodeDisk } from "../runtime/disk/disk.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
 import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
 import type { Backend } from "../storage/backend/backend.ts";

@@ -3,12 +3,18 @@
 import { join } from "node:path";
 import type { Config } from "../config/config.ts";
 import { checkIgnoredSettings } from "../config/ignored-settings.ts";
+import {
+  type HistoryState,
+  newGenerationId,
+  readHistoryState,
+  writeHistoryState,
+} from "../datadir/history-state.ts";
+import { takeInventory } from "../datadir/inventory.ts";
+import { KilledRepairs } from "../datadir/killed-repairs.ts";
+import { dirsOf, memberDirOf, names, storesDirOf } from "../datadir/layout.ts";
+import { SpaceWait, type WaitEnd } from "../datadir/space-wait.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";
-import { rm } from "../lib/runtime/disk/claimed-files.ts";
-import { exists } from "../lib/runtime/files/exists.ts";
-import { randomU64 } from "../lib/runtime/random.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { whileWorking } from "../lib/service-status.ts";
 import { sleep } from "../lib/sleep.ts";
 import { withFsckRemedy } from "../lib/system-error.ts";
@@ -34,16 +40,10 @@ import { describeWaysOut, waysOutOfStale, waysOutOfStaleCluster } from "../recov
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
 import { DuplicateMemberError } from "../replication/raft/duplicate-member.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
-import {
-  type HistoryState,
-  newGenerationId,
-  readHistoryState,
-  writeHistoryState,
-} from "../server/datadir/history-state.ts";
-import { takeInventory } from "../server/datadir/inventory.ts";
-import { KilledRepairs } from "../server/datadir/killed-repairs.ts";
-import { dirsOf, memberDirOf, names, storesDirOf } from "../server/datadir/layout.ts";
-import { SpaceWait, type WaitEnd } from "../server/datadir/space-wait.ts";
+import { rm } from "../runtime/disk/claimed-files.ts";
+import { exists } from "../runtime/files/exists.ts";
+import { randomU64 } from "../runtime/random.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { type KnownMember, parseMembers } from "../server/known-members.ts";
 import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";

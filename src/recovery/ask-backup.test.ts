@@ -7,9 +7,9 @@ import { type BackupPosition, encodePosition } from "../backup/position.ts";
 import { BackupTargetError } from "../backup/target.ts";
 import { link, TestBackup } from "../backup/testing/test-backup.ts";
 import { configFromObject } from "../config/from-object.ts";
+import { inSync } from "../datadir/history-state.ts";
+import { names, storesDirOf } from "../datadir/layout.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
-import { inSync } from "../server/datadir/history-state.ts";
-import { names, storesDirOf } from "../server/datadir/layout.ts";
 import { compareAtStart } from "./ask-backup.ts";
 import { soleVoter } from "./testing/examples.ts";
 

@@ -8,12 +8,12 @@ import { type BackupPosition, decodePosition } from "../backup/position.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { parseInitialCluster } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
-import { nodeDisk } from "../lib/runtime/disk/disk.ts";
-import { readState } from "../lib/runtime/files/read-state.ts";
+import type { HistoryState } from "../datadir/history-state.ts";
+import { names, storesDirOf } from "../datadir/layout.ts";
 import { tokenDigest } from "../replication/raft/auto/protocol.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
-import type { HistoryState } from "../server/datadir/history-state.ts";
-import { names, storesDirOf } from "../server/datadir/layout.ts";
+import { nodeDisk } from "../runtime/disk/disk.ts";
+import { readState } from "../runtime/files/read-state.ts";
 import { formatId } from "../state/membership/member.ts";
 import type { Comparison } from "./facts.ts";
 

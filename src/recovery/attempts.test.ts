@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { CopyTooLargeError } from "../datadir/copy-space.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
-import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { attemptsAfter, noAttempts, restartDelayMs } from "./attempts.ts";
 import { decide } from "./decide.ts";
 import { baseInCluster } from "./decide-copy.ts";

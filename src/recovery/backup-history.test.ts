@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { DirectoryTarget } from "../backup/directory-target.ts";
 import { configFromObject } from "../config/from-object.ts";
+import { readHistoryState, writeHistoryState } from "../datadir/history-state.ts";
+import { storesDirOf } from "../datadir/layout.ts";
 import { jumpRevisions } from "../lib/ids.ts";
-import { readHistoryState, writeHistoryState } from "../server/datadir/history-state.ts";
-import { storesDirOf } from "../server/datadir/layout.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { backupHistoryOf } from "./backup-history.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { inSync } from "../datadir/history-state.ts";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
-import { inSync } from "../server/datadir/history-state.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import type { BackendPosition } from "../storage/backend/backend.ts";
 import {

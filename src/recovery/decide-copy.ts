@@ -4,7 +4,7 @@
  */
 
 import type { LogPosition } from "../codec/raftpb/entry.ts";
-import type { HistoryState } from "../server/datadir/history-state.ts";
+import type { HistoryState } from "../datadir/history-state.ts";
 import { retiredBucket } from "../state/mvcc/write/retired-lists.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import { recoveryOfflineAfterMs } from "./decide-history.ts";

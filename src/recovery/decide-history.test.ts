@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { type HistoryState, inSync, newGeneration } from "../datadir/history-state.ts";
 import { jumpRevisions } from "../lib/ids.ts";
-import { type HistoryState, inSync, newGeneration } from "../server/datadir/history-state.ts";
 import { decide } from "./decide.ts";
 import type { BackupState, Facts, PendingUpload } from "./facts.ts";
 import { preview } from "./preview.ts";

@@ -52,9 +52,9 @@
  * independent decisions.
  */
 import type { Generation } from "../backup/timeline-file.ts";
+import type { HistoryState, Staleness, UncomparedEnd } from "../datadir/history-state.ts";
 import { isFarAbove } from "../replication/raft/revision-bump.ts";
 import type { VoterData } from "../replication/raft/start/bootstrap.ts";
-import type { HistoryState, Staleness, UncomparedEnd } from "../server/datadir/history-state.ts";
 import type { Comparison, Facts, Failed, PendingUpload, Serving } from "./facts.ts";
 import { hasPeers } from "./failure.ts";
 import type { CloseStep, ServeStep, Step, Warning } from "./steps.ts";

@@ -1,12 +1,12 @@
 /** Turns the error with which a member has stopped into a fact. */
 import { CorruptionError, isCorruption } from "../codec/errors/etcd-error.ts";
+import { CopyTooLargeError } from "../datadir/copy-space.ts";
 import { LostEntriesError } from "../lib/assert.ts";
 import { LostDataError, RepairWantedError, UnusableFilesError } from "../lib/lost-data-error.ts";
 import { DuplicateMemberError } from "../replication/raft/duplicate-member.ts";
 import { BumpRequiredError } from "../replication/raft/revision-bump.ts";
 import { CorruptTailError } from "../replication/raft/start/wal-tail.ts";
 import { RestartError } from "../replication/shared-log/restart-error.ts";
-import { CopyTooLargeError } from "../server/datadir/copy-space.ts";
 import { BackendCopyError } from "../storage/backend/errors.ts";
 import type { Failed, RepairFailure } from "./facts.ts";
 

@@ -1,8 +1,8 @@
 /** The results of `decide`. loop.ts performs them, and each can be repeated after a crash. */
 import type { Generation } from "../backup/timeline-file.ts";
+import type { Shortage } from "../datadir/copy-space.ts";
+import type { HistoryState } from "../datadir/history-state.ts";
 import type { RejoinRequest } from "../replication/raft/auto/auto-bootstrap.ts";
-import type { Shortage } from "../server/datadir/copy-space.ts";
-import type { HistoryState } from "../server/datadir/history-state.ts";
 import type { Failed, Loss, MemberState, OwnResult, TailFacts } from "./facts.ts";
 
 export type Step =

@@ -6,9 +6,9 @@
 import { basename, dirname, join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
-import { nodeDisk } from "../lib/runtime/disk/disk.ts";
-import { readOptionalState } from "../lib/runtime/files/read-state.ts";
 import { encodeState } from "../lib/state-file.ts";
+import { nodeDisk } from "../runtime/disk/disk.ts";
+import { readOptionalState } from "../runtime/files/read-state.ts";
 
 export interface KnownMember {
   readonly name: string;

@@ -1,9 +1,9 @@
 import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import { errors } from "../codec/errors/table.ts";
-import { holdProcess } from "../lib/runtime/process/lifetime.ts";
-import { systemClock } from "../lib/runtime/system-clock.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
+import { holdProcess } from "../runtime/process/lifetime.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { type AccountOwner, type Authenticator, overheadBytes } from "./admission/account.ts";
 import { Admission, type AdmissionLimits, type AdmittingServer } from "./admission/admission.ts";
 import { streamWindowBytesMax } from "./admission/request-budget.ts";

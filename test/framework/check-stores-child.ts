@@ -4,8 +4,8 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { lockStopped } from "../../src/datadir/offline/open-stopped.ts";
 import { messageOf } from "../../src/lib/caught.ts";
-import { lockStopped } from "../../src/server/datadir/offline/open-stopped.ts";
 import type { CheckResult } from "../../src/storage/backend/backend.ts";
 import { checkStore } from "../../src/storage/backend/sqlite/check/check.ts";
 

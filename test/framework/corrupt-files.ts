@@ -15,7 +15,7 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { sqliteDriver } from "../../src/lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../src/runtime/sqlite/sqlite-driver.ts";
 import { metaRowChecksum } from "../../src/storage/backend/sqlite/format/checksums.ts";
 import type { MetaRow } from "../../src/storage/backend/sqlite/format/schema.ts";
 import { sealBucket } from "../../src/storage/backend/sqlite/format/seal.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Auth, Lease } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import { sqliteDriver } from "../../src/lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../src/runtime/sqlite/sqlite-driver.ts";
 import type { TestClient } from "./test-client.ts";
 
 const metaRow = (bucket: string) =>

@@ -2,7 +2,7 @@
  * Allocates ports for servers under test, below the ephemeral range. A client that redials a dead server on
  * an ephemeral port can connect to itself, or to the server of another test.
  */
-import { FreePorts } from "../../src/lib/runtime/net/free-ports.ts";
+import { FreePorts } from "../../src/runtime/net/free-ports.ts";
 
 /** `ETCLITE_TEST_PORTS=38000-38199` restricts a run to that range. */
 const [first, last] = (process.env["ETCLITE_TEST_PORTS"] ?? "21000-29999").split("-").map(Number);

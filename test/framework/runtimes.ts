@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
-import { oldestVersions } from "../../src/lib/runtime/runtime-version.ts";
+import { oldestVersions } from "../../src/runtime/runtime-version.ts";
 import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 

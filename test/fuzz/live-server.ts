@@ -8,7 +8,7 @@ import { createHttpHandler } from "../../src/api/http/app.ts";
 import { testHttpOptions } from "../../src/api/http/testing/test-app.ts";
 import { EtcdError, GrpcCode } from "../../src/codec/errors/etcd-error.ts";
 import { PutRequestSchema } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import { systemClock } from "../../src/lib/runtime/system-clock.ts";
+import { systemClock } from "../../src/runtime/system-clock.ts";
 import type { GrpcRoutes, Peer } from "../../src/transport/grpc.ts";
 import type { FetchHandler } from "../../src/transport/http.ts";
 import { LocalCall } from "../../src/transport/local/local-call.ts";

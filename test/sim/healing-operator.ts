@@ -1,6 +1,7 @@
 /** The operator of `HealingSimulation`, who does what the members' logs advise. */
 
 import { isNewer } from "../../src/codec/raftpb/entry.ts";
+import { newGeneration } from "../../src/datadir/history-state.ts";
 import { jumpRevisions } from "../../src/lib/ids.ts";
 import type { LogFields } from "../../src/lib/logger.ts";
 import type { Prng } from "../../src/lib/prng.ts";
@@ -9,7 +10,6 @@ import {
   repairForOperator,
 } from "../../src/recovery/rebuild/for-operator.ts";
 import { type RepairSite, singleSources } from "../../src/recovery/rebuild/rebuild-member.ts";
-import { newGeneration } from "../../src/server/datadir/history-state.ts";
 import type { LossCheck } from "./check/loss-check.ts";
 import { basesOf, isUnloadable } from "./check/readable.ts";
 import { ownWrites, type SimBackup } from "./world/sim-backup.ts";

@@ -7,6 +7,7 @@
 import { basename } from "node:path";
 import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
+import { inSync } from "../../src/datadir/history-state.ts";
 import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
@@ -16,7 +17,6 @@ import { type BaseSource, UnfitBaseError } from "../../src/recovery/rebuild/base
 import type { WithSources } from "../../src/recovery/rebuild/perform.ts";
 import { isFarAbove } from "../../src/replication/raft/revision-bump.ts";
 import { fakeAuthentication } from "../../src/server/auth/testing/fake-tokens.ts";
-import { inSync } from "../../src/server/datadir/history-state.ts";
 import { parseSegmentName } from "../../src/storage/wal/segment-name.ts";
 import type { Wal, WalBatch } from "../../src/storage/wal/wal.ts";
 import { AttemptsCheck } from "./check/attempts-check.ts";

@@ -72,13 +72,10 @@ describe("imports", () => {
   });
   it("must not target a higher layer in the same directory", () => {
     assertOneProblem(layerViolations(repo({ "src/state/mvcc/a.ts": to("../b.ts") })), /higher layer/);
-    assertOneProblem(layerViolations(repo({ "src/lib/a.ts": to("./runtime/b.ts") })), /higher layer/);
   });
   it("must not target a higher directory", () => {
-    assertOneProblem(
-      layerViolations(repo({ "src/lib/runtime/a.ts": to("../../codec/b.ts") })),
-      /higher directory/,
-    );
+    assertOneProblem(layerViolations(repo({ "src/lib/a.ts": to("../runtime/b.ts") })), /higher directory/);
+    assertOneProblem(layerViolations(repo({ "src/runtime/a.ts": to("../codec/b.ts") })), /higher directory/);
     assertOneProblem(
       layerViolations(repo({ "src/storage/wal/a.test.ts": to("../../raft/b.ts") })),
       /higher directory/,
@@ -117,7 +114,7 @@ describe("imports", () => {
       layerViolations(repo({ "src/cmd/a.ts": to("./etcdutl/b.ts") })),
       /utl may be imported only/,
     );
-    assert.deepEqual(layerViolations(repo({ "src/server/datadir/a.ts": to("../../storage/wal/b.ts") })), []);
+    assert.deepEqual(layerViolations(repo({ "src/datadir/a.ts": to("../storage/wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
     assertOneProblem(
@@ -219,7 +216,7 @@ describe("bans", () => {
     ["src/api/grpc/a.ts", "cause.message.includes(text)"],
     ["src/api/grpc/a.ts", "texts.has(error.message)"],
     ["src/server/a.ts", "await mkdir(dir, { recursive: true });"],
-    ["src/server/datadir/a.ts", 'import { rm, stat } from "node:fs/promises";'],
+    ["src/datadir/a.ts", 'import { rm, stat } from "node:fs/promises";'],
     ["docs/a.md", `see ${"/ro"}${"ot"}/x`],
     ["docs/a.md", `in ${"/wo"}${"rk"}/main`],
     ["package.json", `https://registry.npm${"js"}.org/x`],
@@ -233,9 +230,9 @@ describe("bans", () => {
     ["src/raft/a.ts", "// Date.now() would be wrong\nconst x = 'Math.random()';"],
     ["src/raft/a.test.ts", 'import fs from "node:fs"; await x; Math.random()'],
     ["src/api/grpc/a.test.ts", 'it(x, { skip: !isRoot && "needs root" }, f)'],
-    ["src/lib/runtime/a.ts", "Bun.file(x)"],
+    ["src/runtime/a.ts", "Bun.file(x)"],
     ["src/api/grpc/a.ts", 'if (error.reason === "noSpace" && message !== undefined) log(error.message);'],
-    ["src/lib/runtime/a.ts", "mkdirSync(dir);"],
+    ["src/runtime/a.ts", "mkdirSync(dir);"],
     ["docs/a.md", "tests/network/x and https://etcd.io/"],
   ];
   for (const [path, text] of good) {

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { type Feature, removedFeatures, removedFromAot } from "../../scripts/removed-features.ts";
-import { workerPaths } from "../../src/lib/runtime/start-worker.ts";
+import { workerPaths } from "../../src/runtime/start-worker.ts";
 import { mustExec } from "../framework/exec.ts";
 import { repository } from "../framework/paths.ts";
 

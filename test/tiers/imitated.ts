@@ -5,7 +5,7 @@
  */
 export const imitatedFiles: readonly string[] = [
   "src/cmd/etcdutl/stopped-dir.slow.test.ts",
-  "src/server/datadir/inventory.slow.test.ts",
+  "src/datadir/inventory.slow.test.ts",
   "src/storage/backend/sqlite/check/corruption-journal.test.ts",
   "src/storage/backend/sqlite/check/leftover-wal.slow.test.ts",
   "src/storage/backend/sqlite/check/salvage-seal.slow.test.ts",

@@ -1,6 +1,6 @@
 /** /metrics, including the metrics that Go's Prometheus handler reports about itself. */
 import type { Metrics } from "../../lib/metrics.ts";
-import { zlib } from "../../lib/runtime/lazy-builtins.ts";
+import { zlib } from "../../runtime/lazy-builtins.ts";
 import { CompleteResponse, PreparedHead } from "../../transport/http.ts";
 import { type App, addRoute } from "./routing.ts";
 

@@ -1,6 +1,6 @@
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 
 /**
  * The headers that make intermediaries forward each chunk of a response at once. nginx obeys the first, and

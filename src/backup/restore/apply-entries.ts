@@ -5,9 +5,9 @@
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
-import { collectNow } from "../../lib/runtime/memory/release-memory.ts";
 import { InvalidEntryError, type Replay } from "../../replication/raft/start/replay.ts";
+import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
+import { collectNow } from "../../runtime/memory/release-memory.ts";
 import { kindOf } from "../../state/requests/all-kinds.ts";
 import { textOf } from "../../state/requests/describe.ts";
 import { jumpKinds } from "../../state/requests/kv/revision-jump.ts";

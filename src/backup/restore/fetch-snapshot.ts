@@ -4,11 +4,11 @@
 
 import { appendFile, rm } from "node:fs/promises";
 import { dirname } from "node:path";
+import { createBackendFromFile } from "../../datadir/create-backend.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { requireFreeSpace } from "../../lib/runtime/disk/disk-space.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { requireFreeSpace } from "../../runtime/disk/disk-space.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { isOutOfSpace, spaceForCopy } from "../../storage/backend/space.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 import { DatabaseFile } from "../../storage/bbolt/database-file.ts";

@@ -1,9 +1,9 @@
 /** Starts the history of a restored cluster before that cluster runs. */
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { randomU32 } from "../../lib/runtime/random.ts";
-import { systemClock as clock } from "../../lib/runtime/system-clock.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { sha1 } from "../../replication/initial-members.ts";
+import { randomU32 } from "../../runtime/random.ts";
+import { systemClock as clock } from "../../runtime/system-clock.ts";
 import { computeClusterId, formatId } from "../../state/membership/member.ts";
 import { SnapshotFactory, type SnapshotFactoryOptions } from "../../state/snapshot/database-snapshot.ts";
 import { openBackend } from "../../storage/backend/open.ts";

@@ -3,27 +3,27 @@
 import { dirname, join } from "node:path";
 import { withFullTtl } from "../../codec/lease-row.ts";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
-import { assert } from "../../lib/assert.ts";
-import { writeTextFile } from "../../lib/disk.ts";
-import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import type { OnProgress } from "../../lib/progress-bar.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
-import { Replay } from "../../replication/raft/start/replay.ts";
-import { idsAfter, storedMembers } from "../../replication/shared-log/members.ts";
-import { withSpaceFor } from "../../server/datadir/copy-space.ts";
-import { shrinkBackend, syncFiles } from "../../server/datadir/create-backend.ts";
-import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";
-import { type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
-import { names } from "../../server/datadir/layout.ts";
+import { withSpaceFor } from "../../datadir/copy-space.ts";
+import { shrinkBackend, syncFiles } from "../../datadir/create-backend.ts";
+import { newGeneration, newGenerationId, writeHistoryState } from "../../datadir/history-state.ts";
+import { type Inventory, takeInventory } from "../../datadir/inventory.ts";
+import { names } from "../../datadir/layout.ts";
 import {
   clusterRows,
   createMemberDir,
   type NewCluster,
   type NewMemberOptions,
-} from "../../server/datadir/new-member.ts";
+} from "../../datadir/new-member.ts";
+import { assert } from "../../lib/assert.ts";
+import { writeTextFile } from "../../lib/disk.ts";
+import { isWitnessId, type RaftIndex, type Revision, termAfterJump } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { OnProgress } from "../../lib/progress-bar.ts";
+import { tokenDigest } from "../../replication/raft/auto/protocol.ts";
+import { Replay } from "../../replication/raft/start/replay.ts";
+import { idsAfter, storedMembers } from "../../replication/shared-log/members.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { AuthState, authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
 import { membershipBuckets, removedRow } from "../../state/membership/cluster.ts";

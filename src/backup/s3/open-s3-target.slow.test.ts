@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
-import { nameResolver } from "../../lib/runtime/dns/lookup-host.ts";
+import { nameResolver } from "../../runtime/dns/lookup-host.ts";
 import { proxyFor } from "../../transport/http1/client/proxy.ts";
 import { TestCa } from "../../transport/testing/test-ca.ts";
 import { openTarget } from "../open-target.ts";

@@ -6,9 +6,9 @@ import { basename, dirname } from "node:path";
 import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { replaceFile } from "../../lib/disk.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { appendFile } from "../../lib/runtime/disk/claimed-files.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { readOptionalState } from "../../lib/runtime/files/read-state.ts";
+import { appendFile } from "../../runtime/disk/claimed-files.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { readOptionalState } from "../../runtime/files/read-state.ts";
 import type { RecoveryPoint } from "../names.ts";
 
 /** A recovery point with its entry's term, which the log reader uses to verify the entry. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { failOpen } from "../../lib/runtime/testing/failing-open.ts";
+import { failOpen } from "../../runtime/testing/failing-open.ts";
 import { readMembersRecord } from "../../server/known-members.ts";
 import { textFileAt } from "./recovery-points-file.ts";
 

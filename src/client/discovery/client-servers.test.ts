@@ -1,7 +1,7 @@
 /** These tests use a fake DNS server. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { type FakeDns, startFakeDns } from "../../lib/runtime/testing/fake-dns.ts";
+import { type FakeDns, startFakeDns } from "../../runtime/testing/fake-dns.ts";
 import { discoverServers, urlOfServer } from "./client-servers.ts";
 
 describe("discoverServers", () => {

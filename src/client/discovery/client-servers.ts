@@ -1,6 +1,6 @@
 /** Discovers a cluster's client endpoints from the DNS SRV records of a domain. */
-import type { NameResolver } from "../../lib/runtime/dns/lookup-host.ts";
-import { lookupSrv } from "../../lib/runtime/dns/lookup-srv.ts";
+import type { NameResolver } from "../../runtime/dns/lookup-host.ts";
+import { lookupSrv } from "../../runtime/dns/lookup-srv.ts";
 
 export interface DiscoveredServer {
   /** Includes the trailing dot, as in clientv3. */

@@ -8,8 +8,8 @@
 import type { Socket } from "node:net";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { limitDelay } from "../../lib/sleep.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { HpackDecoder } from "../../transport/hpack/decoder.ts";
 import { FrameReader } from "../../transport/http2/frame-reader.ts";
 import { FrameWriter } from "../../transport/http2/frame-writer.ts";

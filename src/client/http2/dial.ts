@@ -2,8 +2,8 @@
 import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { dialErrorTexts } from "../../lib/errno-message.ts";
-import { dialHost, whenReady, withDialLimits } from "../../lib/runtime/net/dial-host.ts";
-import { enableKeepAlive } from "../../lib/runtime/net/tcp-options.ts";
+import { dialHost, whenReady, withDialLimits } from "../../runtime/net/dial-host.ts";
+import { enableKeepAlive } from "../../runtime/net/tcp-options.ts";
 import type { HttpProxy } from "../../transport/http1/client/proxy.ts";
 import { operatorMark } from "../../transport/listen/operator-mark.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { describe, it, type TestContext } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
-import { canReadSockets, expectedKeepAlive, keepAliveOf } from "../../lib/runtime/testing/socket-options.ts";
+import { canReadSockets, expectedKeepAlive, keepAliveOf } from "../../runtime/testing/socket-options.ts";
 import { TestCa } from "../../transport/testing/test-ca.ts";
 import { parseEndpoint } from "../endpoint.ts";
 import { dial } from "./dial.ts";

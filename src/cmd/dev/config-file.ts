@@ -4,7 +4,7 @@ import type { Plain } from "../../config/parse-value.ts";
 import { readYamlSettings } from "../../config/yaml-file.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { printableLines } from "../../lib/printable.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
 
 const limits: readonly FieldName[] = [
   "quotaBackendBytes",

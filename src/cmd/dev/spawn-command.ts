@@ -4,9 +4,9 @@
  */
 import { constants } from "node:os";
 import { isatty } from "node:tty";
-import { fatalSignals } from "../../lib/runtime/process/fatal-signals.ts";
-import { type Child, startChild } from "../../lib/runtime/process/start-child.ts";
-import { consoleSignals } from "../../lib/runtime/process/stop-signals.ts";
+import { fatalSignals } from "../../runtime/process/fatal-signals.ts";
+import { type Child, startChild } from "../../runtime/process/start-child.ts";
+import { consoleSignals } from "../../runtime/process/stop-signals.ts";
 
 /** A command that could not be started. */
 export class CommandError extends Error {

@@ -5,10 +5,10 @@
 import { createHash } from "node:crypto";
 import { dirname, join, resolve } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
-import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
-import { unlessMissing } from "../../lib/runtime/files/exists.ts";
-import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { decodeState, encodeState } from "../../lib/state-file.ts";
+import { diskForOwner } from "../../runtime/files/dir-owner.ts";
+import { unlessMissing } from "../../runtime/files/exists.ts";
+import { readPem, readText } from "../../runtime/files/read-user-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { type HostConfig, knownMembers, listOf, settingOf } from "./host-config.ts";
 

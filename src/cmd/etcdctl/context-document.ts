@@ -3,12 +3,12 @@ import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Scalar } from "yaml";
 import { replaceFile } from "../../lib/disk.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { diskForOwner } from "../../lib/runtime/files/dir-owner.ts";
-import { unlessMissing } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
-import { rejectStreamPath } from "../../lib/runtime/files/stream-path.ts";
 import { type OneDocument, parseOneDocument } from "../../lib/yaml/one-document.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { diskForOwner } from "../../runtime/files/dir-owner.ts";
+import { unlessMissing } from "../../runtime/files/exists.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
+import { rejectStreamPath } from "../../runtime/files/stream-path.ts";
 
 export interface ContextFile {
   /** For edits that keep the comments. */

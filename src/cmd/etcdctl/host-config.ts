@@ -7,8 +7,8 @@ import { dirname, resolve } from "node:path";
 import { expand } from "../../config/variables.ts";
 import { type WrittenSettings, writtenSettingsOf } from "../../config/written-settings.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { existsBlocking } from "../../runtime/files/exists.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
 import {
   hasMember,
   type KnownMember,

@@ -2,11 +2,11 @@
 
 import { chmod, chown, open, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readBytes } from "../../lib/runtime/files/read-user-file.ts";
 import { withPath } from "../../lib/system-error.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { syncHandle } from "../../runtime/disk/drive-cache.ts";
+import { existsBlocking } from "../../runtime/files/exists.ts";
+import { readBytes } from "../../runtime/files/read-user-file.ts";
 
 export interface NewFile {
   readonly name: string;

@@ -2,9 +2,9 @@
 
 import { isatty } from "node:tty";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import { cleanUpAtEnd } from "../../lib/runtime/process/fatal-signals.ts";
-import { readInput, writeAll } from "../../lib/runtime/process/stdio.ts";
 import { withoutSecrets } from "../../lib/without-secrets.ts";
+import { cleanUpAtEnd } from "../../runtime/process/fatal-signals.ts";
+import { readInput, writeAll } from "../../runtime/process/stdio.ts";
 import { Exit, ExitCode } from "./exit.ts";
 import { bytesOf, wordOf } from "./words.ts";
 
@@ -120,7 +120,7 @@ class InputReader {
   async all(bytesMax = Number.POSITIVE_INFINITY): Promise<Uint8Array> {
     if (this.#isOver) return this.#rest;
 
-    const { readStandardInput } = await import("../../lib/runtime/files/read-user-file.ts");
+    const { readStandardInput } = await import("../../runtime/files/read-user-file.ts");
     const unread = await readStandardInput(bytesMax).catch(failToRead);
     this.#isOver = true;
     this.#rest = this.#rest.length === 0 ? unread : Buffer.concat([this.#rest, unread]);

@@ -1,7 +1,7 @@
 /** Runs a child process that inherits stdout and stderr and has no stdin. */
 import { constants } from "node:os";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import { type Child, startChild } from "../../lib/runtime/process/start-child.ts";
+import { type Child, startChild } from "../../runtime/process/start-child.ts";
 import { bytesOf } from "./words.ts";
 
 export interface ChildEnd {

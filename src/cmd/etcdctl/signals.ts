@@ -1,5 +1,5 @@
 /** SIGINT and SIGTERM handling for commands that clean up before exiting. */
-import { stopSignals } from "../../lib/runtime/process/stop-signals.ts";
+import { stopSignals } from "../../runtime/process/stop-signals.ts";
 
 /** Returns a signal that aborts on the first of `stopSignals`. Once `done` aborts, they are fatal again. */
 export function untilSignal(done?: AbortSignal): AbortSignal {

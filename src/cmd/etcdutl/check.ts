@@ -4,11 +4,11 @@
  */
 
 import { isatty } from "node:tty";
+import { type DirReport, inspectDir } from "../../datadir/offline/inspect.ts";
+import { lockStopped, takeInventoryOfStopped } from "../../datadir/offline/open-stopped.ts";
 import { printableLines } from "../../lib/printable.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
-import { DirInUseError } from "../../lib/runtime/files/dir-lock.ts";
-import { type DirReport, inspectDir } from "../../server/datadir/offline/inspect.ts";
-import { lockStopped, takeInventoryOfStopped } from "../../server/datadir/offline/open-stopped.ts";
+import { DirInUseError } from "../../runtime/files/dir-lock.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { describeStart, type StartDescription } from "./describe-start.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";

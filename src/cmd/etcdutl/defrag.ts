@@ -1,11 +1,11 @@
 /** `etcdutl defrag`: returns the unused space of a stopped member's backend to the file system. */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { openStopped, storeOf } from "../../datadir/offline/open-stopped.ts";
+import { restoreGuard } from "../../datadir/restore-guard.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
-import { openStopped, storeOf } from "../../server/datadir/offline/open-stopped.ts";
-import { restoreGuard } from "../../server/datadir/restore-guard.ts";
+import { exists } from "../../runtime/files/exists.ts";
 import { valueFileOf } from "../../storage/backend/sqlite/format/value-file.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";

@@ -1,10 +1,11 @@
 /** Computes HashKV of a stopped member's data directory. */
+
+import { openStopped } from "../../datadir/offline/open-stopped.ts";
+import { unwrittenEntries } from "../../datadir/offline/unwritten-entries.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { finish } from "../../lib/steps.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
-import { openStopped } from "../../server/datadir/offline/open-stopped.ts";
-import { unwrittenEntries } from "../../server/datadir/offline/unwritten-entries.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { MvccStore } from "../../state/mvcc/store.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { CommandOutput } from "../flags/command.ts";

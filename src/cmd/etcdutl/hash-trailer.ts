@@ -5,7 +5,7 @@
 
 import { createHash } from "node:crypto";
 import type { Disk } from "../../lib/disk.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 
 export const hashBytes = 32;

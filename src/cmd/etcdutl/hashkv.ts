@@ -4,8 +4,8 @@
  */
 
 import { stat } from "node:fs/promises";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { textTable } from "../../lib/text-table.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";

@@ -5,10 +5,10 @@ import {
   newGenerationId,
   readHistoryState,
   writeHistoryState,
-} from "../../server/datadir/history-state.ts";
-import type { Inventory } from "../../server/datadir/inventory.ts";
-import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
-import { recordForcedStart } from "../../server/datadir/open-data.ts";
+} from "../../datadir/history-state.ts";
+import type { Inventory } from "../../datadir/inventory.ts";
+import { lockStopped } from "../../datadir/offline/open-stopped.ts";
+import { recordForcedStart } from "../../datadir/open-data.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { printResult } from "./print-result.ts";

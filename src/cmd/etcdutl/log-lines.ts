@@ -1,5 +1,5 @@
 import { createLogger, type Logger, type LogLevel } from "../../lib/logger.ts";
-import { localZone } from "../../lib/runtime/wall-clock.ts";
+import { localZone } from "../../runtime/wall-clock.ts";
 import type { CommandOutput } from "../flags/command.ts";
 
 /** Creates a logger in etcdutl's format: human-readable, with timestamps in whole seconds. */

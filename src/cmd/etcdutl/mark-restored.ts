@@ -1,9 +1,9 @@
 /** `etcdutl mark-restored`: marks a shared log after its database has been restored. */
 
-import { randomU64 } from "../../lib/runtime/random.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { openLogStore } from "../../replication/shared-log/open-store.ts";
 import { settleMove } from "../../replication/shared-log/restore.ts";
+import { randomU64 } from "../../runtime/random.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";

@@ -1,11 +1,11 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 
+import { exportToEtcd } from "../../datadir/etcd/export-etcd.ts";
+import { importEtcd } from "../../datadir/etcd/import-etcd.ts";
+import { isEtcdMember, walDirIn } from "../../datadir/etcd-guard-file.ts";
+import { memberDirOf } from "../../datadir/layout.ts";
+import { stageMember } from "../../datadir/staging.ts";
 import type { OnProgress } from "../../lib/progress-bar.ts";
-import { exportToEtcd } from "../../server/datadir/etcd/export-etcd.ts";
-import { importEtcd } from "../../server/datadir/etcd/import-etcd.ts";
-import { isEtcdMember, walDirIn } from "../../server/datadir/etcd-guard-file.ts";
-import { memberDirOf } from "../../server/datadir/layout.ts";
-import { stageMember } from "../../server/datadir/staging.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";

@@ -1,26 +1,26 @@
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
+import { KilledRepairs } from "../../datadir/killed-repairs.ts";
+import {
+  type LockedDataDir,
+  lockStopped,
+  releaseToOwner,
+  requireOwnWal,
+} from "../../datadir/offline/open-stopped.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { printableLines } from "../../lib/printable.ts";
-import { disableJit } from "../../lib/runtime/memory/jit.ts";
-import { collectUnderPressure, processMemory } from "../../lib/runtime/memory/memory-pressure.ts";
-import { systemMemory } from "../../lib/runtime/memory/system-memory.ts";
-import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { repairForOperator } from "../../recovery/rebuild/for-operator.ts";
 import { surveyWalIn, type Uploads, type WithSources } from "../../recovery/rebuild/perform.ts";
 import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
 import type { RepairReport } from "../../recovery/report.ts";
-import { KilledRepairs } from "../../server/datadir/killed-repairs.ts";
-import {
-  type LockedDataDir,
-  lockStopped,
-  releaseToOwner,
-  requireOwnWal,
-} from "../../server/datadir/offline/open-stopped.ts";
+import { disableJit } from "../../runtime/memory/jit.ts";
+import { collectUnderPressure, processMemory } from "../../runtime/memory/memory-pressure.ts";
+import { systemMemory } from "../../runtime/memory/system-memory.ts";
+import { holdProcess } from "../../runtime/process/lifetime.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { hexId } from "../../state/requests/describe.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import { keyName } from "../../storage/backend/sqlite/format/verify-row.ts";

@@ -1,26 +1,20 @@
 /** Creates the data directory for a member of a new cluster from a snapshot. */
 
 import { dirname, join } from "node:path";
+import { withSpaceFor } from "../../datadir/copy-space.ts";
+import { createBackendFromFile } from "../../datadir/create-backend.ts";
+import { walDirIn } from "../../datadir/etcd-guard-file.ts";
+import { newGeneration, newGenerationId, writeHistoryState } from "../../datadir/history-state.ts";
+import { memberDirOf, names, quarantinePrefix, stagingNames, storesDirIn } from "../../datadir/layout.ts";
+import { clusterRows, createMemberDir, type NewMemberOptions } from "../../datadir/new-member.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { OnProgress } from "../../lib/progress-bar.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { firstTerm } from "../../replication/initial-members.ts";
 import { progressReporter } from "../../replication/shared-log/snapshots.ts";
-import { withSpaceFor } from "../../server/datadir/copy-space.ts";
-import { createBackendFromFile } from "../../server/datadir/create-backend.ts";
-import { walDirIn } from "../../server/datadir/etcd-guard-file.ts";
-import { newGeneration, newGenerationId, writeHistoryState } from "../../server/datadir/history-state.ts";
-import {
-  memberDirOf,
-  names,
-  quarantinePrefix,
-  stagingNames,
-  storesDirIn,
-} from "../../server/datadir/layout.ts";
-import { clusterRows, createMemberDir, type NewMemberOptions } from "../../server/datadir/new-member.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import {
   certificateRow,
   type KnownCertificate,

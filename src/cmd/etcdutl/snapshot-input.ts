@@ -1,9 +1,9 @@
 /** Finds out what kind of file was passed as a snapshot. */
 
+import { guardTitle } from "../../datadir/etcd-guard-file.ts";
+import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../datadir/stop-snapshot-header.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
-import { guardTitle } from "../../server/datadir/etcd-guard-file.ts";
-import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../server/datadir/stop-snapshot-header.ts";
 import type { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 
 export interface SnapshotInput {

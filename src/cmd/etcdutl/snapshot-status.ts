@@ -1,8 +1,8 @@
 /** `etcdutl snapshot status`: prints a summary of a database file. */
 
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { textTable } from "../../lib/text-table.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { readStatus, type SnapshotStatus } from "./read-status.ts";

@@ -8,8 +8,8 @@ import { formatGoDuration, parseGoDuration } from "../../lib/go-duration.ts";
 import { goInt64, goUint64, parseGoBool, parseGoInteger } from "../../lib/go-number.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { nearMiss } from "../../lib/near-miss.ts";
-import { newPathMistake } from "../../lib/runtime/files/new-path.ts";
 import { integerExpectation, type Unit } from "../../lib/units.ts";
+import { newPathMistake } from "../../runtime/files/new-path.ts";
 
 interface FlagBase {
   readonly name: string;

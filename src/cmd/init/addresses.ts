@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { BlockList, isIP, isIPv4 } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { isLoopback } from "../../lib/loopback.ts";
-import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
+import { lookupHost } from "../../runtime/dns/lookup-host.ts";
 import type { ClusterSetup } from "../etcdctl/cluster-setup.ts";
 
 /** A member's name and address. The client port is the one before `peerPort`. */

@@ -1,7 +1,7 @@
 /** Prints the token, which is also the recovery kit, and names what it lacks. */
 import { isSection } from "../../config/written-settings.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
 import { formatMembers, parseMembers } from "../../server/known-members.ts";
 import { readSecrets } from "../../transport/tls/cluster-secret.ts";
 import {

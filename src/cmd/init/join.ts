@@ -2,7 +2,7 @@
 
 import { isatty } from "node:tty";
 import { isLoopback } from "../../lib/loopback.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
+import { existsBlocking } from "../../runtime/files/exists.ts";
 import {
   applyEdits,
   formatMembers,

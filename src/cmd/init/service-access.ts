@@ -7,9 +7,9 @@ import { chmod, chown, rm } from "node:fs/promises";
 import { dirname, isAbsolute, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
 import { replaceFile } from "../../lib/disk.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { existingDir, existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { isWithin, mountPointsOf, requireDisks, resolveLinks } from "../../lib/runtime/files/mounts.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { existingDir, existsBlocking } from "../../runtime/files/exists.ts";
+import { isWithin, mountPointsOf, requireDisks, resolveLinks } from "../../runtime/files/mounts.ts";
 
 /** As in deploy/systemd/etclite.service. */
 export const service = {

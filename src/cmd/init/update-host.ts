@@ -11,8 +11,8 @@ import { withSettings } from "../../config/edit-yaml.ts";
 import { escapeReferences, hasReference } from "../../config/variables.ts";
 import type { WrittenSettings } from "../../config/written-settings.ts";
 import { isLoopback } from "../../lib/loopback.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
+import { existsBlocking } from "../../runtime/files/exists.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
 import {
   applyEdits,
   formatMembers,

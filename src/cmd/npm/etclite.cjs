@@ -13,7 +13,7 @@ function rankOf(text) {
   return major * 1e6 + minor * 1e3 + patch;
 }
 
-// See lib/runtime/process/thread-pool.ts. Node reads the variable at the first call, and children must not
+// See runtime/process/thread-pool.ts. Node reads the variable at the first call, and children must not
 // inherit it.
 function enlargeThreadPool() {
   if (process.env.UV_THREADPOOL_SIZE) return;

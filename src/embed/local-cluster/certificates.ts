@@ -6,8 +6,8 @@
 import { randomBytes, X509Certificate } from "node:crypto";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { resolve } from "node:path";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { dayMs } from "../../lib/scales.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
 import { generateKeys, issue } from "../../transport/tls/issue.ts";
 
 /** macOS rejects server certificates that are valid for more than 825 days. */

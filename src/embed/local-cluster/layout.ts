@@ -3,8 +3,8 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { libraryConfig, localConfig, type SettingsInput } from "../../config/from-object.ts";
-import { existsBlocking } from "../../lib/runtime/files/exists.ts";
-import type { FreePorts } from "../../lib/runtime/net/free-ports.ts";
+import { existsBlocking } from "../../runtime/files/exists.ts";
+import type { FreePorts } from "../../runtime/net/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
 
 export interface Layout {

@@ -3,7 +3,7 @@
 import { ConfigError, type FieldName, options as serverOptions } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import type { Logger, LogLevel } from "../../lib/logger.ts";
-import { newPathMistake } from "../../lib/runtime/files/new-path.ts";
+import { newPathMistake } from "../../runtime/files/new-path.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 /** A permission for all keys that start with `prefix`. */

@@ -6,7 +6,7 @@ import { lstatSync, mkdtempSync, rmdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import type { Duplex } from "node:stream";
-import { listenLocally } from "../../lib/runtime/net/listen-locally.ts";
+import { listenLocally } from "../../runtime/net/listen-locally.ts";
 
 /** macOS allows 103 bytes. Some runtimes truncate a longer path, which then is outside the directory. */
 const pathBytesMax = 100;

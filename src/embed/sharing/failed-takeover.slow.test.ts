@@ -4,8 +4,8 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { databaseOf, replaceWithGarbage } from "../../../test/framework/corrupt-files.ts";
-import { lockDir } from "../../lib/runtime/files/dir-lock.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
+import { lockDir } from "../../runtime/files/dir-lock.ts";
 import type { EtcdOptions } from "../index.ts";
 import { newDataDir, type ProcessOptions, StoreProcess } from "../testing/store-process.ts";
 

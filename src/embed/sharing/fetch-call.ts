@@ -10,7 +10,7 @@ import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { onAbort } from "../../client/waiting.ts";
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { holdProcess } from "../../runtime/process/lifetime.ts";
 import { canceledResponse, unavailableResponse } from "../../transport/http/standard-responses.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
 import type { CallHead, Role } from "../role.ts";

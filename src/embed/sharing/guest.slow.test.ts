@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { put } from "../../client/methods/kv.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { silentLogger as logger } from "../../lib/logger.ts";
-import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { holdProcess } from "../../runtime/process/lifetime.ts";
 import { toPlainError } from "../role.ts";
 import { storeSettingsOf } from "../store-settings.ts";
 import { listenPrivately } from "./address.ts";

@@ -2,12 +2,12 @@
 import type { Duplex } from "node:stream";
 import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { DirLock } from "../../lib/runtime/files/dir-lock.ts";
-import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { RunningMember } from "../../member/member.ts";
 import { shutdownGraceMs } from "../../member/shutdown.ts";
+import type { DirLock } from "../../runtime/files/dir-lock.ts";
+import { holdProcess } from "../../runtime/process/lifetime.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
 import type { CallHead, Role, RoleListener } from "../role.ts";
 import type { StoreSettings } from "../store-settings.ts";

@@ -3,7 +3,7 @@ import { isLeaseOfOwner } from "../../codec/lease-id.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { LeaseManager } from "../../server/leases/lease-manager.ts";
 import { examineOwner, listOwners, removeOwner } from "./owner.ts";
 import type { ProcessesDir } from "./processes-dir.ts";

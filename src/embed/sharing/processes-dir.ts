@@ -11,11 +11,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { Config } from "../../config/config.ts";
+import { names } from "../../datadir/layout.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { type Logger, silentLogger } from "../../lib/logger.ts";
-import { makeUnsyncedDir } from "../../lib/runtime/files/dir-owner.ts";
-import { isMissing } from "../../lib/runtime/files/exists.ts";
-import { names } from "../../server/datadir/layout.ts";
+import { makeUnsyncedDir } from "../../runtime/files/dir-owner.ts";
+import { isMissing } from "../../runtime/files/exists.ts";
 
 /** Written by a holder when it has the directory's lock, and removed before it releases that. */
 export interface HolderRecord {

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import type { CallChannel, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { pause } from "../../client/waiting.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { holdProcess } from "../../lib/runtime/process/lifetime.ts";
+import { holdProcess } from "../../runtime/process/lifetime.ts";
 import { type ChannelStore, LocalChannel } from "../local-channel.ts";
 import type { CallHead } from "../role.ts";
 import { currentRecord, pollIntervalMs, tryAttach } from "./find-role.ts";

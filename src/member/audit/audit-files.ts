@@ -4,10 +4,10 @@ import { dirname, extname } from "node:path";
 import { ConfigError } from "../../config/config.ts";
 import { createCallQueue } from "../../lib/call-queue.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { createMountCheck, requireDisks } from "../../lib/runtime/files/mounts.ts";
-import { type LogOutput, type LogOutputOptions, openLogOutput } from "../../lib/runtime/logs/log-output.ts";
-import type { LogRotation } from "../../lib/runtime/logs/rotating-file.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { createMountCheck, requireDisks } from "../../runtime/files/mounts.ts";
+import { type LogOutput, type LogOutputOptions, openLogOutput } from "../../runtime/logs/log-output.ts";
+import type { LogRotation } from "../../runtime/logs/rotating-file.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { auditLinesAt, lastAuditRevision } from "../../server/audit/search/by-revision.ts";
 import { parseRecord } from "../../server/audit/search/segments.ts";
 

@@ -2,7 +2,7 @@
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { AuditLog } from "../../server/audit/audit-log.ts";
 import { unknownStart } from "../../server/audit/search/segments.ts";
 import { openAuditFiles } from "./audit-files.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MissingDiskError } from "../../lib/runtime/files/mounts.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
+import { MissingDiskError } from "../../runtime/files/mounts.ts";
 import type { AuditFiles } from "./audit-files.ts";
 import { DeferredFiles } from "./deferred-files.ts";
 

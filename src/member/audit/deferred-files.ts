@@ -4,8 +4,8 @@
  */
 import { messageOf } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { MissingDiskError } from "../../lib/runtime/files/mounts.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
+import { MissingDiskError } from "../../runtime/files/mounts.ts";
 import type { AuditFiles } from "./audit-files.ts";
 
 export interface DeferredFilesOptions {

@@ -3,8 +3,8 @@ import type { Config } from "../../config/config.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { waitAtMost } from "../../lib/wait-at-most.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import {
   applyEdits,
   hasMember,

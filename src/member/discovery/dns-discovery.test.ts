@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { lookupSrv } from "../../lib/runtime/dns/lookup-srv.ts";
-import { type FakeDns, type SrvRecords, startFakeDns } from "../../lib/runtime/testing/fake-dns.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { lookupSrv } from "../../runtime/dns/lookup-srv.ts";
+import { type FakeDns, type SrvRecords, startFakeDns } from "../../runtime/testing/fake-dns.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
 const records: SrvRecords = {

@@ -3,7 +3,7 @@
 import type { Profiles } from "../../api/http/debug/pprof.ts";
 import type { Variables } from "../../api/http/debug/vars.ts";
 import { redactArgs } from "../../config/redact.ts";
-import { memoryUsage, processStats } from "../../lib/runtime/process/process-stats.ts";
+import { memoryUsage, processStats } from "../../runtime/process/process-stats.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { formatId } from "../../state/membership/member.ts";
 
@@ -33,6 +33,6 @@ export function variablesOf(server: EtcdServer): Variables {
 }
 
 export async function loadProfiles(): Promise<Profiles> {
-  const { cpuProfile, heapSnapshot } = await import("../../lib/runtime/process/profiles.ts");
+  const { cpuProfile, heapSnapshot } = await import("../../runtime/process/profiles.ts");
   return { cpu: cpuProfile, heap: heapSnapshot, commandLine };
 }

@@ -1,10 +1,6 @@
 /** The standard Prometheus process metrics. */
 import type { Metrics } from "../../lib/metrics.ts";
-import {
-  type ProcessStats,
-  processStats,
-  startedAtSeconds,
-} from "../../lib/runtime/process/process-stats.ts";
+import { type ProcessStats, processStats, startedAtSeconds } from "../../runtime/process/process-stats.ts";
 
 /** Process statistics are cached for this long, so that one sample serves all series of a scrape. */
 const statsTtlMs = 100;

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { silentLogger } from "../../lib/logger.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
 import { CopyWatch } from "./watch-copies.ts";
 
 const hasInotify = process.platform === "linux" && Boolean(process.versions.bun || process.versions.deno);

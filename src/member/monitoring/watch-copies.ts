@@ -3,11 +3,11 @@
  * no data. A copy of the entire directory reads the file too, and differs in that it lists `etclite`.
  */
 import { basename } from "node:path";
+import { databaseIn, snapDirIn } from "../../datadir/etcd-guard-file.ts";
+import { storesDirIn } from "../../datadir/layout.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { watchReads } from "../../lib/runtime/files/watch-reads.ts";
-import { databaseIn, snapDirIn } from "../../server/datadir/etcd-guard-file.ts";
-import { storesDirIn } from "../../server/datadir/layout.ts";
+import { watchReads } from "../../runtime/files/watch-reads.ts";
 
 const pollIntervalMs = 5000;
 /** A copy of the directory may reach the file this long after it has listed the databases. */

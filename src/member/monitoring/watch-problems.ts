@@ -3,11 +3,11 @@
  * theirs through the logger.
  */
 import { AlarmType } from "../../codec/gen/services.ts";
+import type { DataDir } from "../../datadir/open-data.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import type { Fault, Problem, Problems } from "../../lib/problems.ts";
-import type { DataDir } from "../../server/datadir/open-data.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { absenceFault } from "../../server/members/absence.ts";
 import { CatchUpCheck } from "../../server/members/catch-up-check.ts";

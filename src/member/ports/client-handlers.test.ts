@@ -8,8 +8,8 @@ import {
 } from "../../codec/gen/grpc/health/v1/health_pb.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../../state/persistence/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { callHandler } from "../../transport/testing/standard-fetch.ts";

@@ -3,7 +3,7 @@
 import { messageOf } from "../../lib/caught.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { type AbsenceReason, absenceFault } from "../../server/members/absence.ts";
 import { parseListenUrl } from "../../transport/listen/listen-url.ts";
 import type { Listener } from "../../transport/listen/listener.ts";

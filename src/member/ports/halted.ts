@@ -8,14 +8,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { methods } from "../../api/grpc/services.ts";
 import { createMetricsHandler } from "../../api/http/app.ts";
-import { fetchReport } from "../../api/peer/requests/report.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { noMember } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { problemOf } from "../../lib/problems.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { fetchReport } from "../../peer/requests/report.ts";
 import { repairCommand } from "../../recovery/commands.ts";
 import type { HaltStep } from "../../recovery/steps.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { KnownMember } from "../../server/known-members.ts";
 import { type AbsenceReason, ServingPeers } from "../../server/members/absence.ts";
 import { registerMissingLeader } from "../../state/metrics/server-metrics.ts";

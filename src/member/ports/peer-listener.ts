@@ -1,10 +1,10 @@
 /** The peer port of a member that is not running Raft. */
 
-import { PeerServer } from "../../api/peer/peer-server.ts";
-import type { PeerRoutes } from "../../api/peer/routes.ts";
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { PeerServer } from "../../peer/peer-server.ts";
+import type { PeerRoutes } from "../../peer/routes.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { fixturesDirOf } from "../trust/fixtures-dir.ts";
 import { openPeerTls } from "../trust/tls.ts";
 import { peerHostCheck } from "./peer-hosts.ts";

@@ -5,15 +5,18 @@
 
 import { randomInt } from "node:crypto";
 import { join } from "node:path";
-import { SnapshotDir } from "../../api/peer/snapshot/snapshot-dir.ts";
 import type { Config } from "../../config/config.ts";
+import { withSpaceFor } from "../../datadir/copy-space.ts";
+import { takeInventory } from "../../datadir/inventory.ts";
+import { dirsOf, names, storesDirOf } from "../../datadir/layout.ts";
+import { type DataDir, openData } from "../../datadir/open-data.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../datadir/quarantine.ts";
+import { checkLogKind, type SharedLogMarker, writeMarker } from "../../datadir/shared-log-marker.ts";
 import { assert } from "../../lib/assert.ts";
 import type { ClusterId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { randomU64 } from "../../lib/runtime/random.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { SnapshotDir } from "../../peer/snapshot/snapshot-dir.ts";
 import { isLostData } from "../../recovery/failure.ts";
 import { findCluster, prepareMember } from "../../replication/shared-log/bootstrap.ts";
 import type { CatchUpOptions } from "../../replication/shared-log/catch-up.ts";
@@ -22,12 +25,9 @@ import { createSharedLogMetrics, type SharedLogMetrics } from "../../replication
 import { openLogStore } from "../../replication/shared-log/open-store.ts";
 import { DivergedError, RestartError } from "../../replication/shared-log/restart-error.ts";
 import { storeNames } from "../../replication/shared-log/store-monitor.ts";
-import { withSpaceFor } from "../../server/datadir/copy-space.ts";
-import { takeInventory } from "../../server/datadir/inventory.ts";
-import { dirsOf, names, storesDirOf } from "../../server/datadir/layout.ts";
-import { type DataDir, openData } from "../../server/datadir/open-data.ts";
-import { checkDiskSpaceForSnapshot, quarantineDataDir } from "../../server/datadir/quarantine.ts";
-import { checkLogKind, type SharedLogMarker, writeMarker } from "../../server/datadir/shared-log-marker.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { randomU64 } from "../../runtime/random.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { RaftServerOptions } from "../../server/raft-server.ts";
 import { memoryBudgetOf, settingsOf } from "../settings.ts";
 import { openStartupProbes } from "../startup/startup-probes.ts";

@@ -1,11 +1,11 @@
-/** Tells the peers that this member is checking its database. See api/peer/DESIGN.md. */
+/** Tells the peers that this member is checking its database. See peer/DESIGN.md. */
 
-import { respondWhileChecking } from "../../api/peer/checking.ts";
 import type { Config } from "../../config/config.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { respondWhileChecking } from "../../peer/checking.ts";
 import { watchProgress } from "../../replication/raft/peer-check.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { openPeerListener } from "../ports/peer-listener.ts";
 import { settingsOf } from "../settings.ts";
 

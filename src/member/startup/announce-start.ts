@@ -4,12 +4,12 @@ import type { Config } from "../../config/config.ts";
 import { changedGates } from "../../config/feature-gates.ts";
 import { formatMebibytes, memoryBudget, memoryLimitBytesMin } from "../../config/memory-budget.ts";
 import { redactValue } from "../../config/redact.ts";
+import type { DataDir } from "../../datadir/open-data.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { SystemMemory } from "../../lib/runtime/memory/system-memory.ts";
 import { etcdVersion } from "../../lib/versions.ts";
-import type { DataDir } from "../../server/datadir/open-data.ts";
+import type { SystemMemory } from "../../runtime/memory/system-memory.ts";
 import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "../version.ts";
 
 type MemberData = Pick<DataDir, "hasWal" | "memberDir">;

@@ -5,9 +5,9 @@
 
 import { isCorruption } from "../../codec/errors/etcd-error.ts";
 import type { Config } from "../../config/config.ts";
+import type { DataDir } from "../../datadir/open-data.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { DataDir } from "../../server/datadir/open-data.ts";
 
 export async function defragmentIfAboveThreshold(
   config: Config,

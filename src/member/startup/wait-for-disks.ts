@@ -2,10 +2,10 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "../../config/config.ts";
+import { dirsOf, mountableDirsOf } from "../../datadir/layout.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { findMissingDisk, recordMounts } from "../../lib/runtime/files/mounts.ts";
-import { dirsOf, mountableDirsOf } from "../../server/datadir/layout.ts";
+import { findMissingDisk, recordMounts } from "../../runtime/files/mounts.ts";
 
 const pollIntervalMs = 1_000;
 

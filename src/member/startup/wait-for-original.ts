@@ -2,10 +2,10 @@
 
 import { randomInt } from "node:crypto";
 import { resolve } from "node:path";
-import { originalProbe } from "../../api/peer/requests/original.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { sleep } from "../../lib/sleep.ts";
+import { originalProbe } from "../../peer/requests/original.ts";
 import type { DuplicateMemberError } from "../../replication/raft/duplicate-member.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { localAddressOf } from "../ports/local-address.ts";
 import { type DialOptions, dialSettingsOf } from "../ports/peer-port.ts";
 import { fixturesDirOf } from "../trust/fixtures-dir.ts";

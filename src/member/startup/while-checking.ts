@@ -1,7 +1,7 @@
 /** What a member shows to others while it checks its database. */
 import type { Config } from "../../config/config.ts";
+import type { StartingCheck } from "../../datadir/watch-check.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { StartingCheck } from "../../server/datadir/watch-check.ts";
 import { whileStarting } from "./startup-probes.ts";
 
 export interface CheckingMember {

@@ -2,8 +2,8 @@
 
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { watchFiles } from "../../lib/runtime/files/watch-files.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { watchFiles } from "../../runtime/files/watch-files.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { MemberTrust, type TrustTransport } from "../../server/trust/member-trust.ts";
 import { hostRecords } from "../../server/trust/trust-record.ts";
 import type { RemoteEnd } from "../../transport/admission/credentials.ts";

@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Config } from "../../config/config.ts";
-import { temporaryPath } from "../../lib/runtime/files/temporary-path.ts";
-import { names } from "../../server/datadir/layout.ts";
+import { names } from "../../datadir/layout.ts";
+import { temporaryPath } from "../../runtime/files/temporary-path.ts";
 
 /** One for the process, because a member's start can open and close these listeners many times. */
 let temporaryRoot: Promise<string> | undefined;

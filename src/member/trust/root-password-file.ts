@@ -1,10 +1,10 @@
 /** Reads `--root-password-file`. */
 
 import { type Config, ConfigError } from "../../config/config.ts";
-import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
 import { UnusableFileError } from "../../lib/unusable-file-error.ts";
 import { secretIn } from "../../lib/user-files.ts";
+import { describeAccessError } from "../../runtime/files/access-error.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 export interface GivenPassword {

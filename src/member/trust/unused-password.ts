@@ -3,7 +3,7 @@ import type { KeyDenial } from "../../api/grpc/guard-keys.ts";
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { passwordMismatch } from "../../config/bitnami.ts";
 import type { Config } from "../../config/config.ts";
-import { isOwnAddress } from "../../lib/runtime/net/own-address.ts";
+import { isOwnAddress } from "../../runtime/net/own-address.ts";
 import type { AuthState } from "../../state/auth/auth-state.ts";
 import type { Peer } from "../../transport/grpc.ts";
 import { requiresClientCertificates } from "../../transport/tls/tls-settings.ts";

@@ -5,9 +5,9 @@ import { deleteRange, range, txn } from "../../client/methods/kv.ts";
 import { Compare_CompareResult, Compare_CompareTarget } from "../../codec/gen/services.ts";
 import { type Config, ConfigError, options } from "../../config/config.ts";
 import type { WitnessUrl } from "../../config/witness-url.ts";
-import { readPem, readText } from "../../lib/runtime/files/read-user-file.ts";
 import { secretIn } from "../../lib/user-files.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import { readPem, readText } from "../../runtime/files/read-user-file.ts";
 import type { Connect } from "./on-demand-store.ts";
 
 /** @throws ConfigError if a file cannot be read. Sends no request. */

@@ -4,12 +4,12 @@
  */
 import type { Config } from "../../config/config.ts";
 import { parseWitnessUrl } from "../../config/witness-url.ts";
+import { names } from "../../datadir/layout.ts";
 import { type Disk, replaceFile } from "../../lib/disk.ts";
 import type { Metrics } from "../../lib/metrics.ts";
-import { readState } from "../../lib/runtime/files/read-state.ts";
 import { encodeState } from "../../lib/state-file.ts";
 import { type ClaimFile, parseClaim, type WitnessControl } from "../../replication/raft/witness/store.ts";
-import { names } from "../../server/datadir/layout.ts";
+import { readState } from "../../runtime/files/read-state.ts";
 import { OnDemandStore } from "./on-demand-store.ts";
 
 /** Sends no request. Rejects if a file or the AWS settings are invalid. */

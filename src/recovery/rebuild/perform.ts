@@ -1,21 +1,21 @@
 /** Performs the steps "repair" and "rebase", for the loop and for an operator. Loaded only when needed. */
 
+import { CopyTooLargeError } from "../../datadir/copy-space.ts";
+import { hasEntry, type Inventory, takeInventory } from "../../datadir/inventory.ts";
+import { type MemberDirs, names } from "../../datadir/layout.ts";
+import { lockStopped } from "../../datadir/offline/open-stopped.ts";
 import { messageOf, toError } from "../../lib/caught.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { DirInUseError, LockFailedError } from "../../lib/runtime/files/dir-lock.ts";
-import { exists, isMissing } from "../../lib/runtime/files/exists.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import type { PeerView } from "../../replication/raft/auto/resolve-identity.ts";
 import { describeTail } from "../../replication/raft/start/wal-tail.ts";
-import { CopyTooLargeError } from "../../server/datadir/copy-space.ts";
-import { hasEntry, type Inventory, takeInventory } from "../../server/datadir/inventory.ts";
-import { type MemberDirs, names } from "../../server/datadir/layout.ts";
-import { lockStopped } from "../../server/datadir/offline/open-stopped.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { DirInUseError, LockFailedError } from "../../runtime/files/dir-lock.ts";
+import { exists, isMissing } from "../../runtime/files/exists.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { isUnreadable } from "../../storage/wal/salvage.ts";
 import {

@@ -6,6 +6,8 @@
 
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type Entry, emptyConfState, type LogPosition } from "../../codec/raftpb/entry.ts";
+import { shortageOf } from "../../datadir/copy-space.ts";
+import type { RepairRecord } from "../../datadir/repair-records.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -26,8 +28,6 @@ import {
 } from "../../replication/raft/start/reconcile.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
 import { appliedPosition, deriveMetadata } from "../../replication/raft/start/stored-state.ts";
-import { shortageOf } from "../../server/datadir/copy-space.ts";
-import type { RepairRecord } from "../../server/datadir/repair-records.ts";
 import { storedConfState } from "../../state/membership/conf-state-row.ts";
 import type { Backend, BackendPosition, CheckResult } from "../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";

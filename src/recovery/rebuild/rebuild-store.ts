@@ -5,6 +5,7 @@
 import type { PutRequest } from "../../codec/kv.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { shrinkBackend } from "../../datadir/create-backend.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -12,7 +13,6 @@ import { overriding } from "../../lib/overriding.ts";
 import { finish } from "../../lib/steps.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
-import { shrinkBackend } from "../../server/datadir/create-backend.ts";
 import { AuthState, authBuckets } from "../../state/auth/auth-state.ts";
 import { Lessor, leaseBucket } from "../../state/lease/lessor.ts";
 import { tombstone } from "../../state/mvcc/overlay/memtable.ts";

@@ -1,19 +1,19 @@
 /** The `RepairSite` of a real data directory, for `utl repair` and for a member that heals itself. */
 
 import { join } from "node:path";
+import { databaseBytes, withSpaceFor } from "../../datadir/copy-space.ts";
+import { syncFiles } from "../../datadir/create-backend.ts";
+import { commitRepair, finishRepair } from "../../datadir/finish-repair.ts";
+import { recordBump } from "../../datadir/history-state.ts";
+import type { Inventory } from "../../datadir/inventory.ts";
+import { names } from "../../datadir/layout.ts";
+import type { LockedDataDir } from "../../datadir/offline/open-stopped.ts";
+import { recordRepair } from "../../datadir/repair-records.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { rm } from "../../lib/runtime/disk/claimed-files.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
-import { databaseBytes, withSpaceFor } from "../../server/datadir/copy-space.ts";
-import { syncFiles } from "../../server/datadir/create-backend.ts";
-import { commitRepair, finishRepair } from "../../server/datadir/finish-repair.ts";
-import { recordBump } from "../../server/datadir/history-state.ts";
-import type { Inventory } from "../../server/datadir/inventory.ts";
-import { names } from "../../server/datadir/layout.ts";
-import type { LockedDataDir } from "../../server/datadir/offline/open-stopped.ts";
-import { recordRepair } from "../../server/datadir/repair-records.ts";
+import { rm } from "../../runtime/disk/claimed-files.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { CheckResult } from "../../storage/backend/backend.ts";
 import { BackendCorruptError, fromNewDatabase } from "../../storage/backend/errors.ts";
 import { openBackend } from "../../storage/backend/open.ts";

@@ -2,9 +2,10 @@
  * Builds the facts of a member whose data ends at entry 10 and revision 100. Its backup may reach entry 20
  * and revision 200.
  */
+
+import type { HistoryState, Staleness } from "../../datadir/history-state.ts";
 import type { ClusterId, RaftIndex } from "../../lib/ids.ts";
 import type { VoterData } from "../../replication/raft/start/bootstrap.ts";
-import type { HistoryState, Staleness } from "../../server/datadir/history-state.ts";
 import type {
   BackupState,
   Comparison,

@@ -3,8 +3,8 @@ import { type MessageInit, type MessageName, toBinary } from "../../codec/messag
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { requestKinds } from "../../state/requests/all-kinds.ts";
 import type { WalFiles } from "../../storage/wal/salvage.ts";
 import { logDir, SmallLog, snapshotAt } from "../../storage/wal/testing/small-log.ts";

@@ -1,6 +1,6 @@
 /**
  * A member that checks its database after a reboot has no Raft for up to minutes. It tells its peers so, and
- * they do not take it for absent. See "A checking member" in api/peer/DESIGN.md.
+ * they do not take it for absent. See "A checking member" in peer/DESIGN.md.
  */
 
 import type { Clock } from "../../lib/clock.ts";

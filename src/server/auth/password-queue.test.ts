@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { PasswordThread, PasswordWork } from "../../lib/runtime/passwords/password-thread.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
+import type { PasswordThread, PasswordWork } from "../../runtime/passwords/password-thread.ts";
 import { PasswordQueue } from "./password-queue.ts";
 
 /** A thread whose job completes when the test calls `finish`. */

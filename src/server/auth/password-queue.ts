@@ -9,7 +9,7 @@ import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { PasswordThread, PasswordWork } from "../../lib/runtime/passwords/password-thread.ts";
+import type { PasswordThread, PasswordWork } from "../../runtime/passwords/password-thread.ts";
 import { type PasswordPath, PasswordScheduler } from "./password-scheduler.ts";
 import type { PasswordHasher, PasswordJobContext } from "./token-provider.ts";
 

@@ -15,7 +15,7 @@ import { CorruptionError, EtcdError, GrpcCode } from "../../codec/errors/etcd-er
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { retryDelayMs, transientMsMax } from "../../lib/runtime/disk/confirm-read.ts";
+import { retryDelayMs, transientMsMax } from "../../runtime/disk/confirm-read.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
 import type { MvccStore } from "../../state/mvcc/store.ts";

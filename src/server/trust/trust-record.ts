@@ -7,7 +7,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { replaceFile } from "../../lib/disk.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
 import { type TrustFacts, TrustState } from "../../state/auth/trust-state.ts";
 import {
   type IsRetired,

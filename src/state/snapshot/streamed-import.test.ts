@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { concatBytes } from "../../lib/bytes.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { MemoryBackend } from "../../storage/backend/memory/memory-backend.ts";
 import { pageBytes, pageHeaderBytes, readMeta, writeMeta } from "../../storage/bbolt/format.ts";
 import { receiveDatabase } from "../../storage/bbolt/receive-database.ts";

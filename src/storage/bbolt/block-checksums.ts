@@ -3,8 +3,8 @@
  * checksums are taken while the file is written or verified, and checked when it is read again.
  */
 import type { Disk, DiskFile } from "../../lib/disk.ts";
-import { crc32 } from "../../lib/runtime/crc32.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { crc32 } from "../../runtime/crc32.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { blockBytes } from "./block-cache.ts";
 
 export class BlockChecksums {

@@ -5,7 +5,7 @@ import { decodeEntry, decodeHardState } from "../../codec/raft-log.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
 import { EtcdWalError, nextCrc, RecordType } from "./record.ts";
 import { parseSegmentNames, type SegmentName } from "./segment-names.ts";

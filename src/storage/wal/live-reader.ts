@@ -9,7 +9,7 @@ import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { EntryRuns } from "./entry-runs.ts";
 import { FileTruncatedError, FileWindow } from "./file-window.ts";
 import { frameHeaderBytes, segmentHeaderBytes } from "./format.ts";

@@ -3,10 +3,10 @@
 import { sameBytes } from "../../lib/bytes.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { flushesDriveCache } from "../../lib/runtime/disk/drive-cache.ts";
-import { randomU32 } from "../../lib/runtime/random.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { flushesDriveCache } from "../../runtime/disk/drive-cache.ts";
+import { randomU32 } from "../../runtime/random.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { emptyLogState } from "./log-state.ts";

@@ -4,7 +4,7 @@ import { sameBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { WalReplay } from "./replay.ts";
 import type { SegmentName } from "./segment-name.ts";
 import {

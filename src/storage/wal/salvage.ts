@@ -4,8 +4,8 @@ import { sameBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
-import { randomU32 } from "../../lib/runtime/random.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
+import { randomU32 } from "../../runtime/random.ts";
 import { createSegment } from "./create-segment.ts";
 import { FileWindow, type ReadableFile } from "./file-window.ts";
 import {

@@ -3,7 +3,7 @@
 import { noBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk } from "../../lib/disk.ts";
-import { confirmRead } from "../../lib/runtime/disk/confirm-read.ts";
+import { confirmRead } from "../../runtime/disk/confirm-read.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { sectorBytes } from "./format.ts";
 import type { FrameBuffer } from "./frame-buffer.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { DiskFault } from "../../lib/testing/fault-disk.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { entries, logDir, longLog, smallSegments } from "./testing/small-log.ts";
 import { verifyWal } from "./verify.ts";
 

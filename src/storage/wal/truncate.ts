@@ -1,6 +1,6 @@
 /** Ends a WAL before its corrupt tail, and keeps its segments up to there. */
 import type { HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
-import { randomU32 } from "../../lib/runtime/random.ts";
+import { randomU32 } from "../../runtime/random.ts";
 import { createSegment } from "./create-segment.ts";
 import { type DroppedBytes, saveTail } from "./repair.ts";
 import { allSegments, type FrameEnd, type WalFiles } from "./salvage.ts";

@@ -3,8 +3,8 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { memoryShortText } from "../../codec/errors/reasons.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 import { KiB } from "../../lib/scales.ts";
+import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
 import { type ClientMemory, type MemoryRequest, requestWaitMs } from "./client-memory.ts";
 import type { ConnectionSendBudget, SendingConnection } from "./connection-send-budget.ts";
 import { type Credentials, metadataBytes } from "./credentials.ts";

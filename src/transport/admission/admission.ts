@@ -4,8 +4,8 @@
  */
 
 import type { ByteLimit } from "../../lib/byte-limit.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";
 import {
   Account,

@@ -1,5 +1,5 @@
 import { errors } from "../../codec/errors/table.ts";
-import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
+import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
 
 /** A read up to this size is small. It is not charged if it ends in its first time slice. */
 export const smallReadBytes = 64 * 1024;

@@ -1,6 +1,6 @@
 import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 import { messageOf } from "../../lib/caught.ts";
-import { zlib } from "../../lib/runtime/lazy-builtins.ts";
+import { zlib } from "../../runtime/lazy-builtins.ts";
 
 /**
  * Decompresses a message whose prefix has a nonzero flag. etcd links in grpc-go's gzip compressor, so clients

@@ -1,5 +1,5 @@
-import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
+import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
 import type { Account } from "../admission/account.ts";
 import type { Reread, ResponseSource } from "../grpc.ts";
 

@@ -1,5 +1,5 @@
 /** Runs a fetch handler and sends its response. Shared by HTTP/1.1 and HTTP/2. */
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { Peer } from "../grpc.ts";
 import { CompleteResponse, type FetchHandler, type HttpResponse, PreparedHead } from "../http.ts";
 import type { FetchLimits } from "./fetch-limits.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { IterationBudget } from "../../lib/iteration-budget.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import {
   type Frame,

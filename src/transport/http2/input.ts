@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
-import { pauseReading } from "../../lib/runtime/net/socket-internals.ts";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
+import { pauseReading } from "../../runtime/net/socket-internals.ts";
 import type { Account } from "../admission/account.ts";
 import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 import type { FloodGuard } from "./flood-guard.ts";

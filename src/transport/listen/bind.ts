@@ -1,8 +1,8 @@
 import { lstat, unlink } from "node:fs/promises";
 import { createServer, isIP, type Server } from "node:net";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import { lookupHost } from "../../lib/runtime/dns/lookup-host.ts";
-import { applyBacklog, backlog } from "../../lib/runtime/net/tcp-options.ts";
+import { lookupHost } from "../../runtime/dns/lookup-host.ts";
+import { applyBacklog, backlog } from "../../runtime/net/tcp-options.ts";
 import { type ListenAddress, parseListenUrl } from "./listen-url.ts";
 
 /** Binds `server` to `target` and starts listening. Rejects with the system error, such as EADDRINUSE. */

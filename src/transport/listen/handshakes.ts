@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type { TLSSocket, TlsOptions, Server as TlsServer } from "node:tls";
-import { tls } from "../../lib/runtime/lazy-builtins.ts";
+import { tls } from "../../runtime/lazy-builtins.ts";
 import type { TlsGate } from "./tls-gate.ts";
 
 export interface HandshakeEvents {

@@ -1,8 +1,8 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
-import { rawSocketOf, useDirectIo } from "../../lib/runtime/net/socket-internals.ts";
-import { enableKeepAlive } from "../../lib/runtime/net/tcp-options.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { rawSocketOf, useDirectIo } from "../../runtime/net/socket-internals.ts";
+import { enableKeepAlive } from "../../runtime/net/tcp-options.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";

@@ -7,13 +7,13 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import tls from "node:tls";
 import packageJson from "../../../package.json" with { type: "json" };
 import { Prng } from "../../lib/prng.ts";
+import { randomSeed } from "../../lib/testing/random-seed.ts";
 import {
   hasTestedInternals,
   pauseReading,
   rawSocketOf,
   useDirectIo,
-} from "../../lib/runtime/net/socket-internals.ts";
-import { randomSeed } from "../../lib/testing/random-seed.ts";
+} from "../../runtime/net/socket-internals.ts";
 import { testCertificates } from "../testing/certificates.ts";
 
 /** Returns both ends of a connection, paused and with direct I/O. */

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { describe, it, type TestContext } from "node:test";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { systemClock } from "../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
 import {
   backlogOf,
   canReadSockets,
   expectedBacklog,
   expectedKeepAlive,
   keepAliveOf,
-} from "../../lib/runtime/testing/socket-options.ts";
+} from "../../runtime/testing/socket-options.ts";
 import { dial } from "../http1/client/dial.ts";
 import { testCertificates } from "../testing/certificates.ts";
 import { CoarseTimers } from "../timers/coarse-timers.ts";

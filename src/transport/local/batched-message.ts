@@ -3,7 +3,7 @@
 import { errors } from "../../codec/errors/table.ts";
 import { assert } from "../../lib/assert.ts";
 import { noBytes } from "../../lib/bytes.ts";
-import { noteGarbage } from "../../lib/runtime/memory/memory-pressure.ts";
+import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
 import type { ResponseSource } from "../grpc.ts";
 
 export class BatchedMessage implements Iterable<Uint8Array> {

@@ -3,7 +3,7 @@
  * being ignored.
  */
 import type { X509Certificate } from "node:crypto";
-import { tls } from "../../lib/runtime/lazy-builtins.ts";
+import { tls } from "../../runtime/lazy-builtins.ts";
 import { fieldsOf, keyUsageBit } from "./certificate-fields.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 

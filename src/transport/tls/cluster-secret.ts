@@ -5,10 +5,10 @@
 
 import { createECDH, createHash, hkdfSync, randomBytes, webcrypto, type X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
-import { readText } from "../../lib/runtime/files/read-user-file.ts";
-import { zlib } from "../../lib/runtime/lazy-builtins.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import { UnusableFileError } from "../../lib/unusable-file-error.ts";
+import { readText } from "../../runtime/files/read-user-file.ts";
+import { zlib } from "../../runtime/lazy-builtins.ts";
 import { algorithm, type CertificateRequest, issue, type Subject } from "./issue.ts";
 import type { IssuedPems, TlsSettings } from "./tls-settings.ts";
 

@@ -1,7 +1,7 @@
 /** Outgoing TLS connections that verify the server's certificate as etcd does. */
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { tls } from "../../lib/runtime/lazy-builtins.ts";
+import { tls } from "../../runtime/lazy-builtins.ts";
 import { hostnameError, peerCertificate } from "./certificate-names.ts";
 import { withDefaultCas } from "./default-cas.ts";
 import { keyExchangeGroups } from "./tls-settings.ts";

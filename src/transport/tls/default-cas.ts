@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConnectionOptions } from "node:tls";
-import { tls } from "../../lib/runtime/lazy-builtins.ts";
+import { tls } from "../../runtime/lazy-builtins.ts";
 import { certificateBlocksIn, certificatesIn } from "./read-pem.ts";
 import { parseCertificate } from "./verify-chain.ts";
 

@@ -3,10 +3,10 @@
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
 import { messageOf } from "../../lib/caught.ts";
-import { describeAccessError } from "../../lib/runtime/files/access-error.ts";
-import { readBytes } from "../../lib/runtime/files/read-user-file.ts";
-import { tls } from "../../lib/runtime/lazy-builtins.ts";
 import { fileBytesMax } from "../../lib/user-files.ts";
+import { describeAccessError } from "../../runtime/files/access-error.ts";
+import { readBytes } from "../../runtime/files/read-user-file.ts";
+import { tls } from "../../runtime/lazy-builtins.ts";
 import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
 import { keyUsageMessage } from "./client-error.ts";
 import { hostCas } from "./default-cas.ts";

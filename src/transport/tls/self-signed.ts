@@ -6,10 +6,10 @@
 import { X509Certificate } from "node:crypto";
 import { join, resolve } from "node:path";
 import type { Logger } from "../../lib/logger.ts";
-import { open, rename, rm } from "../../lib/runtime/disk/claimed-files.ts";
-import { nodeDisk } from "../../lib/runtime/disk/disk.ts";
-import { syncHandle } from "../../lib/runtime/disk/drive-cache.ts";
-import { exists } from "../../lib/runtime/files/exists.ts";
+import { open, rename, rm } from "../../runtime/disk/claimed-files.ts";
+import { nodeDisk } from "../../runtime/disk/disk.ts";
+import { syncHandle } from "../../runtime/disk/drive-cache.ts";
+import { exists } from "../../runtime/files/exists.ts";
 import { issue, lastMs, plausibleFromMs } from "./issue.ts";
 
 export interface SelfSignedOptions {

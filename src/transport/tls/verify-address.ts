@@ -4,7 +4,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { goQuote } from "../../lib/go-quote.ts";
-import { lookupHost, nameResolver } from "../../lib/runtime/dns/lookup-host.ts";
+import { lookupHost, nameResolver } from "../../runtime/dns/lookup-host.ts";
 import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 
 export interface Resolver {

@@ -1,16 +1,16 @@
 /** Peer streams. The first byte of an input selects the stream type, and the second the split point. */
 import assert from "node:assert/strict";
-import { AppendDecoder, AppendEncoder } from "../../../src/api/peer/frames/append-frames.ts";
+import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
+import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
+import { AppendDecoder, AppendEncoder } from "../../../src/peer/frames/append-frames.ts";
 import {
   type FrameDecoder,
   type FrameEncoder,
   linkHeartbeat,
   PeerFrameError,
-} from "../../../src/api/peer/frames/frame.ts";
-import { MessageDecoder, MessageEncoder } from "../../../src/api/peer/frames/message-frames.ts";
-import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
-import { createMessage, type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
-import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
+} from "../../../src/peer/frames/frame.ts";
+import { MessageDecoder, MessageEncoder } from "../../../src/peer/frames/message-frames.ts";
 import { outcome, splitInTwo } from "../split.ts";
 import type { Target } from "../target.ts";
 

@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
-import { heartbeat, snapshotMessage, TestMember } from "../../../src/api/peer/testing/test-member.ts";
 import { encodeMessage } from "../../../src/codec/raft-message.ts";
 import { createMessage, type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
+import { heartbeat, snapshotMessage, TestMember } from "../../../src/peer/testing/test-member.ts";
 import { withTimeout } from "../../framework/report.ts";
 import type { Target } from "../target.ts";
 

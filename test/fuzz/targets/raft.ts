@@ -1,7 +1,5 @@
 /** Raft messages that a follower receives on a peer stream. */
 import assert from "node:assert/strict";
-import { PeerFrameError } from "../../../src/api/peer/frames/frame.ts";
-import { MessageDecoder, MessageEncoder } from "../../../src/api/peer/frames/message-frames.ts";
 import { confChangeOf } from "../../../src/codec/conf-change-wire.ts";
 import { DecodeError } from "../../../src/codec/protowire-read.ts";
 import { encodeMessage } from "../../../src/codec/raft-message.ts";
@@ -9,6 +7,8 @@ import { type Entry, EntryType, emptyConfState } from "../../../src/codec/raftpb
 import { createMessage, type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
+import { PeerFrameError } from "../../../src/peer/frames/frame.ts";
+import { MessageDecoder, MessageEncoder } from "../../../src/peer/frames/message-frames.ts";
 import { ConfChangeError } from "../../../src/raft/confchange/changer.ts";
 import { freshStart, type RaftStart } from "../../../src/raft/log/start.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";

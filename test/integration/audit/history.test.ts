@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { gzipSync } from "node:zlib";
 import { ctl } from "../../../src/cmd/etcdctl/testing/run-ctl.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import { auditLinesAt } from "../../../src/server/audit/search/by-revision.ts";
 import { SecuredServer } from "../auth/secured-server.ts";

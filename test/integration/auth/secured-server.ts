@@ -6,7 +6,7 @@ import { createHttpHandler } from "../../../src/api/http/app.ts";
 import { maxReceiveBytes, testHttpOptions } from "../../../src/api/http/testing/test-app.ts";
 import type { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
 import { Auth } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 import type { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";

@@ -7,7 +7,7 @@ import { after, before, describe, it } from "node:test";
 import { Permission_Type } from "../../../src/codec/gen/authpb/auth_pb.ts";
 import { KV, Lease } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { openTokens } from "../../../src/server/auth/open-tokens.ts";
 import { MemoryFiles } from "../../../src/server/auth/testing/memory-files.ts";
 import { grpcCaller } from "./protocols.ts";

@@ -20,7 +20,7 @@ import { useBucket } from "../../../src/backup/testing/aws-environment.ts";
 import { errorResponse } from "../../../src/backup/testing/small-s3.ts";
 import { link, TestBackup } from "../../../src/backup/testing/test-backup.ts";
 import { removeReplaced } from "../../../src/cmd/etcdutl/backup/remove-replaced.ts";
-import { isInMemory } from "../../../src/lib/runtime/files/temporary-dir.ts";
+import { isInMemory } from "../../../src/runtime/files/temporary-dir.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 import { keysOf, MemberWithBackup, utl } from "../recovery/member-with-backup.ts";
 

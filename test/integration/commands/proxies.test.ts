@@ -6,8 +6,8 @@ import { type CommandOutput, runCommand } from "../../../src/cmd/flags/command.t
 import { runGrpcProxy } from "../../../src/cmd/grpc-proxy.ts";
 import { gatewayCommands } from "../../../src/cmd/proxy/tcp/gateway.ts";
 import { Etcd } from "../../../src/embed/index.ts";
-import { nameResolver } from "../../../src/lib/runtime/dns/lookup-host.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { nameResolver } from "../../../src/runtime/dns/lookup-host.ts";
 import { httpGet } from "../../framework/http.ts";
 import { freePort } from "../../framework/ports.ts";
 import { overflowsIn } from "../../framework/timer-overflows.ts";

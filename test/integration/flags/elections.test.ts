@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { loadValid } from "../../../src/config/testing/load.ts";
+import { openData } from "../../../src/datadir/open-data.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
 import { PeerPort } from "../../../src/member/ports/peer-port.ts";
 import { startUnsupervised } from "../../../src/member/testing/start-unsupervised.ts";
 import { type LeadershipDependencies, RaftLeadership } from "../../../src/replication/raft/leadership.ts";
-import { openData } from "../../../src/server/datadir/open-data.ts";
 import { freePort } from "../../framework/ports.ts";
 import { testSettings } from "../../framework/test-server.ts";
 

@@ -20,8 +20,8 @@ import { type KineSource, rowsWithValues } from "../../../src/cmd/etcdutl/kine/k
 import { sqliteSource } from "../../../src/cmd/etcdutl/kine/read-sqlite.ts";
 import { runUtl } from "../../../src/cmd/etcdutl/main.ts";
 import { Etcd, type EtcdClient, type KeyValue } from "../../../src/embed/index.ts";
-import type { SqliteDatabase, SqliteParameter } from "../../../src/lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
+import type { SqliteDatabase, SqliteParameter } from "../../../src/runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite/sqlite-driver.ts";
 import { freePort } from "../../framework/ports.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-kine-"));

@@ -88,7 +88,7 @@ describe("a tool in a shell script", needsLinux, () => {
 
   it("keeps its terminal open until it has exited", needsBunAndScript, () => {
     const fixture = fileURLToPath(
-      new URL("../../../src/lib/runtime/testing/list-descriptors-at-exit.ts", import.meta.url),
+      new URL("../../../src/runtime/testing/list-descriptors-at-exit.ts", import.meta.url),
     );
     writeFileSync(join(dir, "session"), `exec '${process.execPath}' '${fixture}' open-files`);
     const output = shell("mkfifo keys; script -qc 'sh session' /dev/null <>keys; rm keys; cat open-files");

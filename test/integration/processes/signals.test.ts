@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it, type TestContext } from "node:test";
-import { harmlessSignals } from "../../../src/lib/runtime/process/harmless-signals.ts";
+import { harmlessSignals } from "../../../src/runtime/process/harmless-signals.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";

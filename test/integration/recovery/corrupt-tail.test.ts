@@ -4,9 +4,9 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
+import { names, storesDirOf } from "../../../src/datadir/layout.ts";
 import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
-import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { corruptText, segmentsOf, simulateReboot } from "../../framework/corrupt-files.ts";
 import { quarantinesOf } from "../../framework/corrupt-rows.ts";
 import { SkippingClock } from "./injected-host.ts";

@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { names } from "../../../src/datadir/layout.ts";
 import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
-import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { names } from "../../../src/server/datadir/layout.ts";
+import { nodeDisk } from "../../../src/runtime/disk/disk.ts";
 import { frameHeaderBytes } from "../../../src/storage/wal/format.ts";
 import { frameStarts } from "../../../src/storage/wal/testing/small-log.ts";
 import {

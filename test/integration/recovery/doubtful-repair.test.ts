@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite/sqlite-driver.ts";
 import { timesBucket } from "../../../src/state/persistence/revision-times.ts";
 import { databaseOf } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
-import { lockDir } from "../../../src/lib/runtime/files/dir-lock.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
-import { failOpen } from "../../../src/lib/runtime/testing/failing-open.ts";
 import { surveyWalIn, tryRebase, tryRepair, withSiteIn } from "../../../src/recovery/rebuild/perform.ts";
+import { lockDir } from "../../../src/runtime/files/dir-lock.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
+import { failOpen } from "../../../src/runtime/testing/failing-open.ts";
 import { keysOf, MemberWithBackup } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-healing-"));

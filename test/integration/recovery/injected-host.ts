@@ -1,9 +1,9 @@
 /** Replaces parts of the clock and the disk that the members in this thread use. */
 import { basename } from "node:path";
+import { names } from "../../../src/datadir/layout.ts";
 import type { Timer } from "../../../src/lib/clock.ts";
-import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
-import { names } from "../../../src/server/datadir/layout.ts";
+import { nodeDisk } from "../../../src/runtime/disk/disk.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 
 interface PendingTimer {
   readonly dueMs: number;

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { decodePosition } from "../../../src/backup/position.ts";
+import { names, storesDirOf } from "../../../src/datadir/layout.ts";
 import type { Etcd, EtcdOptions } from "../../../src/embed/index.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { truncateWalAt } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, runPrinted, utl } from "./member-with-backup.ts";
 

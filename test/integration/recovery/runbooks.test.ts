@@ -16,9 +16,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { Etcd, type EtcdOptions } from "../../../src/embed/index.ts";
-import { claimOf, DirReplacedError } from "../../../src/lib/runtime/disk/dir-claim.ts";
-import { sqliteDriver } from "../../../src/lib/runtime/sqlite/sqlite-driver.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { claimOf, DirReplacedError } from "../../../src/runtime/disk/dir-claim.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite/sqlite-driver.ts";
 import { corruptText, databaseOf, removeSegments } from "../../framework/corrupt-files.ts";
 import { keysOf, MemberWithBackup, utl } from "./member-with-backup.ts";
 

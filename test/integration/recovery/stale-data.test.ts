@@ -4,10 +4,10 @@ import { mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { nodeDisk } from "../../../src/lib/runtime/disk/disk.ts";
+import { names, storesDirOf } from "../../../src/datadir/layout.ts";
+import { lockStagingDir } from "../../../src/datadir/staging.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
-import { lockStagingDir } from "../../../src/server/datadir/staging.ts";
+import { nodeDisk } from "../../../src/runtime/disk/disk.ts";
 import { keysOf, MemberWithBackup, runPrinted, utl } from "./member-with-backup.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stale-"));

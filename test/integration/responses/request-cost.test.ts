@@ -17,7 +17,7 @@ import { Explore } from "../../../src/codec/gen/etclitepb/explore_pb.ts";
 import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
 import { prefixEnd } from "../../../src/lib/bytes.ts";
-import type { SqliteDriver, SqliteStatement } from "../../../src/lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDriver, SqliteStatement } from "../../../src/runtime/sqlite/sqlite.ts";
 import { decodeRecords } from "../../../src/storage/backend/sqlite/format/record.ts";
 import { openLocally } from "../../../src/storage/backend/testing/local-client.ts";
 import { joinParts, LocalCall } from "../../../src/transport/local/local-call.ts";

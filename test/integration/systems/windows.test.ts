@@ -40,7 +40,7 @@ describe("on an imitation of Windows", { skip: !canImitate && "needs Bun on Linu
     it(`a command removes its temporary directory and ends on ${event}`, async (t) => {
       const { dir, env } = new ImitatedHost("windows", t);
       const script = `
-        import { withTemporaryDir } from "./src/lib/runtime/files/temporary-dir.ts";
+        import { withTemporaryDir } from "./src/runtime/files/temporary-dir.ts";
         await withTemporaryDir(process.argv[1], async () => {
           Bun.spawnSync(["sh", "-c", "kill -s ${signal.slice(3)} $PPID"]);
           await Bun.sleep(600_000);

@@ -1,5 +1,5 @@
 /**
- * Builds every cell of the tables in src/server/datadir/DESIGN.md on the binary, takes the documented way
+ * Builds every cell of the tables in src/datadir/DESIGN.md on the binary, takes the documented way
  * out, and counts the keys.
  */
 import assert from "node:assert/strict";

@@ -18,8 +18,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { names, storesDirOf } from "../../../src/datadir/layout.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
-import { names, storesDirOf } from "../../../src/server/datadir/layout.ts";
 import { flagsOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
 import { type DiskType, SmallDisk } from "../../framework/cluster/small-disk.ts";

@@ -8,11 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { exportToEtcd } from "../../../src/datadir/etcd/export-etcd.ts";
+import { resolveDataPaths } from "../../../src/datadir/layout.ts";
 import { Etcd } from "../../../src/embed/index.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { exportToEtcd } from "../../../src/server/datadir/etcd/export-etcd.ts";
-import { resolveDataPaths } from "../../../src/server/datadir/layout.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import type { WalBatch, WalContents } from "../../../src/storage/wal/wal.ts";
 

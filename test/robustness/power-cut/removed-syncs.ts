@@ -25,13 +25,13 @@ export interface SyncSite {
   readonly neededIn?: string;
 }
 
-const disk = "lib/runtime/disk/disk.ts";
+const disk = "runtime/disk/disk.ts";
 const createSegment = "storage/wal/create-segment.ts";
 const connection = "storage/backend/sqlite/format/connection.ts";
 const writer = "storage/backend/sqlite/write/writer.ts";
 const valueWriter = "storage/backend/sqlite/write/value-writer.ts";
-const backendPair = "server/datadir/file-backend-pair.ts";
-const createBackend = "server/datadir/create-backend.ts";
+const backendPair = "datadir/file-backend-pair.ts";
+const createBackend = "datadir/create-backend.ts";
 
 export const syncSites: readonly SyncSite[] = [
   // The WAL
@@ -39,7 +39,7 @@ export const syncSites: readonly SyncSite[] = [
   { name: "wal-buffered", file: disk, code: "| «constants.O_DSYNC»", instead: "0", neededIn: "xfs/wal" },
   {
     name: "wal-direct",
-    file: "lib/runtime/disk/sector-writer.ts",
+    file: "runtime/disk/sector-writer.ts",
     code: "| «constants.O_DSYNC»",
     instead: "0",
     neededIn: "ext4/wal-fua",
@@ -64,7 +64,7 @@ export const syncSites: readonly SyncSite[] = [
   // Not a sync either. Every removal includes it, because it can hide a missing sync (see DESIGN.md).
   {
     name: "write-back",
-    file: "lib/runtime/disk/write-back.ts",
+    file: "runtime/disk/write-back.ts",
     code: "const isSupported = «this.#syncFileRange(fd, 0, 0, 0) === 0»",
     instead: "false",
   },
@@ -153,7 +153,7 @@ export const syncSites: readonly SyncSite[] = [
   { name: "restored-names", file: createBackend, code: "«nodeDisk.syncDir(dir)»" },
   {
     name: "restore-published",
-    file: "server/datadir/staging.ts",
+    file: "datadir/staging.ts",
     code: "«nodeDisk.syncDir(dataDir)»",
     below: "async #publishMember",
     neededIn: "ext4/restore",
@@ -162,7 +162,7 @@ export const syncSites: readonly SyncSite[] = [
   // A backup
   {
     name: "backup-file",
-    file: "lib/runtime/disk/new-file.ts",
+    file: "runtime/disk/new-file.ts",
     code: "«syncData(this.handle.fd)»",
     neededIn: "ext4/backup",
   },

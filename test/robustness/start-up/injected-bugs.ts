@@ -18,7 +18,7 @@ export const bugs: readonly Bug[] = [
   {
     rule: "nothing is deleted",
     check: "state/1/auto/restore/stopped snap/etclite/store+wal renamed",
-    patch: ["server/datadir/quarantine.ts", "!found.hasRun && own.every(", "!found.hasRun && own.some("],
+    patch: ["datadir/quarantine.ts", "!found.hasRun && own.every(", "!found.hasRun && own.some("],
   },
   {
     rule: "nothing stale is served",
@@ -33,12 +33,12 @@ export const bugs: readonly Bug[] = [
   {
     rule: "every refusal has a remedy",
     check: "state/1/new/none/stopped wal missing",
-    patch: ["server/datadir/plan-start.ts", "isMissing && !acceptsMissingWal", "isMissing"],
+    patch: ["datadir/plan-start.ts", "isMissing && !acceptsMissingWal", "isMissing"],
   },
   {
     rule: "a replaced directory is left alone",
     check: "sequence/1/auto/restore move-dir-running",
-    patch: ["lib/runtime/disk/dir-claim.ts", "this.#pins.has(path)) return;", "path !== undefined) return;"],
+    patch: ["runtime/disk/dir-claim.ts", "this.#pins.has(path)) return;", "path !== undefined) return;"],
   },
 ];
 

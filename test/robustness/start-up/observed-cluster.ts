@@ -12,9 +12,9 @@ import {
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parseName } from "../../../src/backup/names.ts";
+import { names } from "../../../src/datadir/layout.ts";
 import { jumpRevisions } from "../../../src/lib/ids.ts";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
-import { names } from "../../../src/server/datadir/layout.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { freePort } from "../../framework/ports.ts";
 import { ServerProcess } from "../../framework/server-process.ts";

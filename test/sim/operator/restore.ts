@@ -4,10 +4,10 @@
  */
 import { finalizeBackend } from "../../../src/backup/restore/restore-backup.ts";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { clusterRows } from "../../../src/datadir/new-member.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { firstTerm, initialMembers } from "../../../src/replication/initial-members.ts";
-import { clusterRows } from "../../../src/server/datadir/new-member.ts";
 import { certificateRow, restoredCertificateOf } from "../../../src/state/auth/trust-state.ts";
 import { memberBuckets } from "../../../src/state/snapshot/etcd-buckets.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";

@@ -1,4 +1,4 @@
-/** An in-memory equivalent of `server/datadir/file-backend-pair.ts` for a simulated member's stores. */
+/** An in-memory equivalent of `datadir/file-backend-pair.ts` for a simulated member's stores. */
 
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { BackendPair } from "../../../src/state/snapshot/backend-pair.ts";

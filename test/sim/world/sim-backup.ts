@@ -4,6 +4,8 @@
 import { finalizeBackend, revisionBump } from "../../../src/backup/restore/restore-backup.ts";
 import { encodeLogMetadata } from "../../../src/codec/log-metadata.ts";
 import { type Entry, emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import type { HistoryState } from "../../../src/datadir/history-state.ts";
+import { clusterRows, type FilledStore, type NewCluster } from "../../../src/datadir/new-member.ts";
 import { sameBytes } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import {
@@ -14,7 +16,6 @@ import {
   type Revision,
 } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { systemClock } from "../../../src/lib/runtime/system-clock.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
@@ -29,8 +30,7 @@ import { initialMembers, sha1 } from "../../../src/replication/initial-members.t
 import type { SupervisedTask } from "../../../src/replication/raft/auto/supervise.ts";
 import { digestOf, type EntryDigest } from "../../../src/replication/raft/base/entry-digests.ts";
 import type { VoterData } from "../../../src/replication/raft/start/bootstrap.ts";
-import type { HistoryState } from "../../../src/server/datadir/history-state.ts";
-import { clusterRows, type FilledStore, type NewCluster } from "../../../src/server/datadir/new-member.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { computeClusterId } from "../../../src/state/membership/member.ts";
 import type { Backend, BackendPosition, Version } from "../../../src/storage/backend/backend.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";

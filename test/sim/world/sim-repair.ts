@@ -1,5 +1,6 @@
 /** The files of a simulated member, for the product's repair. Only the salvage of corrupt rows is a model. */
 
+import { afterBump } from "../../../src/datadir/history-state.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import { noBytes, sameBytes } from "../../../src/lib/bytes.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
@@ -14,7 +15,6 @@ import { surveyWal, type WalSurvey } from "../../../src/recovery/rebuild/survey-
 import { walExtentOf } from "../../../src/recovery/rebuild/wal-extent.ts";
 import type { RevisionBump } from "../../../src/replication/raft/revision-bump.ts";
 import type { RepairEnvironment } from "../../../src/server/corruption/prospects.ts";
-import { afterBump } from "../../../src/server/datadir/history-state.ts";
 import { BackendCorruptError } from "../../../src/storage/backend/errors.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 import { replaceWal, type WalFiles } from "../../../src/storage/wal/salvage.ts";

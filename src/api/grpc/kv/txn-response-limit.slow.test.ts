@@ -5,7 +5,7 @@ import { GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { TxnRequest } from "../../../codec/gen/plain.ts";
 import { decode, encode } from "../../../codec/messages.ts";
 import type { PlainInit } from "../../../codec/services.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../../transport/local/local-call.ts";
 import { HealthStatus } from "../health/health-status.ts";

@@ -12,8 +12,8 @@ import {
   hasOmittedRows,
   isSmallTxnResponse,
 } from "../../../codec/txn-response.ts";
-import { makeRoomFor } from "../../../lib/runtime/memory/memory-pressure.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import { makeRoomFor } from "../../../runtime/memory/memory-pressure.ts";
 import { heldResponseBytesMax } from "../../../server/server-options.ts";
 import { mediumTxnOpsMax, smallTxnOpsMax } from "../../../server/txn-admission.ts";
 import type { Caller } from "../../../state/auth/caller.ts";

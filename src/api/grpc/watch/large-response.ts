@@ -3,7 +3,7 @@
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { EventRun } from "../../../codec/watch.ts";
 import { EncodedEvents, type ResponseEvents } from "../../../codec/watch-events.ts";
-import { noteGarbage } from "../../../lib/runtime/memory/memory-pressure.ts";
+import { noteGarbage } from "../../../runtime/memory/memory-pressure.ts";
 import type { LargeRevision } from "../../../state/mvcc/watch/types.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import type { Context } from "hono";
-import { zlib } from "../../../lib/runtime/lazy-builtins.ts";
+import { zlib } from "../../../runtime/lazy-builtins.ts";
 import { rejectOtherMethods } from "../health.ts";
 import type { App } from "../routing.ts";
 import { acceptsGzip } from "../scrape.ts";

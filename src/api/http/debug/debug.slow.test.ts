@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { cpuProfile, heapSnapshot } from "../../../lib/runtime/process/profiles.ts";
+import { cpuProfile, heapSnapshot } from "../../../runtime/process/profiles.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 
 describe("/debug", () => {

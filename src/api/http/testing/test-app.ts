@@ -2,8 +2,8 @@
 
 import { startTestServer } from "../../../../test/framework/test-server.ts";
 import { Metrics } from "../../../lib/metrics.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../../transport/grpc.ts";
 import { TestServer } from "../../../transport/testing/test-server.ts";
 import { createAuthenticator } from "../../grpc/caller.ts";

@@ -14,7 +14,7 @@ import { backupRecords } from "../../../backup/trust-records.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { parseTime, timeFormatHint } from "../../../lib/parse-time.ts";
 import type { OnProgress } from "../../../lib/progress-bar.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import { readSecretFile } from "../../../transport/tls/cluster-secret.ts";
 import { currentIdOf } from "../../../transport/tls/secret-rotation.ts";
 import type { CommandCall } from "../../flags/command.ts";

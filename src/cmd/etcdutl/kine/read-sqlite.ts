@@ -1,7 +1,7 @@
 /** Reads kine's SQLite file. */
 import { open } from "node:fs/promises";
-import { SqliteCode, sqliteCodeOf } from "../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { SqliteCode, sqliteCodeOf } from "../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import { goFileError } from "../exit-codes.ts";
 import type { KineSource } from "./kine-table.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import { createLogger } from "../../../lib/logger.ts";
-import { stopRequested } from "../../../lib/runtime/process/stop-signals.ts";
-import { openSystemdService } from "../../../lib/runtime/systemd/systemd-service.ts";
-import { localZone, preciseWallMs } from "../../../lib/runtime/wall-clock.ts";
+import { stopRequested } from "../../../runtime/process/stop-signals.ts";
+import { openSystemdService } from "../../../runtime/systemd/systemd-service.ts";
+import { localZone, preciseWallMs } from "../../../runtime/wall-clock.ts";
 import type { Command, CommandCall } from "../../flags/command.ts";
 import { type ProxyEnvironment, startProxy } from "./proxy-server.ts";
 import { proxyFlags, validateFlags } from "./settings.ts";

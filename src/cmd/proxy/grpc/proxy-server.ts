@@ -8,7 +8,7 @@ import { proxySelector } from "../../../client/http2/select-proxy.ts";
 import { stackOf } from "../../../lib/caught.ts";
 import { type Logger, silentLogger } from "../../../lib/logger.ts";
 import { Metrics } from "../../../lib/metrics.ts";
-import { openFilesMax } from "../../../lib/runtime/process/process-stats.ts";
+import { openFilesMax } from "../../../runtime/process/process-stats.ts";
 import { Admission, connectionsMaxFor } from "../../../transport/admission/admission.ts";
 import type { CallTimes, GrpcLimits } from "../../../transport/grpc.ts";
 import { CallRecords } from "../../../transport/grpc-server/call-records.ts";

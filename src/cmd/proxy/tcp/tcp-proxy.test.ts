@@ -4,14 +4,14 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { networkInterfaces } from "node:os";
 import { after, describe, it } from "node:test";
 import { freePort } from "../../../../test/framework/ports.ts";
+import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import {
   backlogOf,
   canReadSockets,
   expectedBacklog,
   expectedKeepAlive,
   keepAliveOf,
-} from "../../../lib/runtime/testing/socket-options.ts";
-import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+} from "../../../runtime/testing/socket-options.ts";
 import { type Endpoint, Remotes } from "./remotes.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 

@@ -2,10 +2,10 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { dialHost, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
-import { enableKeepAlive } from "../../../lib/runtime/net/tcp-options.ts";
-import { openFilesMax } from "../../../lib/runtime/process/process-stats.ts";
 import { limitDelay } from "../../../lib/sleep.ts";
+import { dialHost, withDialLimits } from "../../../runtime/net/dial-host.ts";
+import { enableKeepAlive } from "../../../runtime/net/tcp-options.ts";
+import { openFilesMax } from "../../../runtime/process/process-stats.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
 import { bind } from "../../../transport/listen/bind.ts";
 import type { Remote, Remotes } from "./remotes.ts";

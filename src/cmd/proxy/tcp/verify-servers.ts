@@ -4,7 +4,7 @@
  */
 import { isIP } from "node:net";
 import type { Logger } from "../../../lib/logger.ts";
-import { dialHost, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
+import { dialHost, withDialLimits } from "../../../runtime/net/dial-host.ts";
 import { connectVerified, verified } from "../../../transport/tls/connect-verified.ts";
 import { readCaBundle } from "../../../transport/tls/load-material.ts";
 import type { Endpoint } from "./remotes.ts";

@@ -1,8 +1,8 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
 
 import { type Disk, replaceFile } from "../../../lib/disk.ts";
-import { readState } from "../../../lib/runtime/files/read-state.ts";
 import { encodeState } from "../../../lib/state-file.ts";
+import { readState } from "../../../runtime/files/read-state.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 
 export interface BootstrapRecord {

@@ -1,6 +1,6 @@
 /**
  * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools
- * alike. src/server/datadir/DESIGN.md has the table of cases.
+ * alike. src/datadir/DESIGN.md has the table of cases.
  */
 
 import { decodeLogMetadata } from "../../../codec/log-metadata.ts";

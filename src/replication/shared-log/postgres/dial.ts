@@ -10,7 +10,7 @@ import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { PostgresHost, PostgresUrl } from "../../../config/shared-log-url.ts";
 import { errnoMessage } from "../../../lib/errno-message.ts";
-import { readPem } from "../../../lib/runtime/files/read-user-file.ts";
+import { readPem } from "../../../runtime/files/read-user-file.ts";
 import { connectVerified, verified } from "../../../transport/tls/connect-verified.ts";
 import { peerCertificateError } from "../../../transport/tls/verify-peer-certificate.ts";
 import { permanent, transient } from "./failures.ts";

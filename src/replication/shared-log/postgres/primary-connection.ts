@@ -8,9 +8,9 @@ import { formatPostgresHost, type PostgresHost, type PostgresUrl } from "../../.
 import { abortable } from "../../../lib/aborted.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { lookupHost } from "../../../lib/runtime/dns/lookup-host.ts";
-import { readText } from "../../../lib/runtime/files/read-user-file.ts";
 import { secretIn } from "../../../lib/user-files.ts";
+import { lookupHost } from "../../../runtime/dns/lookup-host.ts";
+import { readText } from "../../../runtime/files/read-user-file.ts";
 import { LogStoreError, silenceFactor } from "../log-store.ts";
 import { dial, type Endpoint, readSettingFile } from "./dial.ts";
 import { classify, isDisconnect, permanent, transient } from "./failures.ts";

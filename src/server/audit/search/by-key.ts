@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { errnoMessage } from "../../../lib/errno-message.ts";
-import { gzipped, listLogFiles } from "../../../lib/runtime/logs/rotated-files.ts";
+import { gzipped, listLogFiles } from "../../../runtime/logs/rotated-files.ts";
 import { type AuditRecord, currentRecords, parseRecord } from "./segments.ts";
 
 /** An audit record that describes a change. */

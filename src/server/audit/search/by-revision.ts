@@ -3,7 +3,7 @@
  * file, so each lookup is a binary search.
  */
 import { type FileHandle, open } from "node:fs/promises";
-import { gzipped, listLogFiles } from "../../../lib/runtime/logs/rotated-files.ts";
+import { gzipped, listLogFiles } from "../../../runtime/logs/rotated-files.ts";
 import { parseRecord } from "./segments.ts";
 
 /** Matches the end of a line that has a revision. A JSON record never contains a raw line feed. */

@@ -1,6 +1,6 @@
 import { join } from "node:path";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { startWorker } from "../../../lib/runtime/start-worker.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
+import { startWorker } from "../../../runtime/start-worker.ts";
 import type { CheckResult } from "../backend.ts";
 import { CheckControl } from "./check/check-control.ts";
 import { fileName } from "./format/schema.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";

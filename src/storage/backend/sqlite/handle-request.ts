@@ -1,5 +1,5 @@
 /** Dispatches worker requests to the writer. */
-import { diskWaitMs } from "../../../lib/runtime/disk/disk-wait.ts";
+import { diskWaitMs } from "../../../runtime/disk/disk-wait.ts";
 import { isCorrupt } from "./format/failures.ts";
 import { CorruptRowError } from "./format/verify-row.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";

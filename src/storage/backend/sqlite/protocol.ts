@@ -1,5 +1,5 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
-import type { SqliteDriverName } from "../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDriverName } from "../../../runtime/sqlite/sqlite.ts";
 import type { BackendSizes, CheckResult, HistoryContent } from "../backend.ts";
 import type { CheckReason } from "./check/check-control.ts";
 import type { Failure } from "./format/failures.ts";

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../../lib/ids.ts";
+import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import {
   type SqliteDatabase,
   type SqliteDriverName,
   sqliteDriverNames,
-} from "../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
+} from "../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { contractSuite } from "../testing/contract-suite.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";

@@ -3,7 +3,7 @@
  * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so
  * passing one back and forth would cause a garbage collection for almost every memtable.
  */
-import { startWorker, type WorkerThread } from "../../../lib/runtime/start-worker.ts";
+import { startWorker, type WorkerThread } from "../../../runtime/start-worker.ts";
 import type { CheckResult, SealedMemtable } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { CheckControl, type WatchCheck } from "./check/check-control.ts";

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Revision } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/prng.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import { type BinaryKey, plainKeyBytesMax, type Retry, type SealedMemtable } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { checkOnce } from "../sqlite/check/check.ts";

@@ -1,6 +1,6 @@
 /** Changes the records of a closed database, as a bug or a disk would. */
 import assert from "node:assert/strict";
-import type { SqliteDatabase } from "../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../runtime/sqlite/sqlite.ts";
 import type { RecordFields } from "../sqlite/format/key-metadata.ts";
 import {
   decodeKeyedRecord,

@@ -1,7 +1,7 @@
 /** Runs the SQLite backend with its writer in the same thread, for tests that open thousands of stores. */
 import { join } from "node:path";
-import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import type { SqliteDriver } from "../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { openReader } from "../sqlite/format/connection.ts";
 import { toBackendError } from "../sqlite/format/failures.ts";

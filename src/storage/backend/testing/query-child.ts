@@ -1,6 +1,6 @@
 /** Queries the database in the first argument through a read-write connection, and prints the outcome. */
 import { messageOf } from "../../../lib/caught.ts";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 
 try {
   const db = (await sqliteDriver()).open(process.argv[2]!, { readOnly: false });

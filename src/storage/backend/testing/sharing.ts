@@ -3,7 +3,7 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import type { SqliteDriver } from "../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDriver } from "../../../runtime/sqlite/sqlite.ts";
 
 /** Returns a driver that behaves as on Windows and macOS. */
 export const withoutExclusiveLock = (driver: SqliteDriver): SqliteDriver => ({

@@ -1,6 +1,6 @@
 /** A small closed store, and changes to its rows that are like those of a faulty disk. */
 import { join } from "node:path";
-import { sqliteDriver } from "../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import { fileName } from "../sqlite/format/schema.ts";
 import { openSqliteBackend } from "../sqlite/sqlite-backend.ts";
 import { HistoryBuilder } from "./history-builder.ts";

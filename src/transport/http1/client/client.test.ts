@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
 import { FakeClock } from "../../../lib/testing/fake-clock.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import { defaultHttp1Limits } from "../limits.ts";
 import { HttpClient } from "./client.ts";
 

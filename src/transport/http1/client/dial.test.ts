@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { parseEtcdUrl } from "../../../lib/etcd-url.ts";
-import { systemClock } from "../../../lib/runtime/system-clock.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import { TestCa } from "../../testing/test-ca.ts";
 import { dial, hostPort } from "./dial.ts";
 

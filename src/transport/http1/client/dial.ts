@@ -5,10 +5,10 @@ import type { Clock } from "../../../lib/clock.ts";
 import { dialErrorTexts } from "../../../lib/errno-message.ts";
 import type { EtcdUrl } from "../../../lib/etcd-url.ts";
 import { hostForRequest } from "../../../lib/request-host.ts";
-import { LookupError } from "../../../lib/runtime/dns/lookup-error.ts";
-import { dialHost, whenReady, withDialLimits } from "../../../lib/runtime/net/dial-host.ts";
-import { useDirectIo } from "../../../lib/runtime/net/socket-internals.ts";
-import { enableKeepAlive } from "../../../lib/runtime/net/tcp-options.ts";
+import { LookupError } from "../../../runtime/dns/lookup-error.ts";
+import { dialHost, whenReady, withDialLimits } from "../../../runtime/net/dial-host.ts";
+import { useDirectIo } from "../../../runtime/net/socket-internals.ts";
+import { enableKeepAlive } from "../../../runtime/net/tcp-options.ts";
 import { certificateErrorOf } from "../../tls/client-error.ts";
 import { connectVerified, verified } from "../../tls/connect-verified.ts";
 

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import type { ConnectionOptions } from "node:tls";
-import { socketLookup } from "../../../lib/runtime/dns/lookup-host.ts";
+import { socketLookup } from "../../../runtime/dns/lookup-host.ts";
 import { withDefaultCas } from "../../tls/default-cas.ts";
 
 const bytesMax = 64 * 1024 * 1024;

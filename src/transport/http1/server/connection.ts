@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
-import { pauseReading } from "../../../lib/runtime/net/socket-internals.ts";
 import type { YieldClock } from "../../../lib/yielding-queue.ts";
+import { pauseReading } from "../../../runtime/net/socket-internals.ts";
 import type { Account, AccountOwner } from "../../admission/account.ts";
 import { notReadingReason } from "../../admission/send-budget.ts";
 import type { Peer } from "../../grpc.ts";

@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
-import { collectSoon } from "../../../lib/runtime/memory/release-memory.ts";
 import type { YieldClock } from "../../../lib/yielding-queue.ts";
+import { collectSoon } from "../../../runtime/memory/release-memory.ts";
 import type { FetchService } from "../../http/respond.ts";
 import type { CoarseTimers } from "../../timers/coarse-timers.ts";
 import { Http1Connection, type Http1Host, type OpenPeer } from "./connection.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { listIfExists } from "../../../../src/lib/runtime/files/exists.ts";
+import { listIfExists } from "../../../../src/runtime/files/exists.ts";
 import { mustExec } from "../../../framework/exec.ts";
 import { type ServerOptions, ServerProcess } from "../../../framework/server-process.ts";
 

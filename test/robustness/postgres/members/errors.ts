@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { createEtcdDir } from "../../../../src/server/datadir/testing/etcd-dir.ts";
+import { createEtcdDir } from "../../../../src/datadir/testing/etcd-dir.ts";
 import type { ClusterMember, Settings } from "../../../framework/cluster/member.ts";
 import { GrpcError } from "../../../framework/grpc-client.ts";
 import { freePort } from "../../../framework/ports.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
 import { join } from "node:path";
+import { names, storesDirOf } from "../../../../src/datadir/layout.ts";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import { names, storesDirOf } from "../../../../src/server/datadir/layout.ts";
 import type { ClusterMember } from "../../../framework/cluster/member.ts";
 import { SmallDisk } from "../../../framework/cluster/small-disk.ts";
 import { corruptText, databaseOf, overwriteBytes } from "../../../framework/corrupt-files.ts";

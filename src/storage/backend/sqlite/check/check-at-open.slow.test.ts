@@ -12,8 +12,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
 import { encodeUtf8 } from "../../../../lib/utf8.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { BackendCopyError, BackendCorruptError } from "../../errors.ts";
 import { rev } from "../../testing/contract-subject.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";

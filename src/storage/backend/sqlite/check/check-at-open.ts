@@ -3,10 +3,10 @@
  * connection, which would checkpoint the -wal file into the database.
  */
 import { dirname } from "node:path";
-import { isSameBoot } from "../../../../lib/runtime/boot.ts";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
-import type { SqliteDatabase, SqliteDriverName } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { isSameBoot } from "../../../../runtime/boot.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
+import type { SqliteDatabase, SqliteDriverName } from "../../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { CheckResult } from "../../backend.ts";
 import { BackendCopyError, BackendCorruptError, inconsistencyError, uncheckedError } from "../../errors.ts";
 import { openReader, pragmaValue, requireDiskSpace } from "../format/connection.ts";

@@ -1,6 +1,6 @@
 /** The part of `checkStore` that checks the tables which refer to `log`, once all of that has been read. */
 import { noBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { leasedChecksum } from "../format/checksums.ts";
 import { unlessUnreadable } from "../format/failures.ts";
 import type { KeyFilter } from "../format/key-filter.ts";

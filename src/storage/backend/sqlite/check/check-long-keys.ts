@@ -1,7 +1,7 @@
 /** The part of `checkStore` that checks `stem` and `tail`, and that the long keys have their rows there. */
 import { binarySearch } from "../../../../lib/binary-search.ts";
 import { noBytes, sameBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { keyPartChecksum } from "../format/checksums.ts";
 import { unlessUnreadable } from "../format/failures.ts";
 import { hasLongKey, KeyCodec, stemsOf } from "../format/long-keys.ts";

@@ -3,7 +3,7 @@
  * looks up the keys of those sums as a read does. A lookup that fails is harmless, because a read fails too.
  */
 import { sameBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { decodeRecord, type Row } from "../format/record.ts";

@@ -1,6 +1,6 @@
 /** The part of `checkStore` that checks the value file against the references and the free list. */
 import { Arena } from "../../../../lib/arena.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { unlessCorrupt } from "../../errors.ts";
 import { unlessUnreadable } from "../format/failures.ts";
 import { lengthOf } from "../format/file-length.ts";

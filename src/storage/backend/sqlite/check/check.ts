@@ -4,15 +4,11 @@
  */
 
 import { join } from "node:path";
-import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
-import type {
-  SqliteDatabase,
-  SqliteDriver,
-  SqliteDriverName,
-} from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { systemClock } from "../../../../lib/runtime/system-clock.ts";
+import { nodeDisk } from "../../../../runtime/disk/disk.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
+import type { SqliteDatabase, SqliteDriver, SqliteDriverName } from "../../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
+import { systemClock } from "../../../../runtime/system-clock.ts";
 import type { BinaryKey, CheckResult } from "../../backend.ts";
 import { BackendFormatError } from "../../errors.ts";
 import { openReader } from "../format/connection.ts";

@@ -1,11 +1,11 @@
 /** Confirms the errors and findings of a store that is not in use. */
 
 import { open } from "node:fs/promises";
-import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk } from "../../../../lib/runtime/disk/disk.ts";
-import { dropCachedPages } from "../../../../lib/runtime/disk/page-cache.ts";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { confirmRead } from "../../../../runtime/disk/confirm-read.ts";
+import { nodeDisk } from "../../../../runtime/disk/disk.ts";
+import { dropCachedPages } from "../../../../runtime/disk/page-cache.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../../runtime/sqlite/sqlite.ts";
 import { openReader, pragmaValue } from "../format/connection.ts";
 import { lengthOf } from "../format/file-length.ts";
 import { readState } from "../format/state.ts";

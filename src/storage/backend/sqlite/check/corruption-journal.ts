@@ -8,10 +8,10 @@ import { constants } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { replaceFile } from "../../../../lib/disk.ts";
-import { open } from "../../../../lib/runtime/disk/claimed-files.ts";
-import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
-import { nodeDisk, writeAll } from "../../../../lib/runtime/disk/disk.ts";
-import { syncHandle } from "../../../../lib/runtime/disk/drive-cache.ts";
+import { open } from "../../../../runtime/disk/claimed-files.ts";
+import { confirmRead } from "../../../../runtime/disk/confirm-read.ts";
+import { nodeDisk, writeAll } from "../../../../runtime/disk/disk.ts";
+import { syncHandle } from "../../../../runtime/disk/drive-cache.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../../backend.ts";
 
 const fileName = "corruption.jsonl";

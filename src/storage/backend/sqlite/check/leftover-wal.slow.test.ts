@@ -12,7 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { BackendIoError } from "../../errors.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openReader } from "../format/connection.ts";

@@ -2,9 +2,9 @@
  * Recognizes a -wal file that has outlived its database file. A closed database has no -wal file, so a copy
  * of one that is unpacked over a crashed server leaves that server's in place, and SQLite would apply it.
  */
-import { confirmRead } from "../../../../lib/runtime/disk/confirm-read.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { confirmRead } from "../../../../runtime/disk/confirm-read.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { openReader, rejectUnknownFormat, requireDiskSpace } from "../format/connection.ts";
 import { isCorrupt, throwIfUnavailable } from "../format/failures.ts";
 import { lengthOf } from "../format/file-length.ts";

@@ -1,5 +1,5 @@
 /** Finds the oldest latest version whose value no salvage can read. See DESIGN.md. */
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { VersionId } from "../../errors.ts";
 import { pragmaValue } from "../format/connection.ts";
 import { unlessUnreadable } from "../format/failures.ts";

@@ -1,6 +1,6 @@
 /** Looks up the rows of the keys whose sums do not match, to name the rows that contradict each other. */
 import { sameBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { leaseBytes } from "../format/key-metadata.ts";
 import type { Row } from "../format/record.ts";
 import { headTableNames, isMilestone, type KeyColumns, type LogColumns } from "../format/schema.ts";

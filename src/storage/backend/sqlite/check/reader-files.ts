@@ -3,7 +3,7 @@
  * take them for evidence of a crash.
  */
 import { rmSync } from "node:fs";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
 import { lengthOf } from "../format/file-length.ts";
 
 /** Call it only if `file` had no -wal file before its readers opened it, and all of them have closed. */

@@ -4,7 +4,7 @@
  */
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { binarySearch } from "../../../../lib/binary-search.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { toBackendError } from "../format/failures.ts";

@@ -4,7 +4,7 @@ import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { MemoryBackend } from "../../memory/memory-backend.ts";
 import { everything, rev } from "../../testing/contract-subject.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { SealedMemtable } from "../../backend.ts";
 import { MemoryBackend } from "../../memory/memory-backend.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";

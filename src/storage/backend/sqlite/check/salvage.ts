@@ -7,11 +7,11 @@
 import { join } from "node:path";
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
-import { crc32 } from "../../../../lib/runtime/crc32.ts";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { systemClock } from "../../../../lib/runtime/system-clock.ts";
+import { crc32 } from "../../../../runtime/crc32.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
+import { systemClock } from "../../../../runtime/system-clock.ts";
 import type {
   Backend,
   BackendPosition,

@@ -1,6 +1,6 @@
 /** One check of a store. DESIGN.md explains the order of its steps. */
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey } from "../../backend.ts";
 import { metaRowChecksum } from "../format/checksums.ts";
 import { verify } from "../format/connection.ts";

@@ -4,8 +4,8 @@
  */
 import { endianness } from "node:os";
 import { assert } from "../../../../lib/assert.ts";
-import { crc32 } from "../../../../lib/runtime/crc32.ts";
 import { encodeUtf8 } from "../../../../lib/utf8.ts";
+import { crc32 } from "../../../../runtime/crc32.ts";
 import type { StateRow } from "./schema.ts";
 
 assert(endianness() === "LE", "checksums require a little-endian host");

@@ -8,17 +8,17 @@
 import { closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
-import { diskSpaceBlocking } from "../../../../lib/runtime/disk/disk-space.ts";
-import { syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
-import { fenceAllOnNfs } from "../../../../lib/runtime/disk/nfs-fence.ts";
-import { syncDirBlocking } from "../../../../lib/runtime/disk/sync-dir.ts";
-import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
+import { diskSpaceBlocking } from "../../../../runtime/disk/disk-space.ts";
+import { syncDataBlocking } from "../../../../runtime/disk/drive-cache.ts";
+import { fenceAllOnNfs } from "../../../../runtime/disk/nfs-fence.ts";
+import { syncDirBlocking } from "../../../../runtime/disk/sync-dir.ts";
+import { diagnoseDatabaseAccess } from "../../../../runtime/files/access-error.ts";
 import {
   SqliteCode,
   type SqliteDatabase,
   type SqliteDriver,
   sqliteCodeOf,
-} from "../../../../lib/runtime/sqlite/sqlite.ts";
+} from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError, BackendFormatError, BackendIoError, isStoreFull } from "../../errors.ts";
 import { suspendAccessTime } from "../page-cache/access-time.ts";
 import { noSharedMemory, toBackendError } from "./failures.ts";

@@ -1,15 +1,15 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
 import { isNoSpaceError } from "../../../../lib/disk.ts";
 import { errnoMessage } from "../../../../lib/errno-message.ts";
-import { probeSpace } from "../../../../lib/runtime/disk/disk-space.ts";
-import { diagnoseDatabaseAccess } from "../../../../lib/runtime/files/access-error.ts";
+import { probeSpace } from "../../../../runtime/disk/disk-space.ts";
+import { diagnoseDatabaseAccess } from "../../../../runtime/files/access-error.ts";
 import {
   isShmGrowthError,
   isWriteError,
   SqliteCode,
   sqliteCodeOf,
-} from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { isMainThread } from "../../../../lib/runtime/start-worker.ts";
+} from "../../../../runtime/sqlite/sqlite.ts";
+import { isMainThread } from "../../../../runtime/start-worker.ts";
 import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../../errors.ts";
 import { isOutOfSpace } from "../../space.ts";
 

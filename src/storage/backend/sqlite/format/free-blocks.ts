@@ -8,7 +8,7 @@
  */
 
 import { noBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { metaRowChecksum } from "./checksums.ts";
 import type { MetaWriter } from "./meta-writer.ts";

@@ -1,5 +1,5 @@
 /** A fixed-size Bloom filter for keys. At 13 bits per key, the false positive rate is about 1 in 150. */
-import { crc32 } from "../../../../lib/runtime/crc32.ts";
+import { crc32 } from "../../../../runtime/crc32.ts";
 
 const probes = 4;
 

@@ -3,7 +3,7 @@
  * next conversion continues where the two keys part, instead of looking up every stem again.
  */
 import { binarySearch } from "../../../../lib/binary-search.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey } from "../../backend.ts";
 
 /** The two forms of a key, or of its start. */

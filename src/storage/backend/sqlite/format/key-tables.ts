@@ -5,7 +5,7 @@
 
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { type LeaseId, noLease } from "../../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey } from "../../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
 import type { ReadTimer } from "../page-cache/read-timer.ts";

@@ -7,7 +7,7 @@
  * the memory. Deleted keys stay in the filter.
  */
 
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { plainKeyBytesMax } from "../../backend.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { justAbove, KeyTable } from "./key-tables.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { encodeUtf8 } from "../../../../lib/utf8.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { tombstoneFields } from "./key-metadata.ts";
 import { linkTo } from "./lineage.ts";

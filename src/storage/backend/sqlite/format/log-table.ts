@@ -1,5 +1,5 @@
 /** Verified reads of `log`. A returned row may still have a corrupt value (`Row.hasCorruptValue`). */
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { decodeRecords, type Row } from "./record.ts";
 import type { LogColumns } from "./schema.ts";

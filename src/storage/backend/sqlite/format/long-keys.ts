@@ -11,8 +11,8 @@
  */
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { concatBytes } from "../../../../lib/bytes.ts";
-import { noteGarbage } from "../../../../lib/runtime/memory/memory-pressure.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { noteGarbage } from "../../../../runtime/memory/memory-pressure.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type KeySpan, plainKeyBytesMax } from "../../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
 import { keyPartChecksum } from "./checksums.ts";

@@ -1,7 +1,7 @@
 /**
  * Writes rows of `meta` inside the caller's transaction, and keeps the seal's sum of their checksums current.
  */
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { metaRowChecksum } from "./checksums.ts";
 import type { SealWriter } from "./seal.ts";
 

@@ -29,8 +29,8 @@ import {
 import { binaryKeyAt } from "../../../../lib/binary-key.ts";
 import { copyBytes, copyOf, noBytes, sameBytes } from "../../../../lib/bytes.ts";
 import { type LeaseId, noLease, type Revision } from "../../../../lib/ids.ts";
-import { crc32 } from "../../../../lib/runtime/crc32.ts";
-import type { SqliteValue } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { crc32 } from "../../../../runtime/crc32.ts";
+import type { SqliteValue } from "../../../../runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type DigestedVersion, plainKeyBytesMax } from "../../backend.ts";
 import { leaseOfVarint, type RecordFields } from "./key-metadata.ts";
 import { largeValueBytesMin } from "./schema.ts";

@@ -1,6 +1,6 @@
 /** The `state` row, which holds the backend's position. */
 import type { RaftIndex, Revision, Term } from "../../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BackendPosition } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { stateChecksum } from "./checksums.ts";

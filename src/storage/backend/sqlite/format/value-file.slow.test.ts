@@ -18,7 +18,7 @@ import { setTimeout } from "node:timers/promises";
 import { crc32c } from "../../../../lib/crc32c.ts";
 import type { Revision } from "../../../../lib/ids.ts";
 import { Prng } from "../../../../lib/prng.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../../backend.ts";
 import { isStoreFull } from "../../errors.ts";
 import { MemoryBackend } from "../../memory/memory-backend.ts";

@@ -1,7 +1,7 @@
 /** Checksum verification, applied to every row before it is used. */
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
-import type { SqliteValue } from "../../../../lib/runtime/sqlite/sqlite.ts";
 import { encodeUtf8, tryDecodeUtf8 } from "../../../../lib/utf8.ts";
+import type { SqliteValue } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { keyPartChecksum, leasedChecksum, metaRowChecksum } from "./checksums.ts";
 import { decodeKeyedRecord, decodeRecord, type Row } from "./record.ts";

@@ -7,7 +7,7 @@
  * SQLite cannot open files with O_NOATIME, but `relatime` never updates an access time that is in the future.
  */
 import { statSync } from "node:fs";
-import { setFileTimesBlocking } from "../../../../lib/runtime/disk/file-times.ts";
+import { setFileTimesBlocking } from "../../../../runtime/disk/file-times.ts";
 
 const leadMs = 20 * 365 * 24 * 3600 * 1000;
 

@@ -4,7 +4,7 @@
  * only keys deleted since that revision need a history lookup.
  */
 
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey, KeySpan } from "../../backend.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { KeyCodec } from "../format/long-keys.ts";

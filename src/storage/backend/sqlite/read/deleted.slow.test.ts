@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
 import { Prng } from "../../../../lib/prng.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { KeySpan, ScanPartOptions } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { countAll, everything, rev } from "../../testing/contract-subject.ts";

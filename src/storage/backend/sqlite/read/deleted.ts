@@ -7,7 +7,7 @@
  * `tombstone`.
  */
 
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { type BinaryKey, type KeySpan, type SealedMemtable, spanAfter } from "../../backend.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { KeyCodec } from "../format/long-keys.ts";

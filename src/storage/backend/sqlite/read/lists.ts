@@ -4,7 +4,7 @@ import { Arena } from "../../../../lib/arena.ts";
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
 import type { LeaseId } from "../../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type {
   BinaryKey,
   CorruptVersion,

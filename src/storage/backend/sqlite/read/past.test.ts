@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { jumpRevisions } from "../../../../lib/ids.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { countAll, everything, rev } from "../../testing/contract-subject.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";

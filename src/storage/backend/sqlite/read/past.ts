@@ -7,7 +7,7 @@
  */
 
 import { sameBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { LogTable } from "../format/log-table.ts";
 import type { Row } from "../format/record.ts";

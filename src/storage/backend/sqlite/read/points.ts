@@ -2,7 +2,7 @@
 
 import { fromBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey, KeyMetadata, Version } from "../../backend.ts";
 import { plainKeyBytesMax } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";

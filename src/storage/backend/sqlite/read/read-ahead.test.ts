@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
 import { Prng } from "../../../../lib/prng.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { tombstoneFields } from "../format/key-metadata.ts";
 import { linkTo } from "../format/lineage.ts";
 import { encodeRecord } from "../format/record.ts";

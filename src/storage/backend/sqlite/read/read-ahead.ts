@@ -2,7 +2,7 @@
  * Prefetches `log` for full scans. Reading uncached rows from a busy disk can block the main thread for more
  * than 100 ms, so the writer thread loads them into the page cache first.
  */
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { HistoryContent, HistoryPosition, HistoryPrefetcher } from "../../backend.ts";
 import { joinExtents } from "../format/free-blocks.ts";
 import { LogTable } from "../format/log-table.ts";

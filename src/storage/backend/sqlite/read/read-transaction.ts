@@ -5,7 +5,7 @@
  * It ends in a microtask. A transaction that lasted for an event-loop iteration would be open nearly all the
  * time under load, and the writer, which polls for the reader's lock, could not checkpoint.
  */
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { StateRow } from "../format/schema.ts";
 import { selectState, verifyState } from "../format/state.ts";
 import type { ReadEpoch } from "../format/value-file.ts";

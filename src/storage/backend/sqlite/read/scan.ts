@@ -2,7 +2,7 @@
 
 import { toBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import {
   type KeySpan,
   type ScanOptions,

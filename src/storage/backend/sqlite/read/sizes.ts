@@ -1,6 +1,6 @@
 /** Reads the lengths of keys and values, for all versions. It never opens the file of large values. */
 
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import {
   type BinaryKey,
   type KeySpan,

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
-import type { SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDriver, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { Backend, Retry } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";

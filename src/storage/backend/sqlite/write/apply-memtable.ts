@@ -8,7 +8,7 @@
 import { assert } from "../../../../lib/assert.ts";
 import { binarySearch } from "../../../../lib/binary-search.ts";
 import { noLease, type Revision } from "../../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { RangeTombstone } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { precedes } from "../../range-tombstone.ts";

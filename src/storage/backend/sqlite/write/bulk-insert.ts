@@ -3,11 +3,7 @@
  * takes.
  */
 
-import type {
-  SqliteDatabase,
-  SqliteParameter,
-  SqliteStatement,
-} from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 
 const rowsPerStatement = 32;
 

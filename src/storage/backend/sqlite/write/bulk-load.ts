@@ -3,7 +3,7 @@
  * a Raft WAL on the same disk would queue behind one large sync at the end.
  */
 
-import { DirtyPages } from "../../../../lib/runtime/disk/write-back.ts";
+import { DirtyPages } from "../../../../runtime/disk/write-back.ts";
 import type { PageFile } from "./page-file.ts";
 import type { ValueWriter } from "./value-writer.ts";
 

@@ -18,7 +18,7 @@
  * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
 
-import type { SqliteDatabase, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { KeyTable } from "../format/key-tables.ts";
 import { LogTable } from "../format/log-table.ts";
 import { StemWriter } from "../format/long-keys.ts";

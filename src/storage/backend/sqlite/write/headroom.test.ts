@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";
 import { fileName, milestoneEvery } from "../format/schema.ts";

@@ -6,7 +6,7 @@
  */
 
 import { noBytes } from "../../../../lib/bytes.ts";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { isCorrupt } from "../format/failures.ts";
 import type { RecordFields } from "../format/key-metadata.ts";
 import { KeyTable } from "../format/key-tables.ts";

@@ -10,7 +10,7 @@
 
 import { assert } from "../../../../lib/assert.ts";
 import { type LeaseId, noLease, type Revision } from "../../../../lib/ids.ts";
-import type { SqliteDatabase, SqliteParameter } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteParameter } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { KeyFilter } from "../format/key-filter.ts";
 import type { RecordFields } from "../format/key-metadata.ts";

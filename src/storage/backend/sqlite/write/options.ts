@@ -1,5 +1,5 @@
 /** The settings of the writer. */
-import type { WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
+import type { WriteBack } from "../../../../runtime/disk/write-back.ts";
 import type { ConnectionOptions } from "../format/connection.ts";
 
 export interface WriterOptions extends ConnectionOptions {

@@ -9,9 +9,9 @@
  */
 
 import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from "node:fs";
-import { alignedMemory } from "../../../../lib/runtime/disk/aligned-memory.ts";
-import { flushDriveCacheBlocking, syncDataBlocking } from "../../../../lib/runtime/disk/drive-cache.ts";
-import { DirtyPages, type WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
+import { alignedMemory } from "../../../../runtime/disk/aligned-memory.ts";
+import { flushDriveCacheBlocking, syncDataBlocking } from "../../../../runtime/disk/drive-cache.ts";
+import { DirtyPages, type WriteBack } from "../../../../runtime/disk/write-back.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { toValueFileError } from "../format/value-file.ts";
 

@@ -2,11 +2,7 @@
 
 import { copyOf } from "../../../../lib/bytes.ts";
 import { noLease } from "../../../../lib/ids.ts";
-import type {
-  SqliteDatabase,
-  SqliteParameter,
-  SqliteStatement,
-} from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteParameter, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import type { RangeTombstone } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { leaseBytes, tombstoneFields } from "../format/key-metadata.ts";

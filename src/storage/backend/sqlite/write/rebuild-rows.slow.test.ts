@@ -4,8 +4,8 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { systemClock } from "../../../../lib/runtime/system-clock.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
+import { systemClock } from "../../../../runtime/system-clock.ts";
 import type { SealedMemtable } from "../../backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../errors.ts";
 import { compareWith, type Expected, expectedOf } from "../../testing/compare.ts";

@@ -4,7 +4,7 @@
  *
  * Everything runs inside the caller's transaction, which must be rolled back unless the result is above 0.
  */
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { pragmaValue } from "../format/connection.ts";
 import { KeyTableWriter } from "../format/key-tables.ts";
 import type { KeyCollector } from "../format/known-keys.ts";

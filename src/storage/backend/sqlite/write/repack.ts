@@ -4,7 +4,7 @@
  * their pages to about 90%, and needs no second copy of the database. The rows do not change, so readers are
  * not affected.
  */
-import type { SqliteDatabase, SqliteValue } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase, SqliteValue } from "../../../../runtime/sqlite/sqlite.ts";
 import { LogTable } from "../format/log-table.ts";
 import type { KeyColumns, KeyPartRow, LogColumns, MetaRow } from "../format/schema.ts";
 import {

@@ -5,7 +5,7 @@
  */
 
 import { statSync } from "node:fs";
-import type { SqliteDatabase } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import { BackendIoError } from "../../errors.ts";
 import { availableBytes, pragmaValue } from "../format/connection.ts";
 

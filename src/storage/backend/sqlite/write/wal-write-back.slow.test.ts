@@ -18,17 +18,17 @@ import { after, describe, it } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { DiskPacer } from "../../../../lib/disk-pacer.ts";
 import type { Revision } from "../../../../lib/ids.ts";
-import { DirClaim } from "../../../../lib/runtime/disk/dir-claim.ts";
+import { eventually } from "../../../../lib/testing/eventually.ts";
+import { DirClaim } from "../../../../runtime/disk/dir-claim.ts";
 import {
   DirtyPages,
   loadWriteBack,
   type SyncFileRange,
   suspendWriteBack,
   WriteBack,
-} from "../../../../lib/runtime/disk/write-back.ts";
-import type { SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
-import { sqliteDriver } from "../../../../lib/runtime/sqlite/sqlite-driver.ts";
-import { eventually } from "../../../../lib/testing/eventually.ts";
+} from "../../../../runtime/disk/write-back.ts";
+import type { SqliteDriver } from "../../../../runtime/sqlite/sqlite.ts";
+import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../../backend.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openLocally } from "../../testing/local-client.ts";

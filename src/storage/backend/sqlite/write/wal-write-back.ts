@@ -5,9 +5,9 @@
  * once.
  */
 
-import { claimOf } from "../../../../lib/runtime/disk/dir-claim.ts";
-import { DirtyPages, type WriteBack } from "../../../../lib/runtime/disk/write-back.ts";
-import type { SqliteDatabase, SqliteDriver } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import { claimOf } from "../../../../runtime/disk/dir-claim.ts";
+import { DirtyPages, type WriteBack } from "../../../../runtime/disk/write-back.ts";
+import type { SqliteDatabase, SqliteDriver } from "../../../../runtime/sqlite/sqlite.ts";
 import { WalFrames } from "./wal-frames.ts";
 
 /** The steps of `copyPages` that belong to the writer. */

@@ -1,8 +1,8 @@
 /** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
-import type { Priority } from "../../../../lib/runtime/disk/write-back.ts";
-import { existsBlocking } from "../../../../lib/runtime/files/exists.ts";
-import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../lib/runtime/sqlite/sqlite.ts";
+import type { Priority } from "../../../../runtime/disk/write-back.ts";
+import { existsBlocking } from "../../../../runtime/files/exists.ts";
+import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../../backend.ts";
 import { BackendIoError, isStoreFull } from "../../errors.ts";
 import { expandedBytesOf } from "../../range-tombstone.ts";

@@ -1,6 +1,6 @@
 /** The pages that one attempt at a check skips. See "Read errors" in ../DESIGN.md. */
 import type { Clock } from "../../../../../lib/clock.ts";
-import { transientMsMax } from "../../../../../lib/runtime/disk/confirm-read.ts";
+import { transientMsMax } from "../../../../../runtime/disk/confirm-read.ts";
 
 /** A disk can take seconds to fail one read, so a large bad region could delay a start by hours. */
 const failedReadsMsMax = transientMsMax;

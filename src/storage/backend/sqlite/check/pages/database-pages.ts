@@ -1,7 +1,7 @@
 /** Reads the current version of a database's pages from its files, without SQLite. */
 import { closeSync, constants, fstatSync, openSync, statSync } from "node:fs";
-import { alignedMemory, pageBytes } from "../../../../../lib/runtime/disk/aligned-memory.ts";
-import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
+import { alignedMemory, pageBytes } from "../../../../../runtime/disk/aligned-memory.ts";
+import type { SqliteDatabase } from "../../../../../runtime/sqlite/sqlite.ts";
 import { BackendCorruptError } from "../../../errors.ts";
 import { pragmaValue } from "../../format/connection.ts";
 import { type BadSectors, isEio } from "./bad-sectors.ts";

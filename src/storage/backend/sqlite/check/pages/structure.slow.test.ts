@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { toBinaryKey } from "../../../../../lib/binary-key.ts";
-import { sqliteDriver } from "../../../../../lib/runtime/sqlite/sqlite-driver.ts";
+import { sqliteDriver } from "../../../../../runtime/sqlite/sqlite-driver.ts";
 import { referenceCheck } from "../../../testing/reference-check.ts";
 import { type AgedStore, agedStore, putStore } from "../../../testing/stale-pages.ts";
 import { openReader } from "../../format/connection.ts";

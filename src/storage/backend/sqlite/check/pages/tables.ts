@@ -1,5 +1,5 @@
 /** The tables of a store, read from its pages. This replaces SQLite's `integrity_check`. */
-import type { SqliteDatabase } from "../../../../../lib/runtime/sqlite/sqlite.ts";
+import type { SqliteDatabase } from "../../../../../runtime/sqlite/sqlite.ts";
 import type { DatabasePages } from "./database-pages.ts";
 import { PageUsage } from "./page-usage.ts";
 import { type RowVisitor, TableReader, type TableShape, type TreeFindings } from "./table-reader.ts";
