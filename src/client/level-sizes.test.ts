@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { EntrySize, ListSizesResponse } from "../codec/gen/plain.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
-import { Prng } from "../lib/prng.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import { randomSeed } from "../lib/testing/random-seed.ts";
 import { measureSizes } from "./level-sizes.ts";
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as library from "@bufbuild/protobuf";
 import { concatBytes } from "../lib/bytes.ts";
-import { Prng } from "../lib/prng.ts";
 import { finish } from "../lib/steps.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import { encodeCompactionRequest } from "./compaction.ts";
 import {
   decode,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import * as library from "@bufbuild/protobuf";
 import { concatBytes } from "../lib/bytes.ts";
-import type { Prng } from "../lib/prng.ts";
+import type { Prng } from "../lib/testing/prng.ts";
 import { fromBinary, type MessageName, schemaOf } from "./messages.ts";
 import { otherSchemas } from "./other-schemas.ts";
 import { readPlain } from "./plain-reader.ts";

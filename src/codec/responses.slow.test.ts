@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { LeaseId } from "../lib/ids.ts";
-import type { Prng } from "../lib/prng.ts";
+import type { Prng } from "../lib/testing/prng.ts";
 import type { ResponseChunk } from "./delete-range.ts";
 import { encodeDeleteRangeResponse, encodeDeleteRangeResponseChunks } from "./delete-range.ts";
 import * as pb from "./gen/etcdserverpb/rpc_pb.ts";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import { exampleFile, settingsTables } from "../../scripts/settings-reference.ts";
 import { entries } from "./config.ts";
-import { exampleFile, settingsTables } from "./generate-docs.ts";
 import { helpText } from "./help.ts";
 
 const example = new URL("../../etcd-config.example.yml", import.meta.url);

@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: these strings are configuration files.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../lib/prng.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import { type ConfigSources, loadConfig } from "./load.ts";
 import { escapeReferences, expand } from "./variables.ts";
 

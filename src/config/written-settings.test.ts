@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parse } from "yaml";
-import { Prng } from "../lib/prng.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import { decodeText } from "../lib/user-files.ts";
 import { toYaml, withSettings } from "./edit-yaml.ts";
 import { fromYaml12, writtenSettingsOf } from "./written-settings.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { exampleFile } from "../../scripts/settings-reference.ts";
 import { entries } from "./config.ts";
-import { exampleFile } from "./generate-docs.ts";
 import { load, loadInvalidYaml, loadValid, loadYaml, warnings } from "./testing/load.ts";
 
 const error = async (text: string) => (await loadInvalidYaml(text)).error;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "./prng.ts";
 import { sortInSteps } from "./sort-in-steps.ts";
 import { finish } from "./steps.ts";
+import { Prng } from "./testing/prng.ts";
 
 describe("sortInSteps", () => {
   it("matches the built-in sort and is stable", () => {

@@ -5,8 +5,8 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { encodeMessage } from "../codec/raft-message.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { Prng } from "../lib/prng.ts";
 import { eventually } from "../lib/testing/eventually.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import { defaultHttp1Limits } from "../transport/http1/limits.ts";
 import {
   heartbeat,

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ConfChangeTransition, ConfChangeType } from "../codec/conf-change.ts";
-import { Prng } from "../lib/prng.ts";
+import { Prng } from "../lib/testing/prng.ts";
 import * as bugs from "./testing/bugs.ts";
 import { Checker } from "./testing/checker.ts";
 import { Cluster, type ClusterOptions } from "./testing/cluster.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/lib/testing/prng.ts";
 import { BackendCorruptError } from "../../src/storage/backend/errors.ts";
 import { AutoFaults } from "./auto-faults.ts";
 import { Faults, planOf } from "./faults.ts";

@@ -4,7 +4,7 @@
  * than the cluster tolerates: one of three, two of five.
  */
 import type { MemberId } from "../../src/lib/ids.ts";
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { Faults } from "./faults.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";

@@ -3,7 +3,7 @@
  * cannot model because it checks a single history.
  */
 import { KV } from "../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/lib/testing/prng.ts";
 import { bytesOf, encodeRequest, pathOf } from "../framework/test-client.ts";
 import { Violation } from "./check/violation.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";

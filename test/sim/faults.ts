@@ -1,5 +1,5 @@
 /** Fault injection. Each seed has its own mix of fault kinds and rates. */
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { ClientNetwork } from "./clients/client-network.ts";
 import { healthyNetwork } from "./world/network.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";

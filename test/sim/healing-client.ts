@@ -1,6 +1,6 @@
 /** The client of `HealingSimulation`. It sends one request at a time, and checks each result. */
 
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { Peer } from "../../src/transport/grpc.ts";
 import { bytesOf, textOf } from "../framework/test-client.ts";
 import type { LossCheck } from "./check/loss-check.ts";

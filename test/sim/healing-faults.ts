@@ -1,6 +1,6 @@
 /** The faults of `HealingSimulation`. Each tells the checks what it has done. */
 
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import { authBuckets } from "../../src/state/auth/auth-state.ts";
 import { membershipBuckets } from "../../src/state/membership/cluster.ts";
 import { metaBucket } from "../../src/state/membership/conf-state-row.ts";

@@ -4,7 +4,7 @@ import { isNewer } from "../../src/codec/raftpb/entry.ts";
 import { newGeneration } from "../../src/datadir/history-state.ts";
 import { jumpRevisions } from "../../src/lib/ids.ts";
 import type { LogFields } from "../../src/lib/logger.ts";
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import {
   type OperatorOptions as RepairOptions,
   repairForOperator,

@@ -9,7 +9,7 @@ import type { Entry } from "../../src/codec/raftpb/entry.ts";
 import type { Config } from "../../src/config/config.ts";
 import { inSync } from "../../src/datadir/history-state.ts";
 import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/lib/testing/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { failedWith } from "../../src/recovery/failure.ts";
 import type { MemberHooks } from "../../src/recovery/host.ts";

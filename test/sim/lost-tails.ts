@@ -2,7 +2,7 @@
  * Disks that lose WAL writes after reporting them durable. Each fault leaves evidence, in the store, the WAL
  * or the leader, and a copy of every applied entry. Without either, no algorithm can keep the guarantees.
  */
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { Truth } from "./check/truth.ts";
 import type { Faults } from "./faults.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";

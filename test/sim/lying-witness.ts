@@ -4,7 +4,7 @@
  * brain, one serves, and each write is on one of them.
  */
 import assert from "node:assert/strict";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/lib/testing/prng.ts";
 import { bytesOf } from "./clients/workload.ts";
 import { logOf, started } from "./scenarios/sim-witnessed-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";

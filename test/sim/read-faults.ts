@@ -3,7 +3,7 @@
  * seconds, or one read of the WAL returns zeros. No member may stop, lose data or keep an alarm because of
  * them.
  */
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { Faults } from "./faults.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 

@@ -3,7 +3,7 @@
  * disk fills up, and it crashes in the middle of a snapshot's installation or of a rejoin.
  */
 
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { BinaryKey } from "../../src/storage/backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../src/storage/backend/errors.ts";
 import type { Faults } from "./faults.ts";

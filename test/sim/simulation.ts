@@ -6,7 +6,7 @@
 import { isCorruption } from "../../src/codec/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { RepairWantedError } from "../../src/lib/lost-data-error.ts";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/lib/testing/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { isLostData } from "../../src/recovery/failure.ts";
 import { DirReplacedError } from "../../src/runtime/disk/dir-claim.ts";

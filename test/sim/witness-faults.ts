@@ -1,5 +1,5 @@
 /** Additional faults for two members and a witness, and the check that such a pair is redundant. */
-import type { Prng } from "../../src/lib/prng.ts";
+import type { Prng } from "../../src/lib/testing/prng.ts";
 import type { RaftServer } from "../../src/server/raft-server.ts";
 import { formatId } from "../../src/state/membership/member.ts";
 import { Violation } from "./check/violation.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { ClientStream, type StreamConnection } from "./stream.ts";
 
 const connection = { frames: { windowUpdate() {} } } as unknown as StreamConnection;

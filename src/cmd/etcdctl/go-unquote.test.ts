@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { goQuote } from "../../lib/go-quote.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { splitLine, takeQuoted } from "./go-unquote.ts";
 
 it("reads back what goQuote writes (seed 1)", () => {

@@ -4,9 +4,9 @@
  */
 
 import { stat } from "node:fs/promises";
-import { textTable } from "../../lib/text-table.ts";
 import { nodeDisk } from "../../runtime/disk/disk.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { textTable } from "../flags/text-table.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";
 import { inspectSnapshot } from "./snapshot-input.ts";

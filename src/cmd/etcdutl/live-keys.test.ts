@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { LiveKeys } from "./live-keys.ts";
 
 const keyOf = (number: number) => new TextEncoder().encode(`/registry/pods/default/${number}`);

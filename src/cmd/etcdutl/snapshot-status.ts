@@ -1,9 +1,9 @@
 /** `etcdutl snapshot status`: prints a summary of a database file. */
 
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { textTable } from "../../lib/text-table.ts";
 import { nodeDisk } from "../../runtime/disk/disk.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { textTable } from "../flags/text-table.ts";
 import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { readStatus, type SnapshotStatus } from "./read-status.ts";
 import { inspectSnapshot } from "./snapshot-input.ts";

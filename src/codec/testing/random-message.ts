@@ -1,7 +1,7 @@
 /** Generates random messages of any generated type, and runs a check over many seeds. */
 import { create, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
 import { type ReflectMessage, reflect } from "@bufbuild/protobuf/reflect";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 
 type Field = DescMessage["fields"][number];
 /** Scalar type numbers from descriptor.proto. */

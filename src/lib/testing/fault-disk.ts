@@ -3,7 +3,7 @@
  * by sector in any order, and fails operations on demand.
  */
 import type { Disk, DiskFile, OpenMode } from "../disk.ts";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "./prng.ts";
 
 /** Sector writes are atomic. */
 const sectorBytes = 512;

@@ -8,7 +8,7 @@ import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { writeUint64 } from "../../lib/bytes.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { AppendDecoder, AppendEncoder } from "./append-frames.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { type FrameDecoder, type FrameEncoder, linkHeartbeat, PeerFrameError } from "./frame.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { textOf } from "../../lib/binary-text.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { Content } from "./content.ts";
 import { merge } from "./merge.ts";
 import { readFiles } from "./read-files.ts";

@@ -12,7 +12,7 @@ import { ConfChangeSchema, ConfChangeV2Schema } from "../../codec/gen/raftpb/raf
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { describeConfig } from "../reconfigure.ts";
 import { describeConfChange } from "../testing/describe-conf-change.ts";
 import { applyChange, ConfChangeError, checkConfig, enterJoint, leaveJoint, simple } from "./changer.ts";

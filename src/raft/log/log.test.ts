@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { createEntry } from "../testing/member.ts";
 import { RaftLog } from "./raft-log.ts";
 import { EntryWindow, entryBytes } from "./window.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { jointIndex, jointVote } from "./joint.ts";
 import { majorityIndex, majorityVote, type VoteResult } from "./majority.ts";
 

@@ -3,7 +3,7 @@
 import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { RaftConfig } from "../config.ts";
 import { createEntry, type MemberHooks, type NodeClass, TestMember } from "./member.ts";
 

@@ -6,7 +6,7 @@
 import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { RaftConfig } from "../config.ts";
 import { Checker, type CheckerOptions } from "./checker.ts";
 import { EventQueue } from "./events.ts";

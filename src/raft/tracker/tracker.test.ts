@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { Inflights } from "./inflights.ts";
 import { Progress } from "./progress.ts";
 import { Tracker } from "./tracker.ts";

@@ -10,7 +10,7 @@ import { after, it } from "node:test";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { trialsOf } from "../../lib/testing/share.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";

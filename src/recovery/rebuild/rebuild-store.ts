@@ -9,7 +9,6 @@ import { shrinkBackend } from "../../datadir/create-backend.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { overriding } from "../../lib/overriding.ts";
 import { finish } from "../../lib/steps.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { Replay } from "../../replication/raft/start/replay.ts";
@@ -32,6 +31,7 @@ import { sealBucket } from "../../storage/backend/sqlite/format/seal.ts";
 import { scanEntries, type WalFiles } from "../../storage/wal/salvage.ts";
 import type { AuthVersion, Losses, LostWrites, OldState } from "../report.ts";
 import { identifyPuts } from "./identify-puts.ts";
+import { overriding } from "./overriding.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { trialsOf } from "../../lib/testing/share.ts";
 import { frameHeaderBytes } from "../../storage/wal/format.ts";

@@ -1,9 +1,9 @@
 /** Ends the reads and writes of a rebuild when a shutdown is requested. */
 
 import type { Disk } from "../../lib/disk.ts";
-import { overriding } from "../../lib/overriding.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import { aroundReads } from "./around-reads.ts";
+import { overriding } from "./overriding.ts";
 
 /**
  * Returns a view of `disk` whose reads reject with the signal's reason once it has aborted. Writes continue,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { Cluster } from "../../raft/testing/cluster.ts";
 import { LinearizableReads, type LinearizableReadsOptions } from "./linearizable-reads.ts";
 

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { newWal, startTestServer } from "../../../test/framework/test-server.ts";
 import { errors } from "../../codec/errors/table.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 

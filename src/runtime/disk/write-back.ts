@@ -1,5 +1,5 @@
 /**
- * Sends the dirty pages of a file to the disk in paced chunks (../../lib/disk-pacer.ts). A sync would queue all
+ * Sends the dirty pages of a file to the disk in paced chunks (lib/disk-pacer.ts). A sync would queue all
  * of them at once.
  *
  * This makes nothing durable, so every sync stays where it is, and merely has less left to write. It needs

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 

@@ -5,12 +5,12 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { RangeRequest, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
-import type { IterationClock } from "../../lib/iteration-clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter, Histogram } from "../../lib/metrics.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { range, rangeText } from "../../state/requests/kv/range.ts";
 import { countTxn, txnText } from "../../state/requests/kv/txn.ts";
+import type { IterationClock } from "../iteration-clock.ts";
 import { type SlowTraces, traceAfterMs } from "./slow-traces.ts";
 
 export interface ReadTimesOptions {

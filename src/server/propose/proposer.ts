@@ -5,7 +5,6 @@ import { errors } from "../../codec/errors/table.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Term } from "../../lib/ids.ts";
-import type { IterationClock } from "../../lib/iteration-clock.ts";
 import { isBefore, parseVersion } from "../../lib/versions.ts";
 import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";
 import type { Done, Proposal, Proposals } from "../../state/apply/proposal.ts";
@@ -13,6 +12,7 @@ import type { Cluster } from "../../state/membership/cluster.ts";
 import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { leaseRevoke } from "../../state/requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../state/requests/request-kind.ts";
+import type { IterationClock } from "../iteration-clock.ts";
 import type { EtcdServerSettings } from "../server-options.ts";
 
 /** Maximum number of pending proposals. Further ones are rejected, as etcd does when apply falls behind. */

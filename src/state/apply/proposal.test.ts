@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { newWal, startTestServer } from "../../../test/framework/test-server.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { Wal } from "../../storage/wal/wal.ts";
 
 /** Runs a new member on a clock that always starts at the same time, and returns its request IDs. */

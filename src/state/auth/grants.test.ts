@@ -4,7 +4,7 @@ import { encodeRoleRow, type KeyPermission, PermissionType } from "../../codec/a
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { compareBytes, sameBytes } from "../../lib/bytes.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { Memtable } from "../mvcc/overlay/memtable.ts";
 import { AuthState } from "./auth-state.ts";
 import { type Access, PermissionTree } from "./permission-tree.ts";

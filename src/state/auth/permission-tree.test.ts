@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { type KeyPermission, PermissionType } from "../../codec/auth-row.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { PermissionTree } from "./permission-tree.ts";
 import { isValidRange } from "./roles.ts";
 import { randomRanges } from "./testing/random-ranges.ts";

@@ -2,9 +2,9 @@
 
 import type { UserRow } from "../../codec/auth-row.ts";
 import { errors } from "../../codec/errors/table.ts";
-import { decodeBase64 } from "../../lib/base64.ts";
 import type { MetaChange } from "../../storage/backend/backend.ts";
 import { type AuthState, sortedByBytes } from "./auth-state.ts";
+import { decodeBase64 } from "./base64.ts";
 import { rootName } from "./caller.ts";
 
 const noPassword = new Uint8Array(0);

@@ -7,8 +7,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseCheckpoint } from "../../codec/lease.ts";
 import type { LeaseId } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
 import { finish } from "../../lib/steps.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { Lessor } from "./lessor.ts";
 
 const tickMs = 500;

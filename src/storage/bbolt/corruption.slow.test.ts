@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { checkFile } from "./check-file.ts";
 import { DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../lib/assert.ts";
-import { Prng } from "../../lib/prng.ts";
 import { finish, isPause } from "../../lib/steps.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { checkFile } from "./check-file.ts";
 import { chunkBytes } from "./chunk-writer.ts";
 import { DatabaseFile } from "./database-file.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { Prng } from "../../lib/prng.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { openWal } from "./open.ts";
 import { checkContents, optionsFor, Recorder, testDir } from "./testing/crash-trial.ts";
 import { emptyModel, type ModelState } from "./testing/log-model.ts";

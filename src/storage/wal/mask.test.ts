@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { applyMask, chooseMask, hasZeroSector } from "./mask.ts";
 
 /** Builds a frame from a dummy header and `payload`. */

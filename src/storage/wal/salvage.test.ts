@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Entry, HardState } from "../../codec/raftpb/entry.ts";
-import { Prng } from "../../lib/prng.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { replaceWal, salvageWal, scanCommitted } from "./salvage.ts";
 import { entries, hardState, logDir, logMetadata, SmallLog, snapshotAt } from "./testing/small-log.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import type { HttpHeaders } from "../http.ts";
 import { HttpError, parseRequestHead, parseResponseHead } from "./head.ts";
 import { HttpParser } from "./parser.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../lib/prng.ts";
 import { eventually } from "../../lib/testing/eventually.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { encodeFields } from "../hpack/encoder.ts";
 import {

@@ -6,7 +6,7 @@ import { describe, it, type TestContext } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import tls from "node:tls";
 import packageJson from "../../../package.json" with { type: "json" };
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import {
   hasTestedInternals,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { webcrypto, X509Certificate } from "node:crypto";
 import { describe, it } from "node:test";
 import type { Extension } from "@peculiar/x509";
-import { Prng } from "../../lib/prng.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { randomSeed } from "../../lib/testing/random-seed.ts";
 import { fieldsOf } from "./certificate-fields.ts";
 import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { RegisterCall, RegisterOp, RegisterResult, SeenKey } from "./history.ts";
 import { checkLinearizable } from "./linearizability.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type DescMessage, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { gatewayPaths } from "../../../src/api/http/json/paths.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { callHandler } from "../../../src/transport/testing/standard-fetch.ts";
 import type { Random } from "../../framework/random.ts";
 import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";

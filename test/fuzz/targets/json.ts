@@ -10,8 +10,8 @@ import { writeMessage } from "../../../src/api/http/json/responses.ts";
 import { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import * as pb from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { Prng } from "../../../src/lib/prng.ts";
 import { finish } from "../../../src/lib/steps.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Random } from "../../framework/random.ts";
 import { catchExpected, type Target } from "../target.ts";
 

@@ -43,7 +43,7 @@ import {
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
 import { decodeTxnRequest } from "../../../src/codec/txn-request.ts";
 import { decodeWatchRequest } from "../../../src/codec/watch.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Random } from "../../framework/random.ts";
 import { catchExpected, type Target } from "../target.ts";
 import { decodesLikeGo } from "../wire-types.ts";

@@ -2,7 +2,7 @@
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { EtcdError } from "../../../src/codec/errors/etcd-error.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import type { Random } from "../../framework/random.ts";
 import { awaitResponse, checkStatus, LiveServer, noMetadata, peer } from "../live-server.ts";

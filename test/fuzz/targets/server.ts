@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import { toBinary, toJsonString } from "@bufbuild/protobuf";
 import { gatewayPaths } from "../../../src/api/http/json/paths.ts";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { encodeFields } from "../../../src/transport/hpack/encoder.ts";
 import { clientPreface } from "../../../src/transport/http2/protocol.ts";
 import { frameBytes, grpcFields, grpcMessage } from "../../../src/transport/testing/raw-client.ts";

@@ -24,7 +24,7 @@ import {
 import { Explore } from "../../../src/codec/gen/etclitepb/explore_pb.ts";
 import { Election } from "../../../src/codec/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/codec/gen/v3lockpb/v3lock_pb.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";

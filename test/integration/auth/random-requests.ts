@@ -2,7 +2,7 @@
  * Generates requests from their protobuf descriptors, so that a new field is covered without a change here.
  */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 
 /** A message in the form that `create` accepts. */
 export type Fields = Record<string, unknown>;

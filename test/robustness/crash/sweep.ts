@@ -1,7 +1,7 @@
 /** Corrupts the bytes of a store one at a time. See DESIGN.md for the expected behaviour. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import {
   randomMask,
   storeToSweep,

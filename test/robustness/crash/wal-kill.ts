@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { openWal } from "../../../src/storage/wal/open.ts";
 
 export const killMetadata = Uint8Array.from([7]);

@@ -3,7 +3,7 @@
  * crash during a call.
  */
 import { EtcdError, GrpcCode } from "../../../src/codec/errors/etcd-error.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Peer } from "../../../src/transport/grpc.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";

@@ -1,5 +1,5 @@
 /** Starts the clients that every random simulation has. */
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import { WatchCheck } from "../check/watch-check.ts";
 import { LeaseClient } from "./lease-client.ts";
 import { RangeClient } from "./range-client.ts";

@@ -1,5 +1,5 @@
 /** State shared by all simulated clients: the cluster, the checkers and the random source. */
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { History } from "../../framework/linearizability/history.ts";
 import type { LeaseCheck } from "../check/lease-check.ts";
 import type { ResponseCheck } from "../check/response-check.ts";

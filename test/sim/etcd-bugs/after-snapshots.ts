@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import type { MessageInit, MessageName } from "../../../src/codec/messages.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { RaftServer } from "../../../src/server/raft-server.ts";
 import type { Caller } from "../../../src/state/auth/caller.ts";
 import { authEnable } from "../../../src/state/requests/auth/enable.ts";

@@ -3,7 +3,7 @@ import { MemoryTarget } from "../../../src/backup/testing/memory-target.ts";
 import { backupRecords } from "../../../src/backup/trust-records.ts";
 import { fromBinary, type MessageInit, type MessageName, toBinary } from "../../../src/codec/messages.ts";
 import { concatBytes } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { TrustRecords } from "../../../src/server/trust/trust-record.ts";
 import {
   generateSecret,

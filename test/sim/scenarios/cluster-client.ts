@@ -41,7 +41,7 @@ import {
   StatusResponseSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Peer } from "../../../src/transport/grpc.ts";
 import { ClientNetwork } from "../clients/client-network.ts";
 import { bytesOf } from "../clients/workload.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { sameBytes } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
 import type { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { randomSeed } from "../../../src/lib/testing/random-seed.ts";
 import { trialsOf } from "../../../src/lib/testing/share.ts";
 import { framesEnd } from "../../../src/storage/wal/testing/small-log.ts";

@@ -1,7 +1,7 @@
 /** The faults that are specific to a shared log. They are injected in addition to those of faults.ts. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { MemberRemoveRequestSchema } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { ClientNetwork } from "../clients/client-network.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { SharedWorld } from "./shared-world.ts";

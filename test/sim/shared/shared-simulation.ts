@@ -7,7 +7,7 @@
  * an entry that the log lacks.
  */
 import { EntryType } from "../../../src/codec/raftpb/entry.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { History } from "../../framework/linearizability/history.ts";
 import { checkHistories } from "../check/history-check.ts";
 import { LeaseCheck } from "../check/lease-check.ts";

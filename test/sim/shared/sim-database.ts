@@ -2,7 +2,7 @@
  * The store of a simulated shared log: a model of a PostgreSQL primary with a synchronous standby, and of the
  * members' connections to it.
  */
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { LogStore, LogSummary } from "../../../src/replication/shared-log/log-store.ts";
 import {
   type AppendStep,

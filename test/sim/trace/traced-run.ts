@@ -12,7 +12,7 @@ import {
   MemberRemoveRequestSchema,
   PutRequestSchema,
 } from "../../../src/codec/gen/etcdserverpb/rpc_pb.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
 import { isLostData } from "../../../src/recovery/failure.ts";
 import { AutoFaults } from "../auto-faults.ts";

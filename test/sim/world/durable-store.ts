@@ -4,7 +4,7 @@
  */
 
 import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import { authBuckets, authEnabledKey } from "../../../src/state/auth/auth-state.ts";
 import type {
   Backend,

@@ -4,8 +4,8 @@
  * reordered and shorn, and Tseng et al. (DAC 2011) a corrupted page that had been written earlier.
  */
 
-import type { Prng } from "../../../src/lib/prng.ts";
 import type { DiskChange } from "../../../src/lib/testing/fault-disk.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { SimMember } from "./sim-member.ts";
 
 export const cardFaults = [

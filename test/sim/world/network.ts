@@ -5,7 +5,7 @@
 import { decodeMessage, encodeMessage } from "../../../src/codec/raft-message.ts";
 import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Events } from "./events.ts";
 
 /** Time to detect a connection whose other end has died. */

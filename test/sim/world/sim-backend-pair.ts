@@ -1,6 +1,6 @@
 /** An in-memory equivalent of `datadir/file-backend-pair.ts` for a simulated member's stores. */
 
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { BackendPair } from "../../../src/state/snapshot/backend-pair.ts";
 import { type Backend, type CheckResult, storedAlarm } from "../../../src/storage/backend/backend.ts";
 import { inconsistencyError } from "../../../src/storage/backend/errors.ts";

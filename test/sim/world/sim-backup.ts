@@ -15,9 +15,9 @@ import {
   type RaftIndex,
   type Revision,
 } from "../../../src/lib/ids.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
 import { sleep } from "../../../src/lib/sleep.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import type { Comparison } from "../../../src/recovery/facts.ts";
 import {
   type BaseSource,

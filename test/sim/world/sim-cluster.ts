@@ -1,7 +1,7 @@
 /** A cluster of simulated members, with its event queue and network. */
 
 import { createLogger, type LogFields, type Logger } from "../../../src/lib/logger.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/lib/testing/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
 import { isLostData } from "../../../src/recovery/failure.ts";

@@ -2,7 +2,7 @@
  * The witness's store. A request can be lost, take effect long after its sender has timed out or died, or
  * lose its response.
  */
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/lib/testing/prng.ts";
 import { finalTerm } from "../../../src/replication/raft/witness/register.ts";
 import type { Versioned, WitnessRecord, WitnessStore } from "../../../src/replication/raft/witness/store.ts";
 import type { Events } from "./events.ts";

@@ -22,8 +22,8 @@ import {
 } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { randomMessage } from "../../../codec/testing/random-message.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
-import { Prng } from "../../../lib/prng.ts";
 import { finish } from "../../../lib/steps.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { parseInSteps } from "./parse-in-steps.ts";
 import { parseDocument } from "./requests.ts";
 import { writeMessage } from "./responses.ts";

@@ -1,5 +1,5 @@
 /** `-w table`. */
-import { textTable } from "../../../lib/text-table.ts";
+import { textTable } from "../../flags/text-table.ts";
 import type { Printer } from "./results.ts";
 import {
   hashHeads,

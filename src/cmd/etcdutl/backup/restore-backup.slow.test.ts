@@ -21,7 +21,7 @@ import { encode } from "../../../codec/messages.ts";
 import { EntryType } from "../../../codec/raftpb/entry.ts";
 import { openStopped } from "../../../datadir/offline/open-stopped.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { randomSeed } from "../../../lib/testing/random-seed.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../../state/mvcc/store.ts";

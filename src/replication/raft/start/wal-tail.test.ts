@@ -7,7 +7,7 @@ import { encodeRaftRequest } from "../../../codec/raft-internal.ts";
 import { type ConfState, type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import { noBytes } from "../../../lib/bytes.ts";
 import type { ClusterId, MemberId, RaftIndex, Revision, Term } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";
 import { ConfChangeType } from "../../../state/membership/cluster.ts";
 import { confStateKey, confStateToJson, metaBucket } from "../../../state/membership/conf-state-row.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { randomSeed } from "../../../lib/testing/random-seed.ts";
 import { auditLinesAt } from "./by-revision.ts";
 import { currentLines } from "./segments.ts";

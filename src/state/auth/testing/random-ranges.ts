@@ -4,7 +4,7 @@
  */
 import type { KeyPermission } from "../../../codec/auth-row.ts";
 import { fromBinaryKey } from "../../../lib/binary-key.ts";
-import type { Prng } from "../../../lib/prng.ts";
+import type { Prng } from "../../../lib/testing/prng.ts";
 
 const letters = ["a", "b", "c", "d", "e", "f", "g", "h"];
 

@@ -6,8 +6,8 @@
 import { errors } from "../../../codec/errors/table.ts";
 import type { RequestOp, TxnRequest } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { IntervalTree } from "../../../lib/interval-tree.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
+import { IntervalTree } from "../interval-tree.ts";
 import { checkDeleteRange, checkPutRequest, checkRange } from "./check-request.ts";
 
 /**

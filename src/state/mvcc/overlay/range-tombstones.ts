@@ -1,9 +1,9 @@
 /** The range tombstones of one memtable. See "Large deletions" in ../DESIGN.md. */
 
 import { type LeaseId, noLease, type Revision } from "../../../lib/ids.ts";
-import { IntervalTree } from "../../../lib/interval-tree.ts";
 import type { KeyMetadata, RangeTombstone } from "../../../storage/backend/backend.ts";
 import { precedes, spanOfTombstone } from "../../../storage/backend/range-tombstone.ts";
+import { IntervalTree } from "../interval-tree.ts";
 
 /** The fields of a version that decide whether a range tombstone deletes it. */
 export type Deletable = Pick<KeyMetadata, "key" | "lease" | "modRevision" | "sub">;

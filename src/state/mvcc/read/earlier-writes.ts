@@ -2,8 +2,8 @@
 
 import type { PutRequest, RequestOp } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { IntervalTree } from "../../../lib/interval-tree.ts";
 import type { KeySpan } from "../../../storage/backend/backend.ts";
+import { IntervalTree } from "../interval-tree.ts";
 import { spanOf } from "./read-view.ts";
 
 export class EarlierWrites {

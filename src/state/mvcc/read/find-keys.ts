@@ -2,8 +2,8 @@
 
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import { SubstringSearch } from "../../../lib/substring-search.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { SubstringSearch } from "../substring-search.ts";
 import { pageBytesMax } from "./level.ts";
 import { keysPerStep, MergedScan } from "./merged-scan.ts";
 import { isEmpty, type ReadView } from "./read-view.ts";

@@ -4,8 +4,8 @@
  */
 
 import type { Steps } from "../../../lib/steps.ts";
-import { SubstringSearch } from "../../../lib/substring-search.ts";
 import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import { SubstringSearch } from "../substring-search.ts";
 import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";
 import type { ReadView } from "./read-view.ts";

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { noLease, type Revision } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
 import { finish } from "../../../lib/steps.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import type { KeySpan, SealedMemtable, Version } from "../../../storage/backend/backend.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
 import { MemoryBackend } from "../../../storage/backend/memory/memory-backend.ts";

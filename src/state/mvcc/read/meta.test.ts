@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { Prng } from "../../../lib/prng.ts";
 import { finish } from "../../../lib/steps.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { storeFixture } from "../testing/fixture.ts";
 import { bytes, term } from "../testing/requests.ts";
 

@@ -1,7 +1,7 @@
 /** Indexes watchers by key: single keys in a Map, ranges in an interval tree. */
 
-import { IntervalTree } from "../../../lib/interval-tree.ts";
 import type { BinaryKey } from "../../../storage/backend/backend.ts";
+import { IntervalTree } from "../interval-tree.ts";
 import type { StoreWatcher } from "./watcher.ts";
 import { WatcherGroup } from "./watcher.ts";
 

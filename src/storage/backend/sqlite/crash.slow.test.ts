@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { compareCounts, compareWith, expectedOf } from "../testing/compare.ts";
 import { crashHistory } from "../testing/crash-history.ts";
 import { KnownHistory } from "../testing/known-history.ts";

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Revision } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { sqliteDriver } from "../../../runtime/sqlite/sqlite-driver.ts";
 import { type BinaryKey, plainKeyBytesMax, type Retry, type SealedMemtable } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";

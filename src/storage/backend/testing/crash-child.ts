@@ -2,7 +2,7 @@
  * Resumes a known history from the store's position and writes until killed. Prints acknowledged applied
  * indexes as `open N`, `written N` and `durable N`. Arguments: directory, seed.
  */
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { openSqliteBackend } from "../sqlite/sqlite-backend.ts";
 import { crashHistory } from "./crash-history.ts";
 import { KnownHistory } from "./known-history.ts";

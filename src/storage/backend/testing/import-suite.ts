@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseId, RaftIndex } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import type { Backend, SealedMemtable } from "../backend.ts";
 import { type ContractSubject, countAll, everything, plain, rev } from "./contract-subject.ts";
 import { HistoryBuilder } from "./history-builder.ts";

@@ -2,7 +2,7 @@
  * A history that is reproducible from its seed, one memtable at a time, so that a store can be verified at
  * any position.
  */
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseId } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { shareOf } from "../../../lib/testing/share.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
 import { type ContractSubject, countAll, plain, rev } from "./contract-subject.ts";

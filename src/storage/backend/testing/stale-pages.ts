@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../lib/prng.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import type { SealedMemtable } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { fileName } from "../sqlite/format/schema.ts";

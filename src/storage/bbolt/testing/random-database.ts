@@ -2,9 +2,9 @@
 
 import { compareBytes } from "../../../lib/bytes.ts";
 import type { Disk } from "../../../lib/disk.ts";
-import type { Prng } from "../../../lib/prng.ts";
 import { finish, isPause } from "../../../lib/steps.ts";
 import { FaultDisk } from "../../../lib/testing/fault-disk.ts";
+import type { Prng } from "../../../lib/testing/prng.ts";
 import { type BucketSource, bucketOf, type Row } from "../database-source.ts";
 import { pageBytes } from "../format.ts";
 import { planDatabase } from "../plan-database.ts";

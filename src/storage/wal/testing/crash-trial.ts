@@ -3,8 +3,8 @@
  * recovered log must equal the state after some batch and include every acknowledged batch.
  */
 import type { RaftIndex } from "../../../lib/ids.ts";
-import { Prng } from "../../../lib/prng.ts";
 import { type DiskFault, type DiskOperation, FaultDisk } from "../../../lib/testing/fault-disk.ts";
+import { Prng } from "../../../lib/testing/prng.ts";
 import { openWal } from "../open.ts";
 import type { Wal, WalContents, WalOptions } from "../wal.ts";
 import {

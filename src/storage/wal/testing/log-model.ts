@@ -13,7 +13,7 @@ import {
 } from "../../../codec/raftpb/entry.ts";
 import { crc32c } from "../../../lib/crc32c.ts";
 import type { MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
-import type { Prng } from "../../../lib/prng.ts";
+import type { Prng } from "../../../lib/testing/prng.ts";
 import type { WalBatch, WalContents } from "../wal.ts";
 
 /** The log at one point in time. `entries` starts after `base`. */

@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { flipBit } from "../../../../../test/framework/corrupt-files.ts";
 import type { Revision } from "../../../../lib/ids.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { trialsOf } from "../../../../lib/testing/share.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../../../runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { IntegerSet } from "./integer-set.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { trialsOf } from "../../../../lib/testing/share.ts";
 import { BackendCorruptError, type VersionId } from "../../errors.ts";
 import {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../../../runtime/sqlite/sqlite.ts";
 import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { agedStore, pageFaults, putStore } from "../../testing/stale-pages.ts";

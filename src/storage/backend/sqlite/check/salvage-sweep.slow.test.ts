@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { trialsOf } from "../../../../lib/testing/share.ts";
 import { BackendCorruptError } from "../../errors.ts";
 import { MemoryBackend } from "../../memory/memory-backend.ts";

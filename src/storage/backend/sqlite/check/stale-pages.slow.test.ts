@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { trialsOf } from "../../../../lib/testing/share.ts";
 import { referenceCheck } from "../../testing/reference-check.ts";
 import { agedStore, changedResponse, endings, pageFaults, putStore } from "../../testing/stale-pages.ts";

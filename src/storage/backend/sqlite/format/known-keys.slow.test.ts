@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { randomSeed } from "../../../../lib/testing/random-seed.ts";
 import { HistoryBuilder } from "../../testing/history-builder.ts";
 import { openSqliteBackend } from "../sqlite-backend.ts";

@@ -17,7 +17,7 @@ import { after, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { crc32c } from "../../../../lib/crc32c.ts";
 import type { Revision } from "../../../../lib/ids.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { Backend } from "../../backend.ts";
 import { isStoreFull } from "../../errors.ts";

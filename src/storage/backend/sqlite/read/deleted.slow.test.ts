@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import type { KeySpan, ScanPartOptions } from "../../backend.ts";
 import { BackendCorruptError } from "../../errors.ts";

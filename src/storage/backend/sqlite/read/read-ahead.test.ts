@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Revision } from "../../../../lib/ids.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { sqliteDriver } from "../../../../runtime/sqlite/sqlite-driver.ts";
 import { tombstoneFields } from "../format/key-metadata.ts";
 import { linkTo } from "../format/lineage.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { fromBinaryKey, toBinaryKey } from "../../../../lib/binary-key.ts";
-import { Prng } from "../../../../lib/prng.ts";
+import { Prng } from "../../../../lib/testing/prng.ts";
 import { KeySlots } from "./key-slots.ts";
 
 for (const seed of [1, 2, 3]) {

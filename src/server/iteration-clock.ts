@@ -4,7 +4,7 @@
  * then every 64th. Times are exact under light load and up to tens of microseconds stale under heavy load. (A
  * get calls it five times and takes two microseconds.)
  */
-import type { Clock } from "./clock.ts";
+import type { Clock } from "../lib/clock.ts";
 
 const exactCalls = 4;
 const callsPerRead = 64;

@@ -1,5 +1,5 @@
 /** Base64 decoding for modules that cannot use runtime APIs. */
-import { fromBinaryKey } from "./binary-key.ts";
+import { fromBinaryKey } from "../../lib/binary-key.ts";
 
 /** Every runtime has it, but the ECMAScript library does not declare it. */
 const { atob } = globalThis as unknown as { atob(text: string): string };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "./prng.ts";
-import { finish } from "./steps.ts";
+import { finish } from "../../lib/steps.ts";
+import { Prng } from "../../lib/testing/prng.ts";
 import { SubstringSearch } from "./substring-search.ts";
 
 describe("SubstringSearch", () => {

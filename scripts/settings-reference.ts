@@ -2,10 +2,10 @@
  * Generates the tables in docs/reference/configuration.md and etcd-config.example.yml from the option tables.
  * A test checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
-import { optionSections } from "./config.ts";
-import { gateEntries } from "./feature-gates.ts";
-import { typeName } from "./kind-descriptions.ts";
-import type { Option, Status } from "./option.ts";
+import { optionSections } from "../src/config/config.ts";
+import { gateEntries } from "../src/config/feature-gates.ts";
+import { typeName } from "../src/config/kind-descriptions.ts";
+import type { Option, Status } from "../src/config/option.ts";
 import {
   adviceFor,
   currentForm,
@@ -13,7 +13,7 @@ import {
   ignoredKeys,
   removedFlags,
   replacementOf,
-} from "./removed-flags.ts";
+} from "../src/config/removed-flags.ts";
 
 type Table = Readonly<Record<string, Option>>;
 

@@ -3,7 +3,7 @@
  * megabytes long, where `indexOf` and regular expressions take time proportional to the product of the
  * lengths and cannot pause.
  */
-import type { Steps } from "./steps.ts";
+import type { Steps } from "../../lib/steps.ts";
 
 const bytesPerStep = 32 * 1024;
 

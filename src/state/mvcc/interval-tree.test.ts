@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Random } from "../../test/framework/random.ts";
+import { Random } from "../../../test/framework/random.ts";
 import { IntervalTree } from "./interval-tree.ts";
 
 function found(tree: IntervalTree<string>, point: string): string[] {
