@@ -3,9 +3,9 @@
  * an empty one.
  */
 import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
 import { corruptFile } from "../../framework/corrupt-randomly.ts";
 import type { Random } from "../../framework/random.ts";
-import { pause } from "./host.ts";
 import type { UnattendedCluster } from "./unattended-cluster.ts";
 
 type Accident = (world: UnattendedCluster, random: Random) => Promise<unknown>;
@@ -14,72 +14,72 @@ const shortMs = 10_000;
 const longMs = 25_000;
 
 export const accidents: Readonly<Record<string, Accident>> = {
-  "the leader is killed": async (world) => (await world.leader()).server?.kill(),
+  "the leader is killed": async (world) => (await world.leader()).signal("KILL"),
 
-  "all members are killed": ({ hosts }) => Promise.all(hosts.map(({ server }) => server?.kill())),
+  "all members are killed": ({ members }) => Promise.all(members.map((member) => member.signal("KILL"))),
 
-  "a host is powered off temporarily": async ({ hosts }, random) => {
-    const host = random.pick(hosts);
-    await host.switchOff();
+  "a host is powered off temporarily": async ({ members }, random) => {
+    const member = random.pick(members);
+    await member.host.switchOff();
     await pause(longMs);
-    host.switchOn();
+    await member.boot();
   },
 
   "the leader hangs": async (world) => {
-    const { server } = await world.leader();
-    server?.signal("SIGSTOP");
+    const leader = await world.leader();
+    await leader.signal("STOP");
     await pause(shortMs);
-    server?.signal("SIGCONT");
+    await leader.signal("CONT");
   },
 
-  "a disk is replaced": async ({ hosts }, random) => {
-    const host = random.pick(hosts);
-    await host.switchOff();
-    host.eraseDisk();
-    host.switchOn();
+  "a disk is replaced": async ({ members }, random) => {
+    const member = random.pick(members);
+    await member.host.switchOff();
+    member.eraseDisk();
+    await member.boot();
   },
 
-  "a file is corrupted on disk": async ({ hosts }, random) => {
-    const host = random.pick(hosts);
-    corruptFile(host.dataDir, random);
-    await host.server?.kill();
+  "a file is corrupted on disk": async ({ members }, random) => {
+    const member = random.pick(members);
+    corruptFile(member.dataDir, random);
+    await member.signal("KILL");
   },
 
-  "a disk is full": async ({ hosts }, random) => {
-    const { disk } = random.pick(hosts);
+  "a disk is full": async ({ members }, random) => {
+    const { disk } = random.pick(members);
     await disk.fill(0);
     await pause(longMs);
     await disk.free();
   },
 
-  "all disks are full": async ({ hosts }) => {
-    for (const { disk } of hosts) await disk.fill(0);
+  "all disks are full": async ({ members }) => {
+    for (const { disk } of members) await disk.fill(0);
     await pause(shortMs);
-    for (const { disk } of hosts) await disk.free();
+    for (const { disk } of members) await disk.free();
   },
 
   "the leader is partitioned": async (world) => {
     const leader = await world.leader();
-    await leader.unplug();
+    await leader.host.unplug();
     await pause(longMs);
-    await leader.plugIn();
+    await leader.host.plugIn();
   },
 
-  "the network switch loses power": async ({ hosts }) => {
-    for (const host of hosts) await host.unplug();
+  "the network switch loses power": async ({ members }) => {
+    for (const { host } of members) await host.unplug();
     await pause(shortMs);
-    for (const host of hosts) await host.plugIn();
+    for (const { host } of members) await host.plugIn();
   },
 
-  "a certificate expires and is replaced later": async ({ hosts, certificates }, random) => {
-    const { dir } = random.pick(hosts);
+  "a certificate expires and is replaced later": async ({ members, certificates }, random) => {
+    const { dir } = random.pick(members);
     await certificates.issue(dir, -0.001);
     await pause(longMs);
     await certificates.issue(dir);
   },
 
-  "all certificates are replaced": ({ hosts, certificates }) =>
-    Promise.all(hosts.map(({ dir }) => certificates.issue(dir))),
+  "all certificates are replaced": ({ members, certificates }) =>
+    Promise.all(members.map(({ dir }) => certificates.issue(dir))),
 
   "all hosts get new addresses": (world) => world.moveAll(),
 

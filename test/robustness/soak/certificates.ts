@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import type { Settings } from "./host.ts";
+import type { Settings } from "./supervised-member.ts";
 
 export class Certificates {
   readonly ca: TestCa;

@@ -61,7 +61,7 @@ export class Kubernetes {
 
   async #startAll(): Promise<void> {
     const file = (name: string) => join(this.#dir, name);
-    this.#api = await this.#kube.startApi(this.#cluster.hosts, [
+    this.#api = await this.#kube.startApi(this.#cluster.members, [
       `--etcd-cafile=${caFile(this.#dir)}`,
       `--etcd-certfile=${file("cert.pem")}`,
       `--etcd-keyfile=${file("key.pem")}`,

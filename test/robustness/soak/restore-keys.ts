@@ -29,9 +29,9 @@ export async function restoreKeys({ world, binary, revision, dir, writers }: Los
     intervalMs: 1_000,
   });
   const restored = await ServerProcess.ready({ binary, dir });
-  const [host] = world.hosts;
+  const [member] = world.members;
   const args = ["--endpoints", restored.url, "--user", `root:${password}`, "make-mirror", "--prefix", prefix];
-  const to = ["--dest-user", `root:${password}`, ...certificateFlags(host!.dir), host!.clientUrl];
+  const to = ["--dest-user", `root:${password}`, ...certificateFlags(member!.dir), member!.clientUrl];
   // make-mirror keeps following changes until it is killed.
   const mirror = spawn(binary, ["ctl", ...args, ...to], { stdio: "inherit", env: cleanEnvironment() });
   killOnExit(mirror);

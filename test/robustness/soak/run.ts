@@ -5,7 +5,10 @@
  */
 
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { kubeBinaries } from "../../compat/kubernetes/control-planes.ts";
+import { continueInPrivateNetwork } from "../../framework/hosts/network.ts";
 import { Random, seedFrom } from "../../framework/random.ts";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
@@ -13,7 +16,6 @@ import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { printTable } from "../../framework/table.ts";
 import { accidents } from "./accidents.ts";
-import { pause } from "./host.ts";
 import { Kubernetes } from "./kubernetes.ts";
 import { restoreKeys } from "./restore-keys.ts";
 import { UnattendedCluster } from "./unattended-cluster.ts";
@@ -34,6 +36,9 @@ const { options, binary, dir } = setUpSuite(
   --kubernetes    also run a Kubernetes control plane on the cluster
   --seed S        repeat the random choices of a run, but not its timing`,
 );
+
+if (options.kubernetes) await kubeBinaries();
+await continueInPrivateNetwork(import.meta.filename);
 
 const diskBytes = 192 * 1024 * 1024;
 /** Time allowed for the cluster to become healthy again on a heavily loaded host. */
@@ -89,10 +94,10 @@ if (report.failures.length > 0) keepScratchDirs();
 process.exit();
 
 async function bootstrap(): Promise<void> {
-  for (const host of world.hosts) host.switchOn();
+  await world.bootAll();
   await world.waitUntilHealthy(recoveryTimeoutMs);
-  const exited = world.hosts.find(({ exitCount }) => exitCount > 0);
-  if (exited) throw new Error(`${exited.name} exited during bootstrap\n${exited.server?.logTail()}`);
+  const exited = world.members.find(({ hasExited }) => hasExited);
+  if (exited) throw new Error(`${exited.name} exited during bootstrap\n${exited.host.log.slice(-4000)}`);
   writers.start();
   await waitForWrite();
 }

@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
+import { configFile, type Host } from "../../../framework/hosts/host.ts";
 import { launchChromium } from "../../browser/chromium.ts";
 import { logIn } from "../../browser/console-page.ts";
 import { type GuideHosts, ready, tls } from "./guide-hosts.ts";
 import { installOwnCa, startPair } from "./guides.ts";
-import { configFile, type Host } from "./host.ts";
 
 type Step = () => Promise<unknown>;
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { CodeBlocks } from "../../../framework/document-session.ts";
-import { Host } from "./host.ts";
+import { Host, type HostOptions } from "../../../framework/hosts/host.ts";
 
 export const production = new CodeBlocks("docs/operations/production-deployment.md");
 export const clustering = new CodeBlocks("docs/operations/clustering.md");
@@ -14,19 +14,28 @@ export class GuideHosts {
   /** The members' hosts. */
   readonly hosts: Host[] = [];
   readonly #all: Host[] = [];
-  readonly #dir: string;
-  readonly #share: string;
+  readonly #options: HostOptions;
 
-  constructor(dir: string) {
-    this.#dir = dir;
-    this.#share = mkdtempSync(join(dir, "share-"));
-    chmodSync(this.#share, 0o777);
+  /** The hosts share one directory, as /mnt. */
+  constructor(dir: string, commandsDir: string) {
+    const share = mkdtempSync(join(dir, "share-"));
+    chmodSync(share, 0o777);
+    this.#options = { parentDir: dir, commandsDir, mounts: { "/mnt": share }, diskBytes: 256 * 1024 * 1024 };
   }
 
   async host(number: number): Promise<Host> {
-    const host = await Host.create(this.#dir, this.#share, number);
+    const host = await Host.create(number, this.#options);
     this.#all.push(host);
     return host;
+  }
+
+  /** Kills the server, so that its peers see their connections close, and discards the host. */
+  async destroy(host: Host): Promise<void> {
+    if (!host.isOn) return;
+
+    await host.run("systemctl kill etclite");
+    await host.switchOff();
+    await host.disk?.discard();
   }
 
   /** Follows the first section of the production guide, up to the start. */
@@ -74,6 +83,6 @@ export class GuideHosts {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const host of this.#all) await host[Symbol.asyncDispose]();
+    for (const host of this.#all) await this.destroy(host);
   }
 }

@@ -1,12 +1,10 @@
 /** Follows the guides. The only change to their commands is a shared directory instead of S3. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
-import { repository } from "../../../framework/paths.ts";
+import { configFile, type Host } from "../../../framework/hosts/host.ts";
 import { type GuideHosts, production, ready, tls } from "./guide-hosts.ts";
-import { configFile, type Host } from "./host.ts";
 
 export const witness = new CodeBlocks("docs/operations/witness.md");
 export const device = new CodeBlocks("docs/operations/single-device.md");
@@ -15,7 +13,7 @@ const endpoints = (scheme: string) => `--endpoints ${[1, 2, 3].map((at) => `${sc
 const files = (dir: string, user = "app") =>
   `--cacert ${dir}/ca.crt --cert ${dir}/${user}.crt --key ${dir}/${user}.key`;
 const copy = (from: Host, to: Host, name: string) =>
-  cpSync(join(from.home, name), join(to.home, name), { recursive: true });
+  cpSync(from.homePath(name), to.homePath(name), { recursive: true });
 const restart = "systemctl stop etclite; systemctl start --no-block etclite";
 
 export async function startPair(site: GuideHosts): Promise<[Host, Host, Host]> {
@@ -52,7 +50,7 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     assert.match((await first.run(onShare(production.take("utl drill")))).stderr, /files are intact/);
     assert.equal(await client.must("curl -f 10.0.0.3:2381/readyz"), "ok\n");
 
-    await third[Symbol.asyncDispose]();
+    await site.destroy(third);
     site.hosts[2] = await site.host(3);
     await site.hosts[2].must("etclite join --start", await first.must("etclite utl join-token"));
     await first.must(ready);
@@ -83,10 +81,8 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
   },
 
   async "a single device with a backup, and its replacement"(site) {
-    // `init` creates the backup's directory only on a host that has the unit.
-    const installUnit = `install -D -m 644 -t /etc/systemd/system '${repository}/deploy/systemd/etclite.service'`;
     const host = await site.host(1);
-    await host.must(`${installUnit}\n${device.take("init --backup-to")}`);
+    await host.must(device.take("init --backup-to"));
     await host.must(`cat >> ${configFile}`, device.take("memory-limit: 128MiB\nrecovery: automatic"));
     assert.match(await host.must(device.take("systemctl start")), /^OK\n[\s\S]*No problems/);
 
@@ -96,10 +92,10 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     };
     await eventually("the drill restores the key", hasKey, { timeoutMs: 60_000 });
     const token = await host.must(device.take("utl join-token"));
-    await host[Symbol.asyncDispose]();
+    await site.destroy(host);
 
     const replacement = await site.host(1);
-    await replacement.must(`${installUnit}\n${device.take("--from-token")}`, token);
+    await replacement.must(device.take("--from-token"), token);
     await replacement.must("etclite ctl status --wait 100s");
     assert.equal(await replacement.must("etclite ctl get greeting --print-value-only"), "hello\n");
   },
@@ -132,7 +128,7 @@ export const guides: Record<string, (site: GuideHosts) => Promise<void>> = {
     const token = await first.must("etclite utl join-token");
     await second.must("systemctl kill etclite");
     await first.must(witness.take('"still here"'));
-    await first[Symbol.asyncDispose]();
+    await site.destroy(first);
 
     await second.must(restart);
     const status = witness.take("ctl witness status");

@@ -4,8 +4,8 @@ import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { type ApiServer, ControlPlanes, kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { type GuideHosts, ready } from "./guide-hosts.ts";
-import type { Host } from "./host.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 const backup = "/mnt/backup";
@@ -30,7 +30,7 @@ class KubeWriter {
 
   /** Replaces the files, which a running API server reads for each new connection, except the CA's. */
   install(host: Host, dir: string): void {
-    cpSync(join(host.home, dir), this.#files, { recursive: true });
+    cpSync(host.homePath(dir), this.#files, { recursive: true });
   }
 
   async start(): Promise<void> {
@@ -100,7 +100,7 @@ class KubeWriter {
  * the obstacle.
  */
 async function isAdmitted(host: Host, target: Host, dir: string, caDir: string): Promise<boolean> {
-  assert.ok(existsSync(join(host.home, dir, "kube.key")));
+  assert.ok(existsSync(host.homePath(`${dir}/kube.key`)));
   const files = `--cacert ${caDir}/ca.crt --cert ${dir}/kube.crt --key ${dir}/kube.key`;
   const { status } = await host.run(
     `etcdctl ${files} --endpoints ${target.address}:2379 get /registry/health`,
@@ -129,7 +129,7 @@ export async function wholeLife(
   /** Issues files for the API server, and keeps a copy on the operator's host. */
   const issue = async (name: string) => {
     await first.must(`etclite ctl cert issue kube --out ${name}`);
-    cpSync(join(first.home, name), join(operator.home, name), { recursive: true });
+    cpSync(first.homePath(name), operator.homePath(name), { recursive: true });
     kube.install(first, name);
   };
   const assertOnlyAdmitted = async (current: string, retired: readonly string[], hosts: readonly Host[]) => {
@@ -156,7 +156,7 @@ export async function wholeLife(
   });
   assert.deepEqual(whileGrowing, []);
 
-  await kube.during("a host dies", () => third[Symbol.asyncDispose]());
+  await kube.during("a host dies", () => site.destroy(third));
   const whileReplacing = await kube.during("its replacement", async () => {
     third = await site.host(4);
     await third.must("etclite join --name node3 --start", await first.must("etclite utl join-token"));
@@ -212,7 +212,7 @@ export async function wholeLife(
   });
   await assertOnlyAdmitted("evicted", ["original", "rotated"], [first, second]);
   await assertLockedOut(thief, first, stolenToken);
-  await thief[Symbol.asyncDispose]();
+  await site.destroy(thief);
   await kube.assertStored(first);
 
   // The eviction's token lists only the members that the thief cannot have added.
@@ -233,7 +233,7 @@ export async function wholeLife(
 
     let lost = new Set<string>();
     await kube.during("a rebuild", async () => {
-      await Promise.all([first, second].map((host) => host[Symbol.asyncDispose]()));
+      await Promise.all([first, second].map((host) => site.destroy(host)));
       const revision = await backedUpRevision();
       lost = new Set([...kube.acknowledged].filter(([, at]) => at > revision).map(([name]) => name));
 

@@ -3,9 +3,9 @@
  */
 import assert from "node:assert/strict";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
+import { configFile, type Host } from "../../../framework/hosts/host.ts";
 import { clustering, type GuideHosts, ready } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
-import { configFile, type Host } from "./host.ts";
 
 const tokenOf = (host: Host) => host.must("etclite utl join-token");
 const readKey = async (host: Host, key: string) =>
@@ -113,11 +113,11 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     const impostor = await site.host(6);
     await impostor.must("etclite join --name node4; etclite leave", token);
     await requireRefusal(first, "etclite leave node4", /node4 is running/);
-    await fourth[Symbol.asyncDispose]();
+    await site.destroy(fourth);
     await first.must("etclite leave node4; etclite leave node4");
     await requireVoters(first, "node1=1 node2=2 node3=33");
 
-    await second[Symbol.asyncDispose]();
+    await site.destroy(second);
     await requireRefusal(first, "etclite leave", /no quorum, because node2/);
     await requireRefusal(first, "etclite join --start", /was not restarted/, token);
 
@@ -183,7 +183,7 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     await second.must(ready);
 
     const token = await tokenOf(second);
-    await first[Symbol.asyncDispose]();
+    await site.destroy(first);
     const replacement = await site.host(3);
     await replacement.must("etclite join --name node1 --start", token);
     await requireVoters(replacement, "node1=3 node2=22");
@@ -219,7 +219,7 @@ export const membership: Record<string, (site: GuideHosts) => Promise<void>> = {
     const hosts = [await site.host(11), await site.host(12), await site.host(13)] as const;
     const rebuild = "etclite init --from-token --start a=10.0.0.11 b=10.0.0.12 c=10.0.0.13";
     await requireRefusal(hosts[0], rebuild, /still runs on node1/, stored);
-    for (const host of site.hosts) await host[Symbol.asyncDispose]();
+    for (const host of site.hosts) await site.destroy(host);
 
     const token = await hosts[0].must(rebuild, stored);
     for (const host of hosts.slice(1)) await host.must("etclite join --start", token);

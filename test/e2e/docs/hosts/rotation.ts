@@ -3,11 +3,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
+import { configFile, type Host } from "../../../framework/hosts/host.ts";
 import { type GuideHosts, production, ready, tls } from "./guide-hosts.ts";
 import { startPair } from "./guides.ts";
-import { configFile, type Host } from "./host.ts";
 
 const [rotate, issue, finish, evict] = [
   tls.take("etclite rotate\n"),
@@ -74,7 +73,7 @@ export const rotation: Record<string, (site: GuideHosts) => Promise<void>> = {
     );
     assert.deepEqual(failures, []);
 
-    const textOf = (name: string) => readFileSync(join(first.home, name), "utf8");
+    const textOf = (name: string) => readFileSync(first.homePath(name), "utf8");
     assert.doesNotMatch(textOf("renewals"), /expired/, textOf("errors"));
     await first.must(": > renewals");
     await eventually(
@@ -121,7 +120,7 @@ export const rotation: Record<string, (site: GuideHosts) => Promise<void>> = {
     assert.match(await first.must(`${local} member list`), /^(.*node[12].*\n){2}$/);
     assert.equal(plaintextConnections, 0);
 
-    await thief[Symbol.asyncDispose]();
+    await site.destroy(thief);
     const replacement = await site.host(3);
     await replacement.must("etclite join --name node3; systemctl start etclite", token);
     assert.match(await first.must(ready), /Any one member may stop/);
@@ -174,7 +173,7 @@ export const rotation: Record<string, (site: GuideHosts) => Promise<void>> = {
     const token = await host.must(rotate);
     await host.must(`${issue}\ncp -r app-new /mnt/current; ${finish}`);
     await host.must("etclite ctl put /app/key confidential; systemctl stop etclite");
-    await host[Symbol.asyncDispose]();
+    await site.destroy(host);
 
     const rebuilt = await site.host(1);
     const get = (dir: string) => `etcdctl --endpoints 10.0.0.1:2379 ${files(dir)} get /app/key`;

@@ -3,15 +3,15 @@
  * there. Needs root.
  */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
 import { kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";
+import { createCommandsDir } from "../../../framework/hosts/host.ts";
+import { continueInPrivateNetwork } from "../../../framework/hosts/network.ts";
 import { Report } from "../../../framework/report.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
 import { tool } from "../../../framework/tools.ts";
 import { faults } from "./faults.ts";
 import { GuideHosts, production } from "./guide-hosts.ts";
 import { device, guides, witness } from "./guides.ts";
-import { prepareHosts } from "./host.ts";
 import { wholeLife } from "./life.ts";
 import { membership } from "./membership.ts";
 import { rotation } from "./rotation.ts";
@@ -21,7 +21,6 @@ const { options, binary, dir } = setUpSuite(
   {
     only: { type: "string", default: "" },
     "kubernetes-dir": { type: "string" },
-    inside: { type: "boolean" },
   },
   `  --only REGEX          the checks, whose names begin with "guide", "membership", "rotation", "fault" or "life"
                         "life" takes one cluster from its first host through a rotation and a theft to a rebuild
@@ -31,37 +30,20 @@ const filter = new RegExp(options.only);
 const kubernetesDir = options["kubernetes-dir"];
 const life = "life: one host, three, a replacement, a rotation, a theft and a rebuild under Kubernetes";
 
-if (!options.inside) {
-  // The build may need the network. The end of the PID namespace stops every server.
-  await tool("etcdctl");
-  if (filter.test(life)) await kubeBinaries(kubernetesDir);
-  const args = [
-    "--net",
-    "--pid",
-    "--kill-child",
-    "--mount-proc",
-    "bash",
-    "-c",
-    '"$@"; exit $?',
-    "-",
-    process.execPath,
-    import.meta.filename,
-    ...process.argv.slice(2),
-    "--inside",
-  ];
-  process.exit(spawnSync("unshare", args, { stdio: "inherit" }).status ?? 1);
-}
+const etcdctl = await tool("etcdctl");
+if (filter.test(life)) await kubeBinaries(kubernetesDir);
+await continueInPrivateNetwork(import.meta.filename);
 
-await prepareHosts(dir, binary);
+const commandsDir = createCommandsDir(dir, { etclite: binary, etcdctl });
 const report = new Report({ filter });
 for (const [group, checks] of Object.entries({ guide: guides, membership, rotation, fault: faults })) {
   for (const [name, check] of Object.entries(checks)) {
-    await using site = new GuideHosts(dir);
+    await using site = new GuideHosts(dir, commandsDir);
     await report.check(`${group}: ${name}`, () => check(site), 300_000);
   }
 }
 {
-  await using site = new GuideHosts(dir);
+  await using site = new GuideHosts(dir, commandsDir);
   await report.check(life, () => wholeLife(site, { dir, binary, kubernetesDir }), 900_000);
 }
 if (options.only === "") {

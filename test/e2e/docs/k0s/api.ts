@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
-import type { Host } from "./host.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 
 /** Options for `eventually`. A controller can take minutes to start on a busy host. */
 export const slowRetries = { retryOnError: true, intervalMs: 500, timeoutMs: 300_000 } as const;

@@ -1,6 +1,7 @@
 /** The scenarios with an external cluster. */
 import assert from "node:assert/strict";
 import { CodeBlocks } from "../../../framework/document-session.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { assertHas, type Metadata, ready, writeEventually } from "./api.ts";
 import {
   assertRuns,
@@ -13,7 +14,6 @@ import {
   unmodified,
   withToken,
 } from "./guide.ts";
-import type { Host } from "./host.ts";
 import { copy, type Site } from "./site.ts";
 
 const production = new CodeBlocks("docs/operations/production-deployment.md");
@@ -74,7 +74,7 @@ export async function external(site: Site): Promise<void> {
 
     written.push(await writeEventually(first), await writeEventually(second));
     await assertHas(first, written);
-    assert.doesNotMatch(first.log, /etcdserver: permission denied/);
+    assert.doesNotMatch(first.logOf("k0scontroller"), /etcdserver: permission denied/);
   });
 
   await site.step("k0s backup and k0s etcd fail", async () => {

@@ -4,8 +4,8 @@ import { existsSync, linkSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { ready, slowRetries } from "./api.ts";
-import type { Host } from "./host.ts";
 import type { Site } from "./site.ts";
 
 export const guide = new CodeBlocks("docs/operations/k0s.md");

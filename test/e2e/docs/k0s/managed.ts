@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { databaseOf, zeroHeader } from "../../../framework/corrupt-files.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { assertHas, type Metadata, ready, slowRetries, write, writeEventually } from "./api.ts";
 import {
   assertRuns,
@@ -18,7 +19,6 @@ import {
   withToken,
   withVariables,
 } from "./guide.ts";
-import type { Host } from "./host.ts";
 import { printFigure } from "./measure.ts";
 import { copy, type Site } from "./site.ts";
 
@@ -26,7 +26,7 @@ import { copy, type Site } from "./site.ts";
 const withoutWait = (commands: string): string => commands.replace(/^until k0s kubectl.*\n/m, "");
 
 const logs = (host: Host, pattern: RegExp): Promise<void> =>
-  eventually(`${host.name} logs ${pattern}`, () => pattern.test(host.log), slowRetries);
+  eventually(`${host.name} logs ${pattern}`, () => pattern.test(host.logOf("k0scontroller")), slowRetries);
 
 export async function single(site: Site): Promise<void> {
   const [original, replacement] = [await site.host(1), await site.host(2)];

@@ -1,8 +1,8 @@
 /** The figures that the suite prints. They depend on the host's load, so it is printed beside them. */
 import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { type Metadata, write } from "./api.ts";
-import type { Host } from "./host.ts";
 
 export function printFigure(text: string): void {
   console.log(`     ${text} (load average ${loadavg()[0]!.toFixed(1)})`);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../../framework/document-session.ts";
 import { mustExec } from "../../../framework/exec.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
 import { assertHas, type Metadata, ready, slowRetries, writeEventually } from "./api.ts";
 import {
   assertRuns,
@@ -17,7 +18,6 @@ import {
   withToken,
   withVariables,
 } from "./guide.ts";
-import type { Host } from "./host.ts";
 import { failOver, printFigure, printMemory } from "./measure.ts";
 import { copy, type Site } from "./site.ts";
 import { Worker } from "./worker.ts";

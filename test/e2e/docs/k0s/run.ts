@@ -1,9 +1,10 @@
 /** `npm run suite -- k0s`: follows docs/operations/k0s.md on real k0s controllers; see DESIGN.md. */
-import { appendFileSync, copyFileSync, mkdirSync, readFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { requireRootAnd, runOnHost } from "../../../framework/containers/host.ts";
 import { sandboxImage } from "../../../framework/containers/images.ts";
 import { exec, mustExec } from "../../../framework/exec.ts";
+import { createCommandsDir } from "../../../framework/hosts/host.ts";
 import { Report } from "../../../framework/report.ts";
 import { select } from "../../../framework/select.ts";
 import { setUpSuite } from "../../../framework/suite.ts";
@@ -38,11 +39,10 @@ requireRootAnd({
   }),
 });
 
-const commandsDir = join(dir, "commands");
-mkdirSync(commandsDir);
-copyFileSync(binary, join(commandsDir, "etclite"));
-copyFileSync(join(import.meta.dirname, "systemctl.sh"), join(commandsDir, "systemctl"));
-if (only.includes("kine")) copyFileSync(await tool("kine"), join(commandsDir, "kine"));
+const commandsDir = createCommandsDir(dir, {
+  etclite: binary,
+  ...(only.includes("kine") && { kine: await tool("kine") }),
+});
 
 const setup: Setup = {
   dir,

@@ -1,9 +1,9 @@
 /** Runs the scenarios on the private host that run.ts has created. */
 import assert from "node:assert/strict";
 import { enterHost } from "../../../framework/containers/host.ts";
+import { createNetwork } from "../../../framework/hosts/network.ts";
 import { Report } from "../../../framework/report.ts";
 import { guide } from "./guide.ts";
-import { createNetwork } from "./host.ts";
 import { scenarios } from "./scenarios.ts";
 import { type Setup, Site } from "./site.ts";
 

@@ -2,12 +2,15 @@
 import { cpSync, linkSync } from "node:fs";
 import { join } from "node:path";
 import type { Image } from "../../../framework/containers/images.ts";
+import { Host } from "../../../framework/hosts/host.ts";
 import type { Report } from "../../../framework/report.ts";
-import { type Commands, Host } from "./host.ts";
 
 /** Everything that is prepared outside the private host. */
-export interface Setup extends Commands {
+export interface Setup {
   readonly dir: string;
+  readonly commandsDir: string;
+  /** Has the binaries of Kubernetes, and becomes /usr/local/sbin. */
+  readonly kubernetesDir: string;
   readonly only: readonly string[];
   /** The path of an unmodified k0s whose archive has etcd. */
   readonly k0s: string;
@@ -16,6 +19,9 @@ export interface Setup extends Commands {
 }
 
 const stepTimeoutMs = 900_000;
+/** These need images, programs or the internet, which the suite lacks. */
+const disabledComponents =
+  "coredns,konnectivity-server,kube-proxy,metrics-server,network-provider,update-prober";
 
 export class Site {
   readonly setup: Setup;
@@ -32,8 +38,16 @@ export class Site {
 
   /** Starts a host at 10.0.0.`number`, with the unmodified `k0s` in its working directory. */
   async host(number: number): Promise<Host> {
-    const host = await Host.create(join(this.setup.dir, this.#name), number, this.setup);
+    const host = await Host.create(number, {
+      parentDir: join(this.setup.dir, this.#name),
+      commandsDir: this.setup.commandsDir,
+      mounts: { "/usr/local/sbin": this.setup.kubernetesDir },
+      scriptSecondsMax: 300,
+    });
     this.#hosts.push(host);
+
+    await host.must(`rm -rf /etc/k0s /etc/systemd/system/k0s*
+      echo --disable-components=${disabledComponents} > /etc/default/k0scontroller.args`);
     linkSync(this.setup.k0s, host.homePath("k0s"));
     return host;
   }

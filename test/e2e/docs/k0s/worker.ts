@@ -6,8 +6,9 @@ import { eventually } from "../../../../src/lib/testing/eventually.ts";
 import { fakeKernelSettings, writeContainerdConfig } from "../../../framework/containers/kubelet-host.ts";
 import { Daemon } from "../../../framework/daemon.ts";
 import { mustExec } from "../../../framework/exec.ts";
+import type { Host } from "../../../framework/hosts/host.ts";
+import { suiteAddress } from "../../../framework/hosts/network.ts";
 import { call, get, type Metadata, slowRetries } from "./api.ts";
-import { type Host, suiteAddress } from "./host.ts";
 import type { Setup } from "./site.ts";
 
 const pods = "/api/v1/namespaces/default/pods";
