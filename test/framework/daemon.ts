@@ -8,16 +8,16 @@ export class Daemon {
   readonly logFile: string;
   /** How the process exited; undefined while it is running. */
   exit: string | undefined;
+  readonly exited: Promise<void>;
   readonly #child: ChildProcess;
-  readonly #exited: Promise<void>;
 
-  constructor(binary: string, args: readonly string[], logFile: string) {
+  constructor(binary: string, args: readonly string[], logFile: string, cwd?: string) {
     this.logFile = logFile;
     const log = openSync(logFile, "a");
-    this.#child = spawn(binary, args, { stdio: ["ignore", log, log], env: cleanEnvironment() });
+    this.#child = spawn(binary, args, { cwd, stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
     killOnExit(this.#child);
-    this.#exited = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       const end = (why: string): void => {
         this.exit ??= why;
         resolve();
@@ -45,7 +45,7 @@ export class Daemon {
   async stop(timeoutMs = 10_000): Promise<void> {
     this.#child.kill("SIGTERM");
     const timer = setTimeout(() => this.#child.kill("SIGKILL"), timeoutMs);
-    await this.#exited;
+    await this.exited;
     clearTimeout(timer);
   }
 }

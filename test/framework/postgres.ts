@@ -1,11 +1,9 @@
 /** Runs temporary PostgreSQL servers, standbys, PgBouncer and Pgpool-II on Linux. */
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import {
   appendFileSync,
   chownSync,
-  closeSync,
   existsSync,
-  openSync,
   readdirSync,
   readFileSync,
   realpathSync,
@@ -15,6 +13,7 @@ import { delimiter, dirname, join } from "node:path";
 import pg from "pg";
 import { eventually } from "../../src/lib/testing/eventually.ts";
 import { TestCa } from "../../src/transport/testing/test-ca.ts";
+import { Daemon } from "./daemon.ts";
 import { mustExec } from "./exec.ts";
 import { freePort } from "./ports.ts";
 import { scratchDir } from "./scratch.ts";
@@ -109,7 +108,7 @@ async function initTemplate(): Promise<string> {
   return join(dir, "data");
 }
 
-const daemons = new Set<Daemon>();
+const daemons = new Set<ProcessTree>();
 // This precedes the removal of the temporary directories.
 process.prependOnceListener("exit", () => {
   for (const daemon of daemons) daemon.killNow();
@@ -121,25 +120,20 @@ export async function killAllPostgres(): Promise<void> {
 }
 
 /** A process and its children. Each of PostgreSQL's children has its own process group. */
-class Daemon {
+class ProcessTree extends Daemon {
   readonly #dir: string;
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<unknown>;
 
   constructor(dir: string, ...command: readonly string[]) {
+    super(...unprivileged(...command), join(dir, "log"), dir);
     this.#dir = dir;
-    const log = openSync(join(dir, "log"), "a");
-    this.#child = spawn(...unprivileged(...command), { cwd: dir, stdio: ["ignore", log, log] });
-    closeSync(log);
     daemons.add(this);
-    this.#exited = new Promise((resolve) => this.#child.once("exit", resolve).once("error", resolve));
-    void this.#exited.then(() => daemons.delete(this));
+    void this.exited.then(() => daemons.delete(this));
   }
 
   /** Waits until `probe` resolves. Fails with the process's log if it exits. */
   ready(probe: () => Promise<unknown>): Promise<void> {
     return eventually(`the server in ${this.#dir} accepts connections`, () => {
-      if (!daemons.has(this)) throw new Error(`the server exited:\n${readFileSync(join(this.#dir, "log"))}`);
+      if (!daemons.has(this)) throw new Error(`the server exited:\n${this.log()}`);
       return probe().then(
         () => true,
         () => false,
@@ -151,11 +145,11 @@ class Daemon {
   signalAll(signal: NodeJS.Signals): number[] {
     if (!daemons.has(this)) return [];
     // A stopped parent starts no new children.
-    send(this.#child.pid!, "SIGSTOP");
+    send(this.pid, "SIGSTOP");
     const children = readdirSync("/proc")
       .map(Number)
-      .filter((pid) => pid > 0 && statusOf(pid)?.parent === this.#child.pid);
-    for (const pid of [...children, this.#child.pid!]) send(pid, signal);
+      .filter((pid) => pid > 0 && statusOf(pid)?.parent === this.pid);
+    for (const pid of [...children, this.pid]) send(pid, signal);
     return children;
   }
 
@@ -171,17 +165,17 @@ class Daemon {
 
   async kill(): Promise<void> {
     const children = this.killNow();
-    await this.#exited;
+    await this.exited;
     await eventually("the children exit", () =>
       children.every((pid) => (statusOf(pid)?.state ?? "Z") === "Z"),
     );
   }
 
-  async stop(): Promise<void> {
+  override async stop(): Promise<void> {
     if (!daemons.has(this)) return;
     this.signalAll("SIGCONT");
-    send(this.#child.pid!, "SIGINT"); // Fast shutdown, which does not wait for clients.
-    await this.#exited;
+    send(this.pid, "SIGINT"); // Fast shutdown, which does not wait for clients.
+    await this.exited;
   }
 }
 
@@ -241,7 +235,7 @@ export class PostgresServer {
    * without TLS.
    */
   readonly ca: TestCa | undefined;
-  #daemon: Daemon | undefined;
+  #daemon: ProcessTree | undefined;
 
   private constructor(dir: string, port: number, ca: TestCa | undefined) {
     this.dir = dir;
@@ -426,7 +420,7 @@ export class PostgresServer {
   async restart(): Promise<void> {
     await this.stop();
     const flags = ["-D", "data", "-k", this.dir, "-p", String(this.port)];
-    this.#daemon = new Daemon(this.dir, postgresBinary("postgres"), ...flags);
+    this.#daemon = new ProcessTree(this.dir, postgresBinary("postgres"), ...flags);
     await this.#daemon.ready(() => this.#administer("SELECT"));
   }
 
@@ -473,7 +467,7 @@ export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer>
     "server_round_robin = 1",
   ];
   writePrivate(join(dir, "pgbouncer.ini"), `${lines.join("\n")}\n`);
-  const daemon = new Daemon(dir, binary, "pgbouncer.ini");
+  const daemon = new ProcessTree(dir, binary, "pgbouncer.ini");
   await daemon.ready(() => queryOnce(connectTo(port, owner, owner), "SELECT"));
   return { port, kill: () => daemon.kill() };
 }
@@ -509,7 +503,15 @@ export async function startPgpool(
   const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`);
   writePrivate(join(dir, "pgpool.conf"), lines.join(""));
   writePrivate(join(dir, "pcp.conf"), "");
-  const daemon = new Daemon(dir, binary, "-n", "-f", join(dir, "pgpool.conf"), "-F", join(dir, "pcp.conf"));
+  const daemon = new ProcessTree(
+    dir,
+    binary,
+    "-n",
+    "-f",
+    join(dir, "pgpool.conf"),
+    "-F",
+    join(dir, "pcp.conf"),
+  );
   await daemon.ready(() => queryOnce(connectTo(port, owner, owner), "SELECT"));
   return { port };
 }
