@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { assertNothingLost, Ledger, type Observation } from "./ledger.ts";
+import { assertNothingLost, Ledger, type Observation, revisionsOf } from "./ledger.ts";
 
 /** Confirms 100 writes, after `change` has replaced each of their observations by any number of others. */
 function confirmWith(change: (observation: Observation) => Observation[]): Promise<void> {
@@ -34,6 +34,27 @@ describe("the ledger of a load", () => {
   it("rejects the loss of the renewed lease", async () => {
     const confirmed = confirmWithEvent((event) => [{ ...event, kind: "watched delete", key: "/app/leased" }]);
     await assert.rejects(confirmed, /leased was deleted/);
+  });
+
+  it("expects only the writes up to a restore's revision, and those after the restore", () => {
+    const ledger = new Ledger();
+    for (const revision of [2, 4, 3]) ledger.acknowledge(`key ${revision}`, revision);
+    assert.equal(ledger.lastRevision, 4);
+
+    assert.equal(ledger.rollBackTo(3), 1);
+    ledger.acknowledge("later", 9);
+    assert.deepEqual(ledger.permanent, { "key 2": 2, "key 3": 3, later: 9 });
+  });
+
+  it("does not take earlier writes for progress", async () => {
+    const ledger = new Ledger();
+    ledger.acknowledge("earlier", 2);
+    await assert.rejects(ledger.progress(1, { timeoutMs: 0 }), /timed out/);
+  });
+
+  it("reads revisions from JSON", () => {
+    assert.deepEqual(revisionsOf({ kvs: [{ key: "YQ==", mod_revision: "7" }] }), { a: 7 });
+    assert.deepEqual(revisionsOf({}), {});
   });
 
   it("rejects a store that lacks a write, or has another revision of it", () => {

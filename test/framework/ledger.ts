@@ -1,6 +1,6 @@
 /** Checks what a load has observed, across any number of restarts. */
 import assert from "node:assert/strict";
-import { eventually } from "../../src/lib/testing/eventually.ts";
+import { eventually, type PollOptions } from "../../src/lib/testing/eventually.ts";
 
 /** Something that a load has seen. No key is put twice. */
 export interface Observation {
@@ -11,6 +11,10 @@ export interface Observation {
 
 /** The revision of each key. */
 export type Revisions = Readonly<Record<string, number>>;
+
+export interface JsonRange {
+  readonly kvs?: readonly { readonly key: string; readonly mod_revision: string | number }[];
+}
 
 /** The number of acknowledged writes that shows that a store serves. */
 const progressWrites = 100;
@@ -38,9 +42,25 @@ export class Ledger {
     return Object.fromEntries([...this.#acknowledged].filter(([key]) => !this.#expires(key)));
   }
 
+  /** The highest revision of an acknowledged write, or 0. */
+  get lastRevision(): number {
+    return [...this.#acknowledged.values()].reduce((last, revision) => Math.max(last, revision), 0);
+  }
+
+  acknowledge(key: string, revision: number): void {
+    this.#acknowledged.set(key, revision);
+  }
+
+  /** Expects a restore to discard the writes after `revision`, and returns their number. */
+  rollBackTo(revision: number): number {
+    const discarded = [...this.#acknowledged].filter(([, written]) => written > revision);
+    for (const [key] of discarded) this.#acknowledged.delete(key);
+    return discarded.length;
+  }
+
   add({ kind, key, revision }: Observation): void {
     if (kind === "acknowledged") {
-      this.#acknowledged.set(key, revision);
+      this.acknowledge(key, revision);
       return;
     }
 
@@ -54,9 +74,15 @@ export class Ledger {
     else this.fail(new Error(`${key} was deleted at revision ${revision}`));
   }
 
-  /** Makes `confirm` reject with the first `error`. */
+  /** Makes `progress` and `confirm` reject with the first `error`. */
   fail(error: unknown): void {
     this.#failure ??= error;
+  }
+
+  /** Waits until `count` further writes are acknowledged. */
+  progress(count: number, options?: PollOptions): Promise<void> {
+    const target = this.#acknowledged.size + count;
+    return this.#until("writes are acknowledged", () => this.#acknowledged.size >= target, options);
   }
 
   /**
@@ -64,8 +90,7 @@ export class Ledger {
    * the keys with a TTL among those have expired.
    */
   async confirm(): Promise<void> {
-    const count = this.#acknowledged.size + progressWrites;
-    await this.#until("writes are acknowledged", () => this.#acknowledged.size >= count);
+    await this.progress(progressWrites);
 
     for (const [key, revision] of [...this.#acknowledged]) {
       await this.#until(`the watch reaches revision ${revision}`, () => this.watchFrom > revision);
@@ -74,12 +99,19 @@ export class Ledger {
     }
   }
 
-  #until(what: string, condition: () => boolean): Promise<void> {
-    return eventually(what, () => {
+  #until(what: string, condition: () => boolean, options?: PollOptions): Promise<void> {
+    const holds = () => {
       if (this.#failure !== undefined) throw this.#failure;
       return condition();
-    });
+    };
+    return eventually(what, holds, options);
   }
+}
+
+/** Takes the response to a range request as JSON, from the gateway or from `etcdctl get -w json`. */
+export function revisionsOf({ kvs = [] }: JsonRange): Revisions {
+  const entries = kvs.map((kv) => [Buffer.from(kv.key, "base64").toString(), Number(kv.mod_revision)]);
+  return Object.fromEntries(entries);
 }
 
 /** Asserts that `stored` has each of the `acknowledged` writes, with its revision. */

@@ -2,13 +2,11 @@
  * Rolling upgrade of a cluster under write load: from etcd 3.4 through 3.5 and 3.6 to the binary under test,
  * and on to etcd 3.7. After each step, every member must have all acknowledged writes.
  */
-import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
-import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { Cluster } from "../../framework/cluster/cluster.ts";
-import type { ClusterMember } from "../../framework/cluster/member.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { postJson } from "../../framework/http.ts";
+import { assertNothingLost, type JsonRange, Ledger, revisionsOf } from "../../framework/ledger.ts";
 import { tool } from "../../framework/tools.ts";
 import type { MigrationSuite } from "./migration.ts";
 
@@ -50,7 +48,7 @@ export async function exportInPlace(binary: string, data: string): Promise<void>
 
 class RollingUpgrade {
   readonly #cluster: Cluster;
-  readonly #acknowledged: string[] = [];
+  readonly #ledger = new Ledger();
   readonly #load: Promise<void>;
   #isStopped = false;
 
@@ -66,8 +64,7 @@ class RollingUpgrade {
       await this.#checkAll();
     }
     // Wait for enough writes to trigger a snapshot on every member.
-    const wanted = this.#acknowledged.length + 2 * snapshotCount;
-    await eventually("the cluster accepts writes", () => this.#acknowledged.length >= wanted);
+    await this.#ledger.progress(2 * snapshotCount);
     await this.#checkAll();
   }
 
@@ -84,10 +81,13 @@ class RollingUpgrade {
       const key = `key ${i}`;
       const { members } = this.#cluster;
       const { clientPort } = members[i % members.length]!;
-      const put = postJson(clientPort, "/v3/kv/put", { key: base64(key), value: base64(`${i}`) });
+      const put = postJson<{ header: { revision: string } }>(clientPort, "/v3/kv/put", {
+        key: base64(key),
+        value: base64(`${i}`),
+      });
       // The outcome of a failed put is unknown, so it is not checked.
       await put.then(
-        () => this.#acknowledged.push(key),
+        ({ header }) => this.#ledger.acknowledge(key, Number(header.revision)),
         () => {},
       );
       await new Promise((resolve) => setTimeout(resolve, everyMs));
@@ -96,19 +96,11 @@ class RollingUpgrade {
 
   /** Asserts that every member has all writes acknowledged so far. */
   async #checkAll(): Promise<void> {
-    const wanted = [...this.#acknowledged];
-    for (const server of this.#cluster.members) {
-      const found = await keysOf(server);
-      assert.deepEqual(
-        wanted.filter((key) => !found.has(key)),
-        [],
-      );
+    const acknowledged = this.#ledger.permanent;
+    const all = { key: base64("\0"), range_end: base64("\0"), keys_only: true };
+    for (const { clientPort } of this.#cluster.members) {
+      const stored = revisionsOf(await postJson<JsonRange>(clientPort, "/v3/kv/range", all));
+      assertNothingLost(stored, acknowledged);
     }
   }
-}
-
-async function keysOf({ clientPort }: ClusterMember): Promise<Set<string>> {
-  const all = { key: base64("\0"), range_end: base64("\0"), keys_only: true };
-  const { kvs = [] } = await postJson<{ kvs?: { key: string }[] }>(clientPort, "/v3/kv/range", all);
-  return new Set(kvs.map(({ key }) => Buffer.from(key, "base64").toString()));
 }

@@ -187,8 +187,8 @@ async function underLoad(
   const reader = new Reader(client, path);
   try {
     await change();
-    const soFar = writer.acknowledged.length;
-    const more = (): boolean => writer.acknowledged.length >= soFar + 50;
+    const soFar = writer.ledger.acknowledgedCount;
+    const more = (): boolean => writer.ledger.acknowledgedCount >= soFar + 50;
     await eventually("writes continue", more, { timeoutMs: 60_000 });
   } finally {
     await Promise.all([writer.stop(), reader.stop()]);

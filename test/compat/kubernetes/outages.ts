@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { assertNothingLost as assertStored, Ledger } from "../../framework/ledger.ts";
 import { type Report, withTimeout } from "../../framework/report.ts";
 import { untilRedundant } from "../../robustness/witness/test-witness.ts";
 import { type ControlPlanes, type Member, stopStore } from "./control-planes.ts";
@@ -51,7 +52,8 @@ async function killAndRestart(context: Context): Promise<void> {
  * between them.
  */
 export class Writer {
-  readonly acknowledged: string[] = [];
+  /** Has the objects' names and resource versions. */
+  readonly ledger = new Ledger();
   readonly failures: string[] = [];
   longestMs = 0;
   #isRunning = true;
@@ -73,7 +75,7 @@ export class Writer {
       }
       this.longestMs = Math.max(this.longestMs, performance.now() - last);
       last = performance.now();
-      this.acknowledged.push(`w${i}`);
+      this.ledger.acknowledge(`w${i}`, Number(JSON.parse(response.text).metadata.resourceVersion));
     }
   }
 
@@ -84,7 +86,7 @@ export class Writer {
 
   summary(): string {
     const pause = `longest write gap ${Math.round(this.longestMs)} ms`;
-    const counts = `${this.acknowledged.length} acknowledged, ${this.failures.length} failed`;
+    const counts = `${this.ledger.acknowledgedCount} acknowledged, ${this.failures.length} failed`;
     return [`${pause}, ${counts}`, ...this.failures].join("\n");
   }
 }
@@ -142,10 +144,10 @@ export async function pairChecks(world: ControlPlanes, report: Report): Promise<
       }
     })();
     const progress = async () => {
-      const [writes, renewed] = [writer.acknowledged.length, renewals.length];
+      const [writes, renewed] = [writer.ledger.acknowledgedCount, renewals.length];
       await eventually(
         "writes and renewals continue",
-        () => writer.acknowledged.length > writes + 50 && renewals.length > renewed + 1,
+        () => writer.ledger.acknowledgedCount > writes + 50 && renewals.length > renewed + 1,
       );
     };
     const ports = members.map(({ metricsPort }) => metricsPort);
@@ -185,15 +187,15 @@ async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round
   const { resourceVersion } = (await client.list(path)).metadata;
   const watch = client.watch(path, { resourceVersion });
   const writer = new Writer(client, path);
-  const written = (count: number) => (): boolean => writer.acknowledged.length >= count;
+  const written = (count: number) => (): boolean => writer.ledger.acknowledgedCount >= count;
   await eventually("writes succeed", written(50), { timeoutMs: 60_000 });
   const leader = await leaderOf(world, members);
   leader.server.signal(how);
   await leader.server.exited;
-  const soFar = writer.acknowledged.length;
+  const soFar = writer.ledger.acknowledgedCount;
   await eventually("writes continue without the old leader", written(soFar + 50), { timeoutMs: 90_000 });
   await world.restart(leader, members);
-  await eventually("writes continue after it rejoins", written(writer.acknowledged.length + 50), {
+  await eventually("writes continue after it rejoins", written(writer.ledger.acknowledgedCount + 50), {
     timeoutMs: 60_000,
   });
   await writer.stop();
@@ -257,8 +259,8 @@ async function shortQuorumLoss(context: Context): Promise<void> {
 
   const writer = new Writer(client, configMaps);
   const writeMore = (what: string) => {
-    const count = writer.acknowledged.length + 50;
-    return eventually(what, () => writer.acknowledged.length >= count, { timeoutMs: 60_000 });
+    const count = writer.ledger.acknowledgedCount + 50;
+    return eventually(what, () => writer.ledger.acknowledgedCount >= count, { timeoutMs: 60_000 });
   };
   const frozen = members.slice(1);
   try {
@@ -330,18 +332,18 @@ export async function assertNothingLost(
   watch: Watch,
 ): Promise<void> {
   assertWritesExist(await client.list(path), writer);
-  const last = writer.acknowledged.at(-1);
+  const names = Object.keys(writer.ledger.permanent);
+  const last = names.at(-1);
   await watch.until("the watch receives the last write", ({ object }) => object.metadata.name === last);
   const received = watch.changes();
   assert.equal(new Set(received).size, received.length, "duplicate watch events");
-  const missing = writer.acknowledged.filter((name) => !received.includes(`ADDED ${name}`));
+  const missing = names.filter((name) => !received.includes(`ADDED ${name}`));
   assert.deepEqual(missing, [], "acknowledged writes are missing from the watch");
 }
 
 function assertWritesExist({ items }: KubeList, writer: Writer): void {
-  const present = new Set(items.map(({ metadata }) => metadata.name));
-  const lost = writer.acknowledged.filter((name) => !present.has(name));
-  assert.deepEqual(lost, [], "acknowledged writes are missing");
+  const stored = items.map(({ metadata }) => [metadata.name, Number(metadata.resourceVersion)]);
+  assertStored(Object.fromEntries(stored), writer.ledger.permanent);
 }
 
 async function leaderOf(world: ControlPlanes, members: readonly Member[]): Promise<Member> {

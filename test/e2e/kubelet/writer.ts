@@ -1,8 +1,8 @@
 /** An application that writes through the client Service, with a new connection for each write. */
-import assert from "node:assert/strict";
 import type { ConnectionOptions } from "node:tls";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { GrpcClient } from "../../framework/grpc-client.ts";
+import { assertNothingLost, Ledger } from "../../framework/ledger.ts";
 import { withTimeout } from "../../framework/report.ts";
 import { TestClient } from "../../framework/test-client.ts";
 import { slowRetries } from "./node.ts";
@@ -21,8 +21,7 @@ export interface Outcomes {
 export class Writer {
   readonly #url: string;
   readonly #tls: ConnectionOptions;
-  /** The revision of each acknowledged write, by key. */
-  readonly #revisions = new Map<string, number>();
+  readonly #ledger = new Ledger();
   #outcomes: Outcomes = { acknowledged: 0, connectionErrors: [], writeErrors: [] };
   #attempts = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -49,7 +48,7 @@ export class Writer {
     try {
       await withTimeout(connection.connected, requestTimeoutMs, "the connection");
       errors = outcomes.writeErrors;
-      this.#revisions.set(
+      this.#ledger.acknowledge(
         key,
         await new TestClient(connection).put(key, "", { timeoutMs: requestTimeoutMs }),
       );
@@ -79,14 +78,12 @@ export class Writer {
 
   /** Expects a restore to discard the writes after `revision`. Call it while no member runs. */
   rollBackTo(revision: number): void {
-    for (const [key, written] of this.#revisions) {
-      if (written > revision) this.#revisions.delete(key);
-    }
+    this.#ledger.rollBackTo(revision);
   }
 
   /** Asserts that the cluster has every acknowledged write, at its revision. */
   async assertNothingLost(): Promise<void> {
-    const expected = [...this.#revisions];
+    const acknowledged = this.#ledger.permanent;
     const { rows } = await eventually(
       "the keys are read",
       () => {
@@ -96,10 +93,7 @@ export class Writer {
       slowRetries,
     );
 
-    const stored = new Map(rows.map(({ key, modRevision }) => [key, modRevision]));
-    assert.deepEqual(
-      expected.filter(([key, revision]) => stored.get(key) !== revision),
-      [],
-    );
+    const stored = Object.fromEntries(rows.map(({ key, modRevision }) => [key, modRevision]));
+    assertNothingLost(stored, acknowledged);
   }
 }

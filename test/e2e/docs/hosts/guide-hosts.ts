@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { CodeBlocks } from "../../../framework/document-session.ts";
 import { Host, type HostOptions } from "../../../framework/hosts/host.ts";
+import { assertNothingLost, Ledger, revisionsOf } from "../../../framework/ledger.ts";
 
 export const production = new CodeBlocks("docs/operations/production-deployment.md");
 export const clustering = new CodeBlocks("docs/operations/clustering.md");
@@ -62,23 +63,23 @@ export class GuideHosts {
    * afterwards. Resolves with the failures.
    */
   async underWrites(client: Host, ctl: () => string, body: () => Promise<void>): Promise<string[]> {
-    const [keys, failures]: [string[], string[]] = [[], []];
+    const ledger = new Ledger();
+    const failures: string[] = [];
     let isDone = false;
     const write = async () => {
       for (let at = 0; !isDone; at++) {
-        const { status, stderr } = await client.run(`${ctl()} put /app/w${at} v`);
-        if (status === 0) keys.push(`/app/w${at}`);
+        const key = `/app/w${at}`;
+        const { status, stdout, stderr } = await client.run(`${ctl()} put ${key} v -w json`);
+        if (status === 0) ledger.acknowledge(key, JSON.parse(stdout).header.revision);
         else failures.push(stderr);
       }
     };
     await Promise.all([write(), body().finally(() => (isDone = true))]);
-    const stored = (await client.must(`${ctl()} get --prefix /app/w --keys-only`)).split("\n");
-    assert.ok(keys.length > 3 * failures.length, failures.join());
-    assert.deepEqual(
-      keys.filter((key) => !stored.includes(key)),
-      [],
-    );
-    console.log(`${keys.length} writes succeeded, ${failures.length} failed`);
+
+    const json = await client.must(`${ctl()} get --prefix /app/w --keys-only -w json`);
+    assert.ok(ledger.acknowledgedCount > 3 * failures.length, failures.join());
+    assertNothingLost(revisionsOf(JSON.parse(json)), ledger.permanent);
+    console.log(`${ledger.acknowledgedCount} writes succeeded, ${failures.length} failed`);
     return failures;
   }
 

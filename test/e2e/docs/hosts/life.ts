@@ -5,17 +5,18 @@ import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../../src/lib/testing/eventually.ts";
 import { type ApiServer, ControlPlanes, kubeBinaries } from "../../../compat/kubernetes/control-planes.ts";
 import type { Host } from "../../../framework/hosts/host.ts";
+import { assertNothingLost, Ledger, revisionsOf } from "../../../framework/ledger.ts";
 import { type GuideHosts, ready } from "./guide-hosts.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
+const keyPrefix = "/registry/configmaps/default/";
 const backup = "/mnt/backup";
 /** The API server cannot change its endpoints, so it gets every address that a member will have. */
 const addresses = [1, 2, 3, 4].map((number) => `https://10.0.0.${number}:2379`);
 
 /** An API server with the files of the user `kube`, and a client that creates objects without a pause. */
 class KubeWriter {
-  /** The revision of each acknowledged object, by name. */
-  readonly acknowledged = new Map<string, number>();
+  readonly ledger = new Ledger();
   readonly failures: string[] = [];
   readonly #world: ControlPlanes;
   readonly #files: string;
@@ -51,40 +52,32 @@ class KubeWriter {
         .send("POST", configMaps, object, undefined, 15_000)
         .catch((error: Error) => ({ status: 0, text: error.message }));
 
-      if (status === 201) this.acknowledged.set(name, Number(JSON.parse(text).metadata.resourceVersion));
+      if (status === 201)
+        this.ledger.acknowledge(keyPrefix + name, Number(JSON.parse(text).metadata.resourceVersion));
       else this.failures.push(`${name}: ${status} ${text.slice(0, 300)}`);
     }
   }
 
-  /** Resolves once twenty more writes are acknowledged. */
-  async progress(): Promise<void> {
-    const target = this.acknowledged.size + 20;
-    await eventually("the API server writes", () => this.acknowledged.size >= target, despiteErrors);
+  progress(): Promise<void> {
+    return this.ledger.progress(20, { timeoutMs: 90_000 });
   }
 
   /** Runs one stage while writes continue, and resolves with the requests that failed meanwhile. */
   async during(stage: string, body: () => Promise<void>): Promise<string[]> {
     await this.progress();
-    const [writesBefore, failuresBefore] = [this.acknowledged.size, this.failures.length];
+    const [attemptsBefore, failuresBefore] = [this.#count, this.failures.length];
     await body();
     await this.progress();
 
     const failures = this.failures.slice(failuresBefore);
-    console.log(
-      `${stage}: ${this.acknowledged.size - writesBefore} writes succeeded, ${failures.length} failed`,
-    );
+    console.log(`${stage}: ${failures.length} of ${this.#count - attemptsBefore} writes failed`);
     return failures;
   }
 
-  /** Requires the acknowledged objects in the store, except those that `mayBeLost`. */
-  async assertStored(host: Host, mayBeLost: ReadonlySet<string> = new Set()): Promise<void> {
-    const expected = [...this.acknowledged].filter(([name]) => !mayBeLost.has(name));
-    const keys = await host.must("etclite ctl get /registry/configmaps/default/ --prefix --keys-only");
-    const stored = new Set(keys.split("\n").map((key) => key.split("/").at(-1)));
-    assert.deepEqual(
-      expected.filter(([name]) => !stored.has(name)),
-      [],
-    );
+  async assertStored(host: Host): Promise<void> {
+    const acknowledged = this.ledger.permanent;
+    const json = await host.must(`etclite ctl get ${keyPrefix} --prefix --keys-only -w json`);
+    assertNothingLost(revisionsOf(JSON.parse(json)), acknowledged);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -224,18 +217,17 @@ export async function wholeLife(
   async function rebuild(): Promise<void> {
     const backedUpRevision = async () =>
       Number(/revision (\d+)/.exec(await operator.must(`etclite utl drill --from ${backup} 2>&1`))![1]);
-    const revisionAfterTheft = Math.max(...kube.acknowledged.values());
+    const revisionAfterTheft = kube.ledger.lastRevision;
     await eventually(
       "the eviction is backed up",
       async () => (await backedUpRevision()) >= revisionAfterTheft,
       despiteErrors,
     );
 
-    let lost = new Set<string>();
     await kube.during("a rebuild", async () => {
       await Promise.all([first, second].map((host) => site.destroy(host)));
-      const revision = await backedUpRevision();
-      lost = new Set([...kube.acknowledged].filter(([, at]) => at > revision).map(([name]) => name));
+      const lostCount = kube.ledger.rollBackTo(await backedUpRevision());
+      console.log(`${lostCount} acknowledged writes were not backed up`);
 
       first = await site.host(1);
       second = await site.host(2);
@@ -246,8 +238,7 @@ export async function wholeLife(
         despiteErrors,
       );
     });
-    console.log(`${lost.size} of ${kube.acknowledged.size} acknowledged writes were not backed up`);
-    await kube.assertStored(second, lost);
+    await kube.assertStored(second);
   }
 }
 
