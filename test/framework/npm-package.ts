@@ -8,8 +8,13 @@ import { scratchDir } from "./scratch.ts";
 
 export const tarball = join(repository, "dist", `etclite-${manifest.version}.tgz`);
 
-/** Builds `tarball`. */
+/** For suites that run side by side, after a `pack`. Another build would replace the files that they read. */
+export const packedEnvironment = { ETCLITE_IS_PACKED: "1" } as const;
+
+/** Builds `tarball`, unless this process has `packedEnvironment`. */
 export async function pack(): Promise<void> {
+  if (process.env["ETCLITE_IS_PACKED"] === packedEnvironment.ETCLITE_IS_PACKED) return;
+
   await mustExec("npm", ["run", "pack"], { cwd: repository, timeoutMs: 300_000 });
 }
 

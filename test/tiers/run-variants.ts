@@ -4,6 +4,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { type Counts, suiteCountsOf } from "../framework/counts.ts";
 import { exec } from "../framework/exec.ts";
+import { pack, packedEnvironment } from "../framework/npm-package.ts";
 import { repository } from "../framework/paths.ts";
 import { runOnSchedule } from "./schedule.ts";
 import { takesBinary, type Variant, wordsOf } from "./variants.ts";
@@ -38,7 +39,12 @@ export async function runVariants(
   onOutcome: (variant: Variant, outcome: Outcome) => void,
 ): Promise<void> {
   mkdirSync(settings.logDir, { recursive: true });
-  const run = async (variant: Variant) => onOutcome(variant, await runVariant(variant, settings));
+
+  const needsPackage = variants.some(({ usesPackage }) => usesPackage);
+  if (needsPackage) await pack();
+  const env = { ...settings.env, ...(needsPackage && packedEnvironment) };
+
+  const run = async (variant: Variant) => onOutcome(variant, await runVariant(variant, { ...settings, env }));
   await runOnSchedule(variants, availableParallelism(), run);
 }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { runOnSchedule } from "./schedule.ts";
+import { phaseOf, phases, runOnSchedule } from "./schedule.ts";
 import { tierVariants, type Variant } from "./variants.ts";
 
 const variants = tierVariants();
@@ -45,6 +45,25 @@ it("runs nothing beside availability or etcd's robustness scenarios", async () =
 it("runs only background variants beside clients", async () => {
   const others = (await neighboursOf("clients")).filter(({ schedule }) => schedule !== "background");
   assert.deepEqual(others, []);
+});
+
+it("gives the background variants one core beside those that run alone, and all cores after them", async () => {
+  const [alone] = variants.filter(({ schedule }) => schedule === "alone");
+  const background = variants.filter(({ schedule }) => schedule === "background");
+  const starts = await startsOf([alone!, ...background]);
+
+  const beside = starts.filter((running) => running.includes(alone!));
+  const after = starts.filter((running) => !running.includes(alone!));
+  assert.equal(Math.max(...beside.map((running) => running.length)), 2);
+  assert.equal(Math.max(...after.map((running) => running.length)), 2);
+});
+
+it("runs one phase at a time, in order", async () => {
+  const order = (await startsOf(variants)).flat().map(phaseOf);
+  assert.deepEqual(
+    order.filter((phase, at) => phase !== order[at - 1]),
+    phases,
+  );
 });
 
 it("runs up to two variants per core", async () => {

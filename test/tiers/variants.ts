@@ -33,14 +33,16 @@ const variantSchema = z.strictObject({
   subject: z.enum(["binary", "JIT binary", "source and binary", "source", "release files"]).default("binary"),
   /**
    * The `exclusive` variants run first, with nothing beside them: their verdict depends on how the CPU is
-   * shared. Those that need a fast response from the host or rebuild dist/npm follow, `alone`. Meanwhile, the
-   * `background` variants, which only compute, run one at a time at the lowest priority. Then the others
-   * share the host, and the `long` ones start first. A `nightly` variant is too slow for a tier, and runs
-   * only in that workflow.
+   * shared. Those that need a fast response from the host follow, `alone`. Meanwhile, the `background`
+   * variants, which only compute, run at the lowest priority: one at a time, and one per core once nothing
+   * else runs. Then the others share the host, and the `long` ones start first. A `nightly` variant is too
+   * slow for a tier, and runs only in that workflow.
    */
   schedule: z.enum(["exclusive", "alone", "background", "long", "nightly"]).optional(),
   /** Whether the run may leave a corrupt database behind on purpose. If not, it gets `--check-stores`. */
   corruptsData: z.boolean().optional(),
+  /** Whether the run calls `pack`. The package is then built once, before any variant starts. */
+  usesPackage: z.boolean().optional(),
 });
 
 export interface Variant extends z.infer<typeof variantSchema> {

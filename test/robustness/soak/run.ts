@@ -24,13 +24,13 @@ import { Writers } from "./writers.ts";
 const { options, binary, dir } = setUpSuite(
   "soak",
   {
-    accidents: { type: "string", default: "20" },
+    accidents: { type: "string" },
     only: { type: "string" },
     minutes: { type: "string", default: "15" },
     kubernetes: { type: "boolean", default: false },
     seed: { type: "string" },
   },
-  `  --accidents N   number of accidents (20)
+  `  --accidents N   number of accidents (one of each kind)
   --only REGEX    the accidents whose names match
   --minutes N     minimum duration over which they are spread (15)
   --kubernetes    also run a Kubernetes control plane on the cluster
@@ -47,9 +47,9 @@ const recoveryTimeoutMs = 240_000;
 const seed = seedFrom(options.seed);
 const random = new Random(seed);
 const report = new Report();
-const count = Number(options.accidents);
-const everyMs = (Number(options.minutes) * 60_000) / count;
 const names = select(Object.keys(accidents), options.only);
+const count = Number(options.accidents ?? names.length);
+const everyMs = (Number(options.minutes) * 60_000) / count;
 console.log(`seed ${seed}`);
 
 const world = await UnattendedCluster.create(binary, dir, diskBytes);

@@ -4,7 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { Variant } from "../variants.ts";
-import { type Result, readReport, releaseBlockers, reportText, writeReport } from "./report.ts";
+import {
+  durationsText,
+  type Result,
+  readReport,
+  releaseBlockers,
+  reportText,
+  writeReport,
+} from "./report.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-report-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -26,7 +33,7 @@ const passed: Result = { status: 0, date: "2026-12-23", commit: "987654321", fai
 const reportWith = (changes: Partial<Result> = {}) => ({
   candidate,
   results: { [variant.name]: { ...passed, ...changes } },
-  seconds: 61,
+  phaseSeconds: { shared: 61 },
 });
 
 describe("the report of the proof", () => {
@@ -50,13 +57,35 @@ describe("the report of the proof", () => {
   it("shows the checksums, and whether a row has tested the binary or the source", () => {
     assert.match(
       reportText(reportWith(), [variant]),
-      /`aaaa`.*`bbbb`.*2 minutes.*\| binary \| Passed \| 2026-12-23, /s,
+      /`aaaa`.*`bbbb`.*\| binary \| Passed \| 2026-12-23, 1 s.*2 minutes/s,
     );
     assert.match(
       reportText(reportWith(), [{ ...variant, subject: "source" }]),
       /\| source \| .* 987654321 \|/,
     );
-    assert.match(reportText({ candidate, results: {}, seconds: 0 }, [variant]), /Not verified/);
+    assert.match(reportText({ candidate, results: {}, phaseSeconds: {} }, [variant]), /Not verified/);
+  });
+
+  it("shows the time of each phase, and the ten slowest variants", () => {
+    const shared = Array.from({ length: 11 }, (_, at) => ({ ...variant, name: `pull ${at + 1}` }));
+    const results = Object.fromEntries(
+      shared.map(({ name }, at) => [name, { ...passed, seconds: 60 * (at + 1) }]),
+    );
+    results["first"] = { ...passed, seconds: 630 };
+    const variants: Variant[] = [...shared, variant, { ...variant, name: "first", schedule: "exclusive" }];
+
+    const text = durationsText(
+      { candidate, results, phaseSeconds: { exclusive: 630, shared: 1_200 } },
+      variants,
+    );
+    assert.match(text, /ran for 31 minutes/);
+    assert.match(text, /^\| exclusive \| 1 \| 10.5 min \| 10.5 min \|$/m);
+    assert.match(text, /^\| shared \| 11 \| 20.0 min \| 66.0 min \|$/m);
+    assert.deepEqual(text.match(/(?<=`)[\w ]+(?=`)/g), [
+      "pull 11",
+      "first",
+      ...[10, 9, 8, 7, 6, 5, 4, 3].map((number) => `pull ${number}`),
+    ]);
   });
 
   it("shows the checks that a suite has skipped", () => {

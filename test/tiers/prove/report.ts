@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { Counts } from "../../framework/counts.ts";
 import { tableOf } from "../../framework/markdown-table.ts";
+import { type Phase, phaseOf, phases } from "../schedule.ts";
 import type { Variant } from "../variants.ts";
 import type { Candidate } from "./candidate.ts";
 
@@ -30,12 +31,13 @@ export interface ProofReport {
   readonly candidate: Candidate;
   /** By the variant's name, so that a variant with changed options has no result. */
   readonly results: Record<string, Result>;
-  /** The wall-clock time of all runs of `npm run prove`, each up to its last result. */
-  readonly seconds: number;
+  /** The wall-clock time of each phase, over all runs of `npm run prove`, each up to its last result. */
+  readonly phaseSeconds: Partial<Record<Phase, number>>;
 }
 
 const dataName = "PROOF.json";
 const textName = "PROOF.md";
+const slowestCount = 10;
 
 /** Returns a report without results unless the one in `dir` is for exactly these binaries. */
 export function readReport(dir: string, candidate: Candidate): ProofReport {
@@ -43,7 +45,9 @@ export function readReport(dir: string, candidate: Candidate): ProofReport {
   const stored: ProofReport | undefined = existsSync(file)
     ? JSON.parse(readFileSync(file, "utf8"))
     : undefined;
-  return isDeepStrictEqual(stored?.candidate, candidate) ? stored! : { candidate, results: {}, seconds: 0 };
+  return isDeepStrictEqual(stored?.candidate, candidate)
+    ? stored!
+    : { candidate, results: {}, phaseSeconds: {} };
 }
 
 export function writeReport(dir: string, report: ProofReport, variants: readonly Variant[]): void {
@@ -62,11 +66,9 @@ export function releaseBlockers({ results }: ProofReport, variants: readonly Var
   });
 }
 
-/** Returns Markdown: the binaries with their SHA-256, and the table of results. */
-export function reportText(
-  { candidate, results, seconds }: ProofReport,
-  variants: readonly Variant[],
-): string {
+/** Returns Markdown: the binaries with their SHA-256, the table of results, and the durations. */
+export function reportText(report: ProofReport, variants: readonly Variant[]): string {
+  const { candidate, results } = report;
   const { commit, binary, jitBinary } = candidate;
   const binaries = tableOf(
     ["Tested as", "The file `etcd` in", "SHA-256"],
@@ -78,15 +80,44 @@ export function reportText(
 
   const rows = variants.map(({ tier, name, subject }) => [
     tier,
-    `\`${name.replaceAll("|", "\\|")}\``,
+    nameCell(name),
     subject,
     ...resultCells(results[name]),
   ]);
   const table = tableOf(["Tier", "Suite", "Subject", "Result", "Run"], rows);
   const introduction = `These results belong to the following binaries, which were built from commit ${commit}.`;
-  const duration = `The suites ran for ${Math.ceil(seconds / 60)} minutes, several at a time.`;
-  return `${introduction}\n\n${binaries}\n${duration}\n\n${table}`;
+  return `${introduction}\n\n${binaries}\n${table}\n${durationsText(report, variants)}`;
 }
+
+/** Returns Markdown: the duration of the proof, of each phase, and of the slowest variants. */
+export function durationsText({ results, phaseSeconds }: ProofReport, variants: readonly Variant[]): string {
+  const secondsOf = ({ name }: Variant) => results[name]!.seconds;
+  const finished = variants.filter(({ name }) => results[name] !== undefined);
+
+  const phaseRows = phases.map((phase) => {
+    const own = finished.filter((variant) => phaseOf(variant) === phase);
+    const summed = sumOf(own.map(secondsOf));
+    return [phase, String(own.length), minutesCell(phaseSeconds[phase] ?? 0), minutesCell(summed)];
+  });
+  const phaseTable = tableOf(["Phase", "Variants", "Elapsed", "Sum of the variants"], phaseRows);
+
+  const slowest = finished.toSorted((a, b) => secondsOf(b) - secondsOf(a)).slice(0, slowestCount);
+  const slowestRows = slowest.map((variant) => [
+    nameCell(variant.name),
+    variant.schedule ?? "shared",
+    minutesCell(secondsOf(variant)),
+  ]);
+  const slowestTable = tableOf(["Slowest variants", "Schedule", "Duration"], slowestRows);
+
+  const minutes = Math.ceil(sumOf(Object.values(phaseSeconds)) / 60);
+  return `The suites ran for ${minutes} minutes, several at a time.\n\n${phaseTable}\n${slowestTable}`;
+}
+
+const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, number) => sum + number, 0);
+
+const minutesCell = (seconds: number): string => `${(seconds / 60).toFixed(1)} min`;
+
+const nameCell = (name: string): string => `\`${name.replaceAll("|", "\\|")}\``;
 
 function resultCells(result: Result | undefined): [string, string] {
   if (result === undefined) return ["**Not verified**", "None"];

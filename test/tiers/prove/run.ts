@@ -15,9 +15,10 @@ import { repository } from "../../framework/paths.ts";
 import { Report } from "../../framework/report.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { failureOf, runVariants } from "../run-variants.ts";
+import { phaseOf } from "../schedule.ts";
 import { tierVariants, type Variant } from "../variants.ts";
 import { unpackCandidate } from "./candidate.ts";
-import { readReport, releaseBlockers, writeReport } from "./report.ts";
+import { durationsText, readReport, releaseBlockers, writeReport } from "./report.ts";
 
 const { values } = parseArgs({
   options: {
@@ -45,7 +46,7 @@ const { candidate, binaryPath, jitBinaryPath } = await unpackCandidate(releaseDi
   (error: Error) => end(2, error.message),
 );
 const proof = readReport(releaseDir, candidate);
-const { results } = proof;
+const { results, phaseSeconds } = proof;
 const variants = tierVariants();
 
 /** Some suites run the binary as another user. */
@@ -85,16 +86,23 @@ const settings = {
   logDir: join(repository, ".scratch", "prove"),
   env: { ...process.env, ETCLITE_REQUIRE_TOOLS: "1" },
 };
-const startedMs = performance.now();
-await runVariants(chosen.filter(isDue), settings, ({ name }, outcome) => {
+let lastOutcomeMs = performance.now();
+await runVariants(chosen.filter(isDue), settings, (variant, outcome) => {
+  const { name } = variant;
   const { status, counts, seconds } = outcome;
   const date = new Date().toISOString().slice(0, 10);
   const failures = (results[name]?.failures ?? 0) + (status === 0 ? 0 : 1);
   results[name] = { status, counts, date, commit, failures, seconds };
-  const elapsedSeconds = Math.round((performance.now() - startedMs) / 1000);
-  writeReport(releaseDir, { ...proof, seconds: proof.seconds + elapsedSeconds }, variants);
+
+  // Phases do not overlap, so the time since the last outcome belongs to this variant's.
+  const phase = phaseOf(variant);
+  const nowMs = performance.now();
+  phaseSeconds[phase] = (phaseSeconds[phase] ?? 0) + (nowMs - lastOutcomeMs) / 1000;
+  lastOutcomeMs = nowMs;
+  writeReport(releaseDir, proof, variants);
 
   if (status === 0) report.pass(name, `(${seconds} s)`);
   else report.fail(name, failureOf(outcome));
 });
+console.log(`\n${durationsText(proof, variants)}`);
 report.finish();
