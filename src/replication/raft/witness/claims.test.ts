@@ -66,12 +66,12 @@ class Member {
   saved: Claim | undefined;
   isDiskFull = false;
 
-  constructor(id: bigint) {
+  constructor(id: bigint, hasWitness = true) {
     this.cluster = new Cluster(1n as ClusterId, id as MemberId, 1);
     this.add(1n as MemberId, { name: "a" });
     this.add(2n as MemberId, { name: "b" });
     this.add(learnerId, { name: "c", isLearner: true });
-    this.add(witnessId);
+    if (hasWitness) this.add(witnessId);
     this.restart();
   }
 
@@ -92,6 +92,7 @@ class Member {
       logger: silentLogger,
       loop: { withNode: (action: (node: FakeNode) => void) => action(node) },
       revision: () => node.appliedIndex,
+      witnessStore: {},
       claimFile: { initial: this.saved, save },
     } as unknown as ClaimsOptions);
   }
@@ -521,5 +522,29 @@ describe("a member that is not in a pair", () => {
 
     b.cluster.apply({ type: ConfChangeType.removeNode, nodeId: witnessId, context: "" });
     assert.equal(b.admits(a, app), true);
+  });
+});
+
+describe("a member that replays the entry that adds the witness", () => {
+  function replaying(): Member {
+    const member = new Member(1n, false);
+    member.node.setLog([1, 1, 1, 1]);
+    member.node.appliedIndex = 1;
+    member.restart();
+    return member;
+  }
+
+  it("waits for that entry, and then detects its peer's rollback", async () => {
+    const [intact, old] = [replaying(), new Member(2n)];
+    await old.leadSolo(2, 1);
+    for (const type of [heartbeat, app, snap, vote]) assert.equal(intact.admits(old, type), false);
+
+    intact.add(witnessId);
+    intact.node.appliedIndex = 4;
+    await assertSplit(intact, old, rolledBack);
+  });
+
+  it("follows a leader without a claim meanwhile", () => {
+    assertFollows(replaying(), new Member(2n));
   });
 });

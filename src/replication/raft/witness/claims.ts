@@ -117,6 +117,7 @@ const carriesClaim = (type: MessageType): boolean =>
 
 export class Claims {
   readonly #options: ClaimsOptions;
+  readonly #commitIndexAtStart: number;
   #latest: Claim | undefined;
   #saved: Promise<unknown> = Promise.resolve();
   /** The term of the latest heartbeat or vote request that did not contradict this member's history. */
@@ -134,6 +135,7 @@ export class Claims {
 
   constructor(options: ClaimsOptions) {
     this.#options = options;
+    this.#commitIndexAtStart = options.node.commitIndex;
     this.#latest = options.claimFile?.initial;
   }
 
@@ -224,14 +226,25 @@ export class Claims {
     const { cluster } = this.#options;
 
     const isInPair = cluster.witnessId !== undefined && !cluster.isLearner;
-    if (isInPair) {
-      const isAdmitted = this.#admitsInPair(message);
-      if (!isAdmitted) return false;
-    }
+    const isAdmitted = isInPair ? this.#admitsInPair(message) : this.#admitsOutsidePair(message);
+    if (!isAdmitted) return false;
 
     if (type === MessageType.vote || type === MessageType.voteResp) this.#isLastLeader = false;
     if (type === MessageType.heartbeat || type === MessageType.vote) this.#verifiedTerm = term;
     return true;
+  }
+
+  /**
+   * The entries that a start replays may add the witness, or promote this member. A claim can be compared
+   * only after them, so it waits, and so do the entries of a leader that may have one.
+   */
+  #admitsOutsidePair({ type, term, entries }: Message): boolean {
+    const { node, witnessStore } = this.#options;
+    const mayBeInPair = witnessStore !== undefined && node.appliedIndex < this.#commitIndexAtStart;
+    if (!mayBeInPair) return true;
+
+    if (carriesClaim(type)) return entries.length === 0;
+    return !isFromLeader(type) || term === this.#verifiedTerm;
   }
 
   #admitsInPair(message: Message): boolean {
