@@ -2,7 +2,8 @@
  * Installs pinned npm tools into the tools directory on first use: other JavaScript runtimes, a registry
  * server, and the tools that check the package.
  */
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
 import { oldestVersions } from "../../src/runtime/runtime-version.ts";
@@ -43,16 +44,27 @@ export async function fetchBinary(tool: NpmBinary): Promise<string> {
 export async function fetchPackage({ name, version, command = name }: NpmBinary): Promise<string> {
   const dir = join(toolsDir, `${command}-${version}`);
   // npm writes this file last.
-  if (existsSync(join(dir, "node_modules", ".package-lock.json"))) return dir;
-  mkdirSync(dir, { recursive: true });
+  const isInstalled = () => existsSync(join(dir, "node_modules", ".package-lock.json"));
+  if (isInstalled()) return dir;
+
+  // Suites that run side by side may fetch the same package, and two npm processes corrupt one directory.
+  const part = `${dir}.${randomUUID()}`;
+  mkdirSync(part, { recursive: true });
   const wanted = {
     private: true,
     dependencies: { [name]: version },
     allowScripts: { [name]: true }, // the runtimes download their platform's executable in an install script
   };
-  writeFileSync(join(dir, "package.json"), JSON.stringify(wanted));
+  writeFileSync(join(part, "package.json"), JSON.stringify(wanted));
   console.error(`fetching ${name} ${version}`);
   const args = ["install", "--no-audit", "--no-fund", "--loglevel=error"];
-  await mustExec("npm", args, { cwd: dir, timeoutMs: 300_000 });
+  try {
+    await mustExec("npm", args, { cwd: part, timeoutMs: 300_000 });
+    renameSync(part, dir);
+  } catch (error) {
+    if (!isInstalled()) throw error;
+  } finally {
+    rmSync(part, { recursive: true, force: true });
+  }
   return dir;
 }
