@@ -50,6 +50,13 @@ describe("the output of etclite's commands", () => {
     }
   });
 
+  it("erases the bar of snapshot save before it logs", async () => {
+    const args = ["snapshot", "save", join(dir, "shown.db"), "--endpoints", cluster.urls[0]!];
+    const shown = (await ctl(args, { isTerminal: true })).err.replaceAll("\x1b[K", "<erase>");
+    assert.match(shown, /%<erase>/);
+    assert.doesNotMatch(shown, /%<erase>(?!\r)/);
+  });
+
   it("lists the added flags in the help, unless it is invoked as etcdctl", async () => {
     const helpOf = async (isNamed: boolean) =>
       (await ctl(["user", "add", "--help"], { isNamed })).out + (await ctl(["options"], { isNamed })).out;

@@ -104,14 +104,15 @@ async function receive(
       bar.at(size, size + Number(remaining_bytes));
     }
   } catch (error) {
+    bar.end();
     if (!(error instanceof ClientError)) throw error;
     const text = goStatusText(new EtcdError(error.code, error.text));
     logger.warn("failed to receive from snapshot stream; closing", { error: text });
     // Like etcdctl, report an error before the first byte in gRPC's format and wrap later errors.
     throw new Error(size === 0 ? text : `could not write snapshot: ${error.message}`);
   }
-  logger.info("completed snapshot read; closing");
   bar.end();
+  logger.info("completed snapshot read; closing");
   await writer.finish();
   return { size, version };
 }

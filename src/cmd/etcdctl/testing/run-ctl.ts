@@ -11,6 +11,8 @@ export interface CtlRunOptions extends Pick<CtlOptions, "connectStore"> {
   readonly keepsWaitHints?: boolean;
   /** Behave as if stdout were a terminal. */
   readonly hasScreen?: boolean;
+  /** Behave as if stderr were a terminal. */
+  readonly isTerminal?: boolean;
   /** Called after the first write to stdout. */
   readonly onOut?: () => void;
 }
@@ -35,6 +37,7 @@ export async function ctl(
     isNamed = false,
     keepsWaitHints = false,
     hasScreen = false,
+    isTerminal = false,
     connectStore,
     onOut,
   }: CtlRunOptions = {},
@@ -54,7 +57,7 @@ export async function ctl(
     readAll: async () => Buffer.from(input),
     promptSecret: async () => "secret",
     env,
-    isTerminal: false,
+    isTerminal,
     screen: hasScreen ? { columns: 200, onKey: () => () => {} } : undefined,
   };
   const status = await runCtl(words, io, { showsExtensions: !isNamed, connectStore });
