@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { text } from "node:stream/consumers";
 import { describe, it, type TestContext } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { canReadSockets, expectedKeepAlive, keepAliveOf } from "../../runtime/testing/socket-options.ts";
@@ -24,8 +25,8 @@ async function startProxy(t: TestContext, respond: (socket: Socket, head: string
     socket.once("data", (head) => respond(socket, String(head)));
   });
   const proxyFor = proxySelector({ HTTPS_PROXY: `user:p%40ss@127.0.0.1:${await listen(t, server)}` });
-  return (text: string, tls?: { ca: string }) => {
-    const endpoint = parseEndpoint(text);
+  return (address: string, tls?: { ca: string }) => {
+    const endpoint = parseEndpoint(address);
     return dial(endpoint, { tls, proxy: proxyFor(endpoint), timeoutMs: 60_000 });
   };
 }
@@ -53,6 +54,16 @@ describe("a connection through HTTPS_PROXY", () => {
       "CONNECT etcd.invalid:2379 HTTP/1.1\r\nhost: etcd.invalid:2379\r\nproxy-authorization: Basic dXNlcjpwQHNz\r\n\r\n",
     );
   });
+
+  for (const [name, head] of [
+    ["lines that end without CR", "HTTP/1.1 200 OK\nVia: test\n\n"],
+    ["both headers of a body", "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nTransfer-Encoding: chunked\r\n\r\n"],
+  ]) {
+    it(`accepts a response with ${name}`, async (t) => {
+      const dialThrough = await startProxy(t, (socket) => socket.end(`${head}hello`));
+      assert.equal(await text(await dialThrough("etcd.invalid:2379")), "hello");
+    });
+  }
 
   it("verifies the server's certificate inside the tunnel", async (t) => {
     const authority = await TestCa.create();

@@ -17,7 +17,14 @@ export async function openTunnel(
 ): Promise<Socket> {
   const authority = isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`;
   const headers = { host: authority, ...proxy.headers };
-  const call = request({ method: "CONNECT", path: authority, headers, createConnection: () => socket });
+  const call = request({
+    method: "CONNECT",
+    path: authority,
+    headers,
+    createConnection: () => socket,
+    // Go accepts a bare LF, and the headers of a body must be ignored. No other response follows this one.
+    insecureHTTPParser: true,
+  });
   call.removeHeader("connection");
   // Destroying the socket below is an error of the request.
   call.on("error", () => {});
