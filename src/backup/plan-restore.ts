@@ -2,7 +2,14 @@
 
 import type { Revision } from "../lib/ids.ts";
 import { type Catalog, forkIndexOf, historyEndingAt, listErrorsOf } from "./catalog.ts";
-import { type Chain, describeHole, type History, withoutReplaced } from "./histories.ts";
+import {
+  type Chain,
+  describeHole,
+  generationOf,
+  type History,
+  isReplacedBy,
+  withoutReplaced,
+} from "./histories.ts";
 import type { RecoveryPoint } from "./names.ts";
 import { BackupKeyError, type SnapshotFile } from "./read-files.ts";
 import { describeWriter } from "./timeline-file.ts";
@@ -39,6 +46,9 @@ export class NoRecoveryPointError extends Error {
  * later ones. Throws Error instead if the reason may be a timeline that could not be read.
  */
 export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
+  const mayNeedReplaced = goal.revision !== undefined || goal.atMs !== undefined;
+  if (mayNeedReplaced) requireComplete(supersededTips(all));
+
   try {
     return planListed(all, goal);
   } catch (error) {
@@ -49,6 +59,17 @@ export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
 
 const timelinesOf = (histories: readonly History[]): Timeline[] =>
   histories.flatMap(({ lineage }) => lineage.map(({ timeline }) => timeline));
+
+/**
+ * The last timelines of the histories that a restorable one has replaced. Their metadata has no bearing on
+ * the latest recovery point. Their listing has, because a history that has grown is not replaced.
+ */
+function supersededTips(all: readonly History[]): Timeline[] {
+  const generations = all.filter(({ chains }) => chains.length > 0).map(generationOf);
+  const isSuperseded = (history: History) =>
+    history.tip.listError === undefined && generations.some((one) => isReplacedBy(history, one));
+  return all.filter(isSuperseded).map(({ tip }) => tip);
+}
 
 function requireComplete(timelines: readonly Timeline[]): void {
   const [error] = listErrorsOf(timelines);
@@ -91,7 +112,8 @@ export function candidateHistories(
   // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
   // The operator's choice replaces the metadata, but not the listing.
   const needsTips = tip === undefined || tip.listError !== undefined;
-  if (needsTips) requireComplete(candidates.map((history) => history.tip));
+  const superseded = supersededTips(candidates);
+  if (needsTips) requireComplete(candidates.map(({ tip }) => tip).filter((one) => !superseded.includes(one)));
 
   if (candidates.every(({ chains }) => chains.length === 0)) {
     requireComplete(timelinesOf(candidates));

@@ -85,6 +85,34 @@ describe("a failed read", () => {
     await assert.rejects(planLatest(backup), /^Error: the listing is incomplete: denied/);
   });
 
+  it("of a replaced history's metadata delays only a restore that may need that history", async () => {
+    const backup = new TestBackup();
+    const first = backup.timeline({}, "snapshot 10", "entries 11-20");
+    const generation = { id: "second", replaces: [link(first, 20)] };
+    const second = backup.timeline({ generation, log: "b" }, "snapshot 21", "entries 22-30");
+    backup.target.failReads(`${first}/timeline.json`, denied);
+    assert.equal((await planLatest(backup)).history.tip.id, second);
+
+    const histories = candidateHistories(await readCatalog(backup.target), "target");
+    const incomplete = /the listing is incomplete: denied/;
+    assert.throws(() => planRestore(histories, { revision: 150 }), incomplete);
+    assert.throws(() => planRestore(histories, { atMs: Date.now() }), incomplete);
+
+    // The history may have grown since it was replaced.
+    denyListing(backup, first);
+    await assert.rejects(planLatest(backup), incomplete);
+  });
+
+  it("of a replaced history's metadata delays the restore if its successor has no snapshot", async () => {
+    const backup = new TestBackup();
+    const first = backup.timeline({}, "snapshot 10", "entries 11-20");
+    const last = backup.timeline({ parent: link(first, 20) }, "entries 21-30");
+    backup.timeline({ generation: { id: "second", replaces: [link(last, 30)] }, log: "b" });
+
+    backup.target.failReads(`${last}/timeline.json`, denied);
+    await assert.rejects(planLatest(backup), /the listing is incomplete: denied/);
+  });
+
   it("is named if it hides that one history contains another", async () => {
     const backup = new TestBackup();
     const first = backup.timeline({}, "snapshot 10", "entries 11-20");
