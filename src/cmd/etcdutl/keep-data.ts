@@ -10,8 +10,8 @@ import type { Inventory } from "../../datadir/inventory.ts";
 import { lockStopped } from "../../datadir/offline/open-stopped.ts";
 import { recordForcedStart } from "../../datadir/open-data.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { printResult } from "../flags/print-result.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { printResult } from "./print-result.ts";
 
 export async function keepData(call: CommandCall): Promise<number> {
   const { flags, output } = call;

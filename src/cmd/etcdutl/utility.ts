@@ -5,8 +5,8 @@ import { clusterVersion, etcdVersion } from "../../lib/versions.ts";
 import type { CommandCall } from "../flags/command.ts";
 import type { shells } from "../flags/complete.ts";
 import { completionScript } from "../flags/completion-script.ts";
+import { printResult } from "../flags/print-result.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { printResult } from "./print-result.ts";
 
 /** `etcdutl completion`. */
 export async function completion({ args, output }: CommandCall): Promise<number> {

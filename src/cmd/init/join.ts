@@ -19,6 +19,7 @@ import {
 import type { HostConfig } from "../etcdctl/host-config.ts";
 import { settingOf } from "../etcdctl/host-config.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { printResult } from "../flags/print-result.ts";
 import {
   checkDistinct,
   describeMembers,
@@ -85,7 +86,13 @@ async function withoutOutdatedSettings(
   };
 }
 
-export const joinToken = (call: CommandCall): Promise<void> => printToken(call);
+export function joinToken(call: CommandCall): Promise<void> {
+  const out = (line: string): void => {
+    const token = line.trimEnd();
+    printResult(call, { token }, [token]);
+  };
+  return printToken({ ...call, output: { ...call.output, out } });
+}
 
 const isMove = (call: CommandCall): boolean =>
   call.flags.string("address") !== "" && existsBlocking(configFileOf(call));

@@ -36,6 +36,7 @@ import {
 import { replaceOwnedFile } from "../etcdctl/host-files.ts";
 import { memberNameOf, rotationProgressOf } from "../etcdctl/rotation-progress.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { printResult } from "../flags/print-result.ts";
 import { configFileOf } from "./configure-host.ts";
 import { connectAsRoot } from "./connect.ts";
 import { printToken } from "./current-token.ts";
@@ -55,8 +56,9 @@ interface Rotation {
   readonly file: SecretFile;
 }
 
-export async function secret({ output }: CommandCall): Promise<void> {
-  output.out(generateSecret());
+export async function secret(call: CommandCall): Promise<void> {
+  const secret = generateSecret().trimEnd();
+  printResult(call, { secret }, [secret]);
 }
 
 export async function rotate(call: CommandCall): Promise<void> {

@@ -74,6 +74,15 @@ describe("the commands of a host", () => {
     assert.match(printed.stderr, /etclite\.yml:\d+:17: enable-console/);
   });
 
+  it("print the token and a new secret as JSON", slow, async () => {
+    const dir = await configuredHost();
+    const json = async (...args) => JSON.parse((await etclite(dir, ["utl", ...args, "-w", "json"])).stdout);
+
+    const plain = await etclite(dir, ["utl", "join-token", ...config]);
+    assert.deepEqual(await json("join-token", ...config), { token: plain.stdout.trim() });
+    assert.match((await json("secret")).secret, /^etclite-secret-1:[\w-]+$/);
+  });
+
   it("replace no reference with its contents", slow, async () => {
     const dir = await configuredHost("auto-compaction-retention: ${KEEP}");
     const own = readFileSync(join(dir, "etclite.yml"), "utf8");

@@ -38,10 +38,10 @@ import { isInMemory, withTemporaryDir } from "../../../runtime/files/temporary-d
 import { spaceToRun } from "../../../storage/backend/space.ts";
 import { headroomBytesMax } from "../../../storage/backend/sqlite/write/headroom.ts";
 import type { CommandCall } from "../../flags/command.ts";
+import { printResult } from "../../flags/print-result.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless, readConfigFlag } from "../member-settings.ts";
-import { printResult } from "../print-result.ts";
 import { OutageWaiter } from "./outage-waiter.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
