@@ -24,8 +24,7 @@ const contents = [
   /^examples\//,
   /^docs\/clients\//,
   /^docs\/reference\/api\.md$/,
-  // The README shows this chart.
-  /^docs\/reference\/performance\.svg$/,
+  /^docs\/reference\/embedding\.md$/,
 ];
 
 /** `installed` is the directory into which npm has unpacked `archive`. */
