@@ -5,10 +5,12 @@ import { settleMove } from "../../replication/shared-log/restore.ts";
 import { randomU64 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { printResult } from "../flags/print-result.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
-export async function markRestored({ flags, output }: CommandCall): Promise<number> {
+export async function markRestored(call: CommandCall): Promise<number> {
+  const { flags, output } = call;
   const logger = loggerTo(output);
   const [url, passwordFile] = [flags.string("shared-log"), flags.string("shared-log-password-file")];
   try {
@@ -19,6 +21,7 @@ export async function markRestored({ flags, output }: CommandCall): Promise<numb
           `${store.displayName} has no log: check --shared-log, and restore the database first`,
         );
       await settleMove({ store, clock: systemClock, logger, random64: randomU64 }, () => true);
+      printResult(call, { sharedLog: store.displayName }, []);
     } finally {
       await store.close();
     }

@@ -7,13 +7,12 @@ import { memberDirOf } from "../../datadir/layout.ts";
 import { stageMember } from "../../datadir/staging.ts";
 import type { OnProgress } from "../../lib/progress-bar.ts";
 import type { CommandCall } from "../flags/command.ts";
+import { printResult } from "../flags/print-result.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
-export async function importCommand(
-  { flags, args, output }: CommandCall,
-  onProgress: OnProgress,
-): Promise<number> {
+export async function importCommand(call: CommandCall, onProgress: OnProgress): Promise<number> {
+  const { flags, args, output } = call;
   const [from, dataDir] = [flags.string("from-etcd"), flags.string("data-dir")];
   if (from === "" || dataDir === "" || args.length > 0) {
     return failWith(
@@ -31,16 +30,15 @@ export async function importCommand(
       await staged.prepareWal();
       await importEtcd({ member, wal: fromWal || walDirIn(member) }, staged, loggerTo(output), onProgress);
     });
+    printResult(call, { dataDir }, []);
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
 }
 
-export async function exportCommand(
-  { flags, args, output }: CommandCall,
-  onProgress: OnProgress,
-): Promise<number> {
+export async function exportCommand(call: CommandCall, onProgress: OnProgress): Promise<number> {
+  const { flags, args, output } = call;
   const [to, dataDir, walDir] = [flags.string("to-etcd"), flags.string("data-dir"), flags.string("wal-dir")];
   if (to === "" || dataDir === "" || args.length > 0) {
     return failWith(
@@ -51,6 +49,7 @@ export async function exportCommand(
   }
   try {
     await exportToEtcd({ dataDir, walDir: walDir || undefined, to, onProgress }, loggerTo(output));
+    printResult(call, { dataDir: to }, []);
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);

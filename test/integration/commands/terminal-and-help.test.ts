@@ -50,6 +50,27 @@ describe("the output of etclite's commands", () => {
     }
   });
 
+  it("is JSON for utl export and import, and otherwise empty", async () => {
+    const utl = async (line: string) => {
+      let printed = "";
+      const out = (text: string): void => {
+        printed += text;
+      };
+      assert.equal(await runUtl(line.replaceAll("DIR", dir).split(" "), { out, err() {} }), 0, line);
+      return printed;
+    };
+    await run(`snapshot save ${join(dir, "moved.db")}`);
+    await utl("snapshot restore DIR/moved.db --data-dir DIR/a");
+
+    assert.equal(await utl("export --data-dir DIR/a --to-etcd DIR/quiet"), "");
+    const exported = await utl("export --data-dir DIR/a --to-etcd DIR/b -w json");
+    const imported = await utl("import --from-etcd DIR/b --data-dir DIR/c -w json");
+    assert.deepEqual(
+      [JSON.parse(exported), JSON.parse(imported)],
+      [{ dataDir: `${dir}/b` }, { dataDir: `${dir}/c` }],
+    );
+  });
+
   it("erases the bar of snapshot save before it logs", async () => {
     const args = ["snapshot", "save", join(dir, "shown.db"), "--endpoints", cluster.urls[0]!];
     const shown = (await ctl(args, { isTerminal: true })).err.replaceAll("\x1b[K", "<erase>");

@@ -4,6 +4,7 @@ import { isatty } from "node:tty";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
 import type { CommandCall, CommandOutput } from "../../flags/command.ts";
+import { printResult } from "../../flags/print-result.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { kineBuckets, type OnProgress } from "./kine-buckets.ts";
@@ -14,13 +15,15 @@ import { writeSnapshot } from "./write-snapshot.ts";
 /** Interval of the log lines that replace the progress bar if standard error is not a terminal. */
 const progressIntervalMs = 5_000;
 
-export async function importKineCommand({ flags, args, output }: CommandCall): Promise<number> {
+export async function importKineCommand(call: CommandCall): Promise<number> {
+  const { flags, args, output } = call;
   const [from, to] = [flags.string("from"), flags.string("to")];
   if (from === "" || to === "" || args.length > 0) {
     return failWith(output, ExitCode.badArguments, "import-kine requires --from and --to, and no arguments");
   }
   try {
     await importKine(await sourceOf(from, flags.string("password-file"), output), to, output);
+    printResult(call, { path: to }, []);
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
