@@ -36,27 +36,31 @@ interface Table {
   readonly title: string;
   readonly lines: Readonly<Record<string, Line>>;
   /** What the lines run, for etclite and for etcd. */
-  readonly programs: readonly [readonly string[], readonly string[]];
+  readonly executables: readonly [readonly string[], readonly string[]];
   readonly prepare?: (site: Site) => Promise<void>;
 }
 
 const tables: readonly Table[] = [
-  { title: "The executable's ctl", lines: ctlLines, programs: [[etclite.binary, "ctl"], [etcdctl]] },
-  { title: "The package's ctl", lines: ctlLines, programs: [[packaged, "ctl"], [etcdctl]] },
+  { title: "The executable's ctl", lines: ctlLines, executables: [[etclite.binary, "ctl"], [etcdctl]] },
+  { title: "The package's ctl", lines: ctlLines, executables: [[packaged, "ctl"], [etcdctl]] },
   {
     title: "The executable's utl",
     lines: utlLines,
-    programs: [[etclite.binary, "utl"], [etcdutl]],
+    executables: [[etclite.binary, "utl"], [etcdutl]],
     prepare: stopWithFiles,
   },
   {
     title: "The package's utl",
     lines: utlLines,
-    programs: [[packaged, "utl"], [etcdutl]],
+    executables: [[packaged, "utl"], [etcdutl]],
     prepare: stopWithFiles,
   },
-  { title: "The server's interfaces", lines: serverLines, programs: [[], []] },
-  { title: "The TypeScript client", lines: clientLines, programs: [[project], [await etcd3Installation()]] },
+  { title: "The server's interfaces", lines: serverLines, executables: [[], []] },
+  {
+    title: "The TypeScript client",
+    lines: clientLines,
+    executables: [[project], [await etcd3Installation()]],
+  },
 ];
 
 const scratch = scratchDir("bench-commands", options);
@@ -64,7 +68,7 @@ const results = new Results(etcd.name);
 const rounds = Number(options.rounds);
 
 /** Each table has servers of its own, because its lines change the keys. */
-async function measure({ title, lines, programs, prepare }: Table, keys: number): Promise<void> {
+async function measureTable({ title, lines, executables, prepare }: Table, keys: number): Promise<void> {
   const isSelected = (name: string): boolean => new RegExp(options.only).test(`${title} ${name}`);
   const fitsStore = (name: string): boolean => keys === keysPerLevel || lines[name]!.isFixed === undefined;
   const workloads = Object.keys(lines).filter((name) => isSelected(name) && fitsStore(name));
@@ -72,9 +76,11 @@ async function measure({ title, lines, programs, prepare }: Table, keys: number)
 
   const sites = new Map<Subject, Site>();
   const measureLine = async (subject: Subject, name: string): Promise<{ cpuMs: number }> => {
-    const { ours, peer = ours } = lines[name]!;
+    const { measure, peer = measure } = lines[name]!;
     const site = sites.get(subject)!;
-    return { cpuMs: await (subject === etclite ? ours(site, programs[0]) : peer(site, programs[1])) };
+    return {
+      cpuMs: await (subject === etclite ? measure(site, executables[0]) : peer(site, executables[1])),
+    };
   };
 
   try {
@@ -101,7 +107,7 @@ async function measure({ title, lines, programs, prepare }: Table, keys: number)
 
 try {
   for (const table of tables)
-    for (const keys of [keysPerLevel, Number(options.keys)]) await measure(table, keys);
+    for (const keys of [keysPerLevel, Number(options.keys)]) await measureTable(table, keys);
 } finally {
   console.log(`\n${results.markdown()}`);
 }

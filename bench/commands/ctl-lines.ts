@@ -15,29 +15,29 @@ import {
 
 type Words = string | ((site: Site) => string | Promise<string>);
 
-async function commandOf(site: Site, program: readonly string[], words: Words): Promise<string[]> {
+async function commandOf(site: Site, executable: readonly string[], words: Words): Promise<string[]> {
   const line = typeof words === "string" ? words : await words(site);
-  return [...program, `--endpoints=${site.server.url}`, "--command-timeout=10m", ...line.split(" ")];
+  return [...executable, `--endpoints=${site.server.url}`, "--command-timeout=10m", ...line.split(" ")];
 }
 
 /** A command that etcdctl has too. The server's share is the same work on both sides, and is not counted. */
 function shared(words: Words, input?: string): Line {
-  return { ours: async (site, program) => cpuMsOf(await commandOf(site, program, words), input) };
+  return { measure: async (site, executable) => cpuMsOf(await commandOf(site, executable, words), input) };
 }
 
 const fixed = (words: Words, input?: string): Line => ({ ...shared(words, input), isFixed: true });
 
 function endless(words: Words, isDone: (site: Site, lines: number) => boolean | Promise<boolean>): Line {
   return {
-    ours: async (site, program) =>
-      cpuMsUntil(await commandOf(site, program, words), (lines) => isDone(site, lines)),
+    measure: async (site, executable) =>
+      cpuMsUntil(await commandOf(site, executable, words), (lines) => isDone(site, lines)),
   };
 }
 
 /** Counts the server too, for a command that leaves it other work than its peer does. */
 function withServer(words: Words): Measure {
-  return async (site, program) => {
-    const command = await commandOf(site, program, words);
+  return async (site, executable) => {
+    const command = await commandOf(site, executable, words);
     let commandMs = 0;
     const serverMs = await serverCpuMs(site, async () => {
       commandMs = await cpuMsOf(command);
@@ -46,7 +46,10 @@ function withServer(words: Words): Measure {
   };
 }
 
-const added = (ours: Words, peer: Words): Line => ({ ours: withServer(ours), peer: withServer(peer) });
+const added = (measure: Words, peer: Words): Line => ({
+  measure: withServer(measure),
+  peer: withServer(peer),
+});
 
 let names = 0;
 const newName = (): string => `name-${names++}`;
@@ -151,7 +154,7 @@ export const ctlLines: Readonly<Record<string, Line>> = {
   version: fixed("version"),
 
   compaction: {
-    ours: withServer(async (site) => `compaction --physical ${(await headerAfterPut(site)).revision}`),
+    measure: withServer(async (site) => `compaction --physical ${(await headerAfterPut(site)).revision}`),
   },
-  defrag: { ours: withServer("defrag") },
+  defrag: { measure: withServer("defrag") },
 };

@@ -64,28 +64,28 @@ const webSocketWatch: Call = ({ server, keys }) => {
 
 /** etcd has neither gRPC-web nor Connect, so their peer is its JSON gateway. */
 export const serverLines: Readonly<Record<string, Line>> = {
-  "JSON, gets": { ours: served(json(ranges.get), calls), isFixed: true },
-  "JSON, list": { ours: served(json(ranges.list)) },
+  "JSON, gets": { measure: served(json(ranges.get), calls), isFixed: true },
+  "JSON, list": { measure: served(json(ranges.list)) },
   "gRPC-web, gets": {
-    ours: served(grpcWeb(ranges.get), calls),
+    measure: served(grpcWeb(ranges.get), calls),
     peer: served(json(ranges.get), calls),
     isFixed: true,
   },
-  "gRPC-web, list": { ours: served(grpcWeb(ranges.list)), peer: served(json(ranges.list)) },
+  "gRPC-web, list": { measure: served(grpcWeb(ranges.list)), peer: served(json(ranges.list)) },
   "Connect, gets": {
-    ours: served(connect(ranges.get), calls),
+    measure: served(connect(ranges.get), calls),
     peer: served(json(ranges.get), calls),
     isFixed: true,
   },
-  "Connect, list": { ours: served(connect(ranges.list)), peer: served(json(ranges.list)) },
-  "WebSocket, watch": { ours: served(webSocketWatch) },
+  "Connect, list": { measure: served(connect(ranges.list)), peer: served(json(ranges.list)) },
+  "WebSocket, watch": { measure: served(webSocketWatch) },
 };
 
 const ourClient = 'const client = await (await import("etclite/client")).connect({ endpoints: [url] });';
 const peerClient = `const grpcOptions = { "grpc.max_receive_message_length": -1 };
 const client = new (await import("etcd3")).Etcd3({ hosts: url, grpcOptions });`;
 
-/** Runs a program on Node, in the project that `program` names, and counts that process. */
+/** Runs a script on Node, in the project that `executable` names, and counts that process. */
 function inNode(connects: string, statement: string, times: number): Measure {
   return ({ server }, [project]) => {
     const loop = `for (let done = 0; done < ${times}; done++) await ${statement};`;
@@ -94,8 +94,8 @@ function inNode(connects: string, statement: string, times: number): Measure {
   };
 }
 
-function clientLine(ours: string, peer: string, times: number): Line {
-  return { ours: inNode(ourClient, ours, times), peer: inNode(peerClient, peer, times) };
+function clientLine(measure: string, peer: string, times: number): Line {
+  return { measure: inNode(ourClient, measure, times), peer: inNode(peerClient, peer, times) };
 }
 
 export const clientLines: Readonly<Record<string, Line>> = {

@@ -69,10 +69,10 @@ export async function cpuMsOf(command: readonly string[], input = "", cwd?: stri
  * Like `cpuMsOf`, for a command that never ends. `isDone` receives the number of lines that it has printed.
  */
 export async function cpuMsUntil(
-  [program, ...args]: readonly string[],
+  [executable, ...args]: readonly string[],
   isDone: (lines: number) => boolean | Promise<boolean>,
 ): Promise<number> {
-  const child = spawn(program!, args, { env: cleanEnvironment(), stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(executable!, args, { env: cleanEnvironment(), stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
   let lines = 0;
   child.stdout.on("data", (chunk: Buffer) => {
@@ -106,11 +106,11 @@ export function jsonPrefix(prefix: string): { readonly key: string; readonly ran
   return { key: btoa(prefix), range_end: btoa(prefix.replace(/\/$/, "0")) };
 }
 
-/** Returns the CPU time of a line, in milliseconds. `program` is the subject's command, such as etcdctl. */
-export type Measure = (site: Site, program: readonly string[]) => Promise<number>;
+/** Returns the CPU time of a line, in milliseconds. `executable` is the subject's command, such as etcdctl. */
+export type Measure = (site: Site, executable: readonly string[]) => Promise<number>;
 
 export interface Line {
-  readonly ours: Measure;
+  readonly measure: Measure;
   /** What etcd offers instead, if it lacks the feature. */
   readonly peer?: Measure;
   /** The cost does not depend on the store, so the line runs only on the small one. */

@@ -48,18 +48,18 @@ export async function stopWithFiles(site: Site): Promise<void> {
 
 const run =
   (words: (site: Site) => string): Measure =>
-  (site, program) =>
-    cpuMsOf([...program, ...words(site).split(" ")]);
+  (site, executable) =>
+    cpuMsOf([...executable, ...words(site).split(" ")]);
 
 const status = run((site) => `snapshot status ${snapshotOf(site)}`);
 const restore = run((site) => `snapshot restore ${snapshotOf(site)} --data-dir ${newPath(site)}`);
 const version = run(() => "version");
 
 /** etcdutl only copies the file, and etcd builds its index at the start. etclite builds it in the restore. */
-const restoreAndStart: Measure = async (site, program) => {
+const restoreAndStart: Measure = async (site, executable) => {
   const dir = newPath(site);
   const restoreMs = await cpuMsOf([
-    ...program,
+    ...executable,
     "snapshot",
     "restore",
     snapshotOf(site),
@@ -73,28 +73,28 @@ const restoreAndStart: Measure = async (site, program) => {
 };
 
 export const utlLines: Readonly<Record<string, Line>> = {
-  "snapshot status": { ours: status },
-  "snapshot restore": { ours: restore },
-  "snapshot restore, and the start": { ours: restoreAndStart },
-  hashkv: { ours: run((site) => `hashkv ${copyOf(site, snapshotOf(site))}`) },
-  defrag: { ours: run((site) => `defrag --data-dir ${copyOf(site)}`) },
+  "snapshot status": { measure: status },
+  "snapshot restore": { measure: restore },
+  "snapshot restore, and the start": { measure: restoreAndStart },
+  hashkv: { measure: run((site) => `hashkv ${copyOf(site, snapshotOf(site))}`) },
+  defrag: { measure: run((site) => `defrag --data-dir ${copyOf(site)}`) },
 
-  check: { ours: run((site) => `check --data-dir ${copyOf(site)}`), peer: status },
-  repair: { ours: run((site) => `repair --data-dir ${copyOf(site)}`), peer: restoreAndStart },
+  check: { measure: run((site) => `check --data-dir ${copyOf(site)}`), peer: status },
+  repair: { measure: run((site) => `repair --data-dir ${copyOf(site)}`), peer: restoreAndStart },
   export: {
-    ours: run((site) => `export --data-dir ${copyOf(site)} --to-etcd ${newPath(site)}`),
+    measure: run((site) => `export --data-dir ${copyOf(site)} --to-etcd ${newPath(site)}`),
     peer: restore,
   },
   import: {
-    ours: run((site) => `import --from-etcd ${exportOf(site)} --data-dir ${newPath(site)}`),
+    measure: run((site) => `import --from-etcd ${exportOf(site)} --data-dir ${newPath(site)}`),
     peer: restoreAndStart,
   },
-  backups: { ours: run((site) => `backups --from ${backupOf(site)}`), peer: version },
+  backups: { measure: run((site) => `backups --from ${backupOf(site)}`), peer: version },
   restore: {
-    ours: run((site) => `restore --from ${backupOf(site)} --data-dir ${newPath(site)}`),
+    measure: run((site) => `restore --from ${backupOf(site)} --data-dir ${newPath(site)}`),
     peer: restoreAndStart,
   },
-  drill: { ours: run((site) => `drill --from ${backupOf(site)}`), peer: restoreAndStart },
-  keygen: { ours: run(() => "keygen"), peer: version, isFixed: true },
-  secret: { ours: run(() => "secret"), peer: version, isFixed: true },
+  drill: { measure: run((site) => `drill --from ${backupOf(site)}`), peer: restoreAndStart },
+  keygen: { measure: run(() => "keygen"), peer: version, isFixed: true },
+  secret: { measure: run(() => "secret"), peer: version, isFixed: true },
 };
