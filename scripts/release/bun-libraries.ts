@@ -7,17 +7,6 @@
 const joyent = "Joyent, Inc. and other Node contributors";
 const halliday = "James Halliday";
 
-/**
- * The version of `bun-types` whose notice stands in for a Bun that was published without that package. Add an
- * entry only after adding what is new in Bun's LICENSE.md and in `process.versions` to `bunLibraries`.
- */
-export const substituteNotices: Readonly<Record<string, string>> = {
-  // Compared with LICENSE.md at oven-sh/bun@00a632f9, which covers the features of 1.5 but is not the
-  // release's commit. The sources of Bun's linter, formatter and embedded type declarations are not listed,
-  // because `--trim` removes those tools.
-  "1.5.0": "1.4.5",
-};
-
 export const bunLibraries: Readonly<Record<string, readonly [licences: string, copyright: string]>> = {
   JavaScriptCore: [
     "LGPL-2.0-or-later BSD-2-Clause",
@@ -34,7 +23,8 @@ export const bunLibraries: Readonly<Record<string, readonly [licences: string, c
   "ls-qpack": ["MIT", "2018-2026 LiteSpeed Technologies Inc"],
   lsquic: ["MIT BSD-3-Clause", "2017-2026 LiteSpeed Technologies Inc; 2015 The Chromium Authors"],
   mimalloc: ["MIT", "2018-2025 Microsoft Corporation, Daan Leijen"],
-  picohttp: ["MIT", "2009-2014 Kazuho Oku, Tokuhiro Matsuno, Daisuke Murase and others"],
+  picohttpparser: ["MIT", "2009-2014 Kazuho Oku, Tokuhiro Matsuno, Daisuke Murase and others"],
+  rcedit: ["MIT", "2013 GitHub, Inc."],
   zstd: ["BSD-3-Clause", "Meta Platforms, Inc. and affiliates"],
   simdutf: ["Apache-2.0", "2021 The simdutf authors"],
   tinycc: ["LGPL-2.1-only", "2001-2006 Fabrice Bellard"],
@@ -71,6 +61,11 @@ export const bunLibraries: Readonly<Record<string, readonly [licences: string, c
     "Apache-2.0",
     "2018 The diff-match-patch Authors; the fast-diff authors",
   ],
+  "Node.js": ["MIT", `Node.js contributors; ${joyent}`],
+  "@types/node": ["MIT", "Microsoft Corporation"],
+  "undici-types": ["MIT", "Matteo Collina and Undici contributors"],
+  "expect-type": ["Apache-2.0", "2024 Misha Kaletsky"],
+  "jest-mock": ["MIT", "Meta Platforms, Inc. and affiliates; Contributors to the Jest project"],
   esbuild: ["MIT", "2020 Evan Wallace"],
   "Lightning CSS and Servo": ["MPL-2.0", "their contributors"],
   acorn: ["MIT", "2012-2022 various contributors"],

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import schema from "../../src/console/kubernetes/schema.json" with { type: "json" };
 import { consoleInputs } from "../console.ts";
-import { bunLibraries, substituteNotices } from "./bun-libraries.ts";
+import { bunLibraries } from "./bun-libraries.ts";
 import { root } from "./paths.ts";
 
 export interface Component {
@@ -121,16 +121,12 @@ const versionOf = (name: string): string =>
 /**
  * Describes Bun, which is embedded in every executable. Bun publishes its notice only in the package
  * `bun-types`.
- * @throws Error if that package has a version that was not checked for this Bun, or lists a library that
- * bun-libraries.ts lacks.
+ * @throws Error if that package has another version than Bun, or lists a library that bun-libraries.ts lacks.
  */
 export function bun(): Component {
   const version = versionOf("bun");
-  const noticeVersion = versionOf("bun-types");
-  if (noticeVersion !== version && noticeVersion !== substituteNotices[version])
-    throw new Error(
-      `install bun-types@${version}, or see substituteNotices in scripts/release/bun-libraries.ts`,
-    );
+  if (versionOf("bun-types") !== version) throw new Error(`install bun-types@${version}`);
+
   const notice = readFileSync(join(root, "node_modules/bun-types/docs/project/license.mdx"), "utf8");
   const listed = [...notice.matchAll(/^\|[^|[]*\[`?([^`\]]+)/gm)].map(([, name]) => name!);
   const missing = listed.filter((name) => !(name in bunLibraries));
@@ -146,7 +142,7 @@ export function bun(): Component {
       `The executable embeds the Bun runtime, copyright its authors. Its source code is at https://github.com/oven-sh/bun/tree/bun-v${version}.`,
       "JavaScriptCore and tinycc are under the LGPL. To replace them, build Bun with your changes as its notice describes, and then " +
         "build etclite from its source code with that Bun (`bun compile.ts`).",
-      `== Bun's notice, as published with version ${noticeVersion} ==`,
+      `== Bun's notice, as published with version ${version} ==`,
       notice
         .replace(/^---\n.*?\n---\n/s, "")
         .replaceAll(/([ -])\1{3,}/g, "$1$1$1")
