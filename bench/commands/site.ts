@@ -106,7 +106,7 @@ export function jsonPrefix(prefix: string): { readonly key: string; readonly ran
   return { key: btoa(prefix), range_end: btoa(prefix.replace(/\/$/, "0")) };
 }
 
-/** Returns the CPU time of a line, in milliseconds. `executable` is the subject's command, such as etcdctl. */
+/** Returns the CPU time of a line, in milliseconds. `executable` starts a command, such as etcdctl. */
 export type Measure = (site: Site, executable: readonly string[]) => Promise<number>;
 
 export interface Line {
