@@ -36,8 +36,8 @@ export class Debian {
   }
 
   /** Copies a minimal Debian into the new directory `root`. The download is cached. */
-  static async create(root: string): Promise<Debian> {
-    await mustExec("cp", ["-a", "--reflink=auto", await debianImage(), root]);
+  static async create(root: string, packages: readonly string[] = []): Promise<Debian> {
+    await mustExec("cp", ["-a", "--reflink=auto", await debianImage(packages), root]);
     return new Debian(root);
   }
 

@@ -26,8 +26,8 @@ const home = "root";
 /** If the network intercepts TLS with a private CA, the fresh system must trust that CA as this host does. */
 const certificates = process.env["NODE_EXTRA_CA_CERTS"];
 
-async function freshSystem(name: string): Promise<Debian> {
-  const debian = await Debian.create(join(dir, name));
+async function freshSystem(name: string, packages: readonly string[] = []): Promise<Debian> {
+  const debian = await Debian.create(join(dir, name), packages);
   copyFileSync("/etc/resolv.conf", join(debian.root, "etc/resolv.conf"));
   if (certificates && existsSync(certificates))
     copyFileSync(certificates, join(debian.root, "etc/certificates.pem"));
@@ -36,7 +36,8 @@ async function freshSystem(name: string): Promise<Debian> {
 
 /** Creates a fresh system with Node and npm, as a Node installer would provide them. */
 async function freshSystemWithNode(name: string): Promise<Debian> {
-  const debian = await freshSystem(name);
+  // The executable of Node 26 links to this library.
+  const debian = await freshSystem(name, ["libatomic1"]);
   const prefix = join(debian.root, "usr/local");
   copyFileSync(await fetchBinary(node), join(prefix, "bin/node"));
   const flags = ["--global", "--prefix", prefix, "--loglevel=error"];
