@@ -8,7 +8,7 @@ import { etcdVersion } from "../lib/versions.ts";
 declare const ETCLITE_GIT_SHA: string | undefined;
 
 /** The version in package.json, which the binary must not bundle: see test/tidy/bans.ts. */
-export const etcliteVersion: string = "0.5.0";
+export const etcliteVersion: string = "0.6.0";
 export const gitSha: string = typeof ETCLITE_GIT_SHA === "string" ? ETCLITE_GIT_SHA : "Not provided";
 
 /** Go's OS and architecture names, where they differ from Node's. */
