@@ -4,6 +4,7 @@ import { Random } from "../framework/random.ts";
 import { BlockCoverage } from "./block-coverage.ts";
 import { Fuzzer } from "./fuzzer.ts";
 import { hostSlowdown } from "./host-speed.ts";
+import { Mutator } from "./mutator.ts";
 
 describe("the fuzzer", () => {
   it("finds an injected bug through coverage guidance and minimizes the input", async () => {
@@ -20,6 +21,13 @@ describe("the fuzzer", () => {
     assert.deepEqual([...failure.input.subarray(0, 2)], [...Buffer.from("KV")]);
     assert.equal(failure.input.length, 3);
     assert.ok(fuzzer.corpusSize >= 3, "intermediate inputs were not added to the corpus");
+  });
+
+  it("leaves a seed intact when it mutates it, even a Buffer", () => {
+    const seed = Buffer.from("name: a\n");
+    const mutator = new Mutator(new Random(1), [], 100);
+    for (let count = 0; count < 100; count++) mutator.mutate(seed, seed);
+    assert.equal(seed.toString(), "name: a\n");
   });
 
   it("reports an input that is reproducibly slow", async () => {

@@ -35,7 +35,8 @@ export class Mutator {
   /** Returns a mutated copy of `input`, possibly spliced with part of `other`. */
   mutate(input: Uint8Array, other: Uint8Array): Uint8Array {
     const random = this.#random;
-    let bytes: Uint8Array = input.slice();
+    // `slice` of a Buffer would share its memory.
+    let bytes: Uint8Array = new Uint8Array(input);
     for (let changes = 1 << random.below(4); changes > 0; changes--) bytes = this.#change(bytes, other);
     return bytes.subarray(0, this.#bytesMax);
   }
