@@ -324,9 +324,13 @@ export class LossCheck implements Excuses {
     const backup = this.#backup;
     const hasCorruptFile = backup?.points.some(({ isCorrupt }) => isCorrupt) === true;
 
-    // Nothing else has the cluster's ID, if the frame with it is corrupt and the database is empty.
-    const knowsId = copies[0]!.hasIdentity || copies[0]!.databases.some(({ index }) => index > 0);
-    return hasOnlyCorruptTail(copies) && knowsId && !hasCorruptFile && !this.#looksLikeOldImage(copies[0]!);
+    // Beside an empty database, only the WAL has the cluster's ID, and only entry 1 has the membership.
+    const { hasIdentity, log, databases } = copies[0]!;
+    const hasBootstrap = hasIdentity && log.get(1)?.isReadable === true;
+    const knowsCluster = hasBootstrap || databases.some(({ index }) => index > 0);
+    return (
+      hasOnlyCorruptTail(copies) && knowsCluster && !hasCorruptFile && !this.#looksLikeOldImage(copies[0]!)
+    );
   }
 
   #exceptionFor(copies: readonly Copy[]): Exception | undefined {
