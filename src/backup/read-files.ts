@@ -8,7 +8,13 @@ import { confirmRead } from "../runtime/disk/confirm-read.ts";
 import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { type BackupTarget, BackupTargetError, type ListedFile, type ReadOptions } from "./target.ts";
+import {
+  type BackupTarget,
+  BackupTargetError,
+  isOutage,
+  type ListedFile,
+  type ReadOptions,
+} from "./target.ts";
 
 export type SnapshotFile = SnapshotName & ListedFile;
 export type LogFile = EntriesName & ListedFile;
@@ -94,8 +100,6 @@ export async function tryRead<T>(
     }
   }
 }
-
-const isOutage = (error: unknown): boolean => error instanceof BackupTargetError && error.isOutage;
 
 const attributeToFile = (error: Error): BadFileError =>
   isLoss(error) ? new BadFileError(error.message) : new UnreadableFileError(error.message);

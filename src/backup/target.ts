@@ -103,6 +103,13 @@ export class BackupTargetError extends Error {
   }
 }
 
+/** Whether `error` is a failure of the target that says nothing about the file. */
+export const isOutage = (error: unknown): boolean => error instanceof BackupTargetError && error.isOutage;
+
+/** Whether `error` is any other failure of the target, which may concern only one file. */
+export const isRejection = (error: unknown): boolean =>
+  error instanceof BackupTargetError && !isOutage(error);
+
 /** The file already exists. Another writer created it, or this member did before a restart. */
 export class NameTakenError extends BackupTargetError {
   constructor(location: string, name: string) {

@@ -16,7 +16,7 @@ import { receiveDatabase, type TemporaryDatabase } from "../../storage/bbolt/rec
 import type { RestorePlan } from "../plan-restore.ts";
 import { confirmFile, type SnapshotFile } from "../read-files.ts";
 import { CorruptSnapshotError, readSnapshot } from "../read-snapshot.ts";
-import { type BackupTarget, BackupTargetError } from "../target.ts";
+import { type BackupTarget, BackupTargetError, isRejection } from "../target.ts";
 
 /**
  * Estimates the bytes of the database of the plan's best snapshot from a listing. What the later entries add
@@ -68,7 +68,7 @@ export async function fetchSnapshot(
 }
 
 const mayConcernOneSnapshot = (error: unknown): error is Error =>
-  error instanceof CorruptSnapshotError || (error instanceof BackupTargetError && !error.isOutage);
+  error instanceof CorruptSnapshotError || isRejection(error);
 
 /** Resolves with the error if the disk is full. */
 async function importSnapshot(

@@ -16,7 +16,7 @@ import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
 import { applyEntries, IncompleteBackupError } from "../../backup/restore/apply-entries.ts";
 import { fetchSnapshot } from "../../backup/restore/fetch-snapshot.ts";
 import { cacheBytes } from "../../backup/restore/restore-backup.ts";
-import { type BackupTarget, BackupTargetError } from "../../backup/target.ts";
+import { type BackupTarget, isRejection } from "../../backup/target.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { messageOf } from "../../lib/caught.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -168,8 +168,7 @@ class Search {
   /** @throws unless the file is lost, or is unreadable and the WAL has its entries up to `goalIndex` too. */
   async #stopAt(error: unknown, goalIndex: RaftIndex): Promise<undefined> {
     const isLost = error instanceof IncompleteBackupError;
-    const isUnreadable =
-      error instanceof UnreadableFileError || (error instanceof BackupTargetError && !error.isOutage);
+    const isUnreadable = error instanceof UnreadableFileError || isRejection(error);
     const isInWal = goalIndex <= this.#wanted.wal.end.index;
     const mayStop = isLost || (isUnreadable && isInWal);
     if (!mayStop) throw error;
