@@ -16,17 +16,21 @@ import type { CommandCall } from "../flags/command.ts";
 import { configFileOf, parseConfig } from "./configure-host.ts";
 import { encodeJoinToken } from "./join-token.ts";
 
-export interface TokenChanges {
+type PrintToken = (token: string) => void;
+
+export interface TokenOptions {
   /** The names of members to omit. */
   readonly without?: readonly string[];
   /** Replaces the contents of the secret file in the token. */
   readonly secretText?: string;
+  /** By default, the token is printed as a line of standard output. */
+  readonly print?: PrintToken;
 }
 
 /** Prints this host's token with the known members, and records it as printed. It contacts no server. */
 export async function printToken(
   call: CommandCall,
-  { without = [], secretText }: TokenChanges = {},
+  { without = [], secretText, print }: TokenOptions = {},
 ): Promise<void> {
   const host = await readHostConfig(configFileOf(call));
   await readSecrets(host.clusterSecretFile);
@@ -39,14 +43,18 @@ export async function printToken(
     settings: { ...settings, "initial-cluster": formatMembers(members) },
     files: secretText === undefined ? files : { ...files, "cluster-secret-file": secretText },
   };
-  await printSetup(setup, call);
+  await printSetup(setup, call, print);
 }
 
 /**
  * Prints the token for `setup` on standard output and the advice on standard error, and records it as
  * printed.
  */
-export async function printSetup(setup: ClusterSetup, call: CommandCall): Promise<void> {
+export async function printSetup(
+  setup: ClusterSetup,
+  call: CommandCall,
+  print: PrintToken = (token) => call.output.out(`${token}\n`),
+): Promise<void> {
   const { output } = call;
   const host = await readHostConfig(configFileOf(call));
   // A token cannot be edited, so one with an invalid setting would rebuild nothing.
@@ -59,7 +67,7 @@ export async function printSetup(setup: ClusterSetup, call: CommandCall): Promis
   const missing = [...uncarriedFiles(setup.settings), ...uncarriedListeners(host)];
   if (missing.length > 0) output.err(`It does not carry: ${missing.join("; ")}.\n`);
 
-  output.out(`${encodeJoinToken(setup)}\n`);
+  print(encodeJoinToken(setup));
   await recordToken(host.file, setup).catch((error) =>
     output.err(
       `Cannot record the token, so "etclite ctl status" may call it out of date: ${messageOf(error)}\n`,

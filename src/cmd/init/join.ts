@@ -87,11 +87,7 @@ async function withoutOutdatedSettings(
 }
 
 export function joinToken(call: CommandCall): Promise<void> {
-  const out = (line: string): void => {
-    const token = line.trimEnd();
-    printResult(call, { token }, [token]);
-  };
-  return printToken({ ...call, output: { ...call.output, out } });
+  return printToken(call, { print: (token) => printResult(call, { token }, [token]) });
 }
 
 const isMove = (call: CommandCall): boolean =>
