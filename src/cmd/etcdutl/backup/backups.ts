@@ -2,7 +2,7 @@
 import { type Catalog, listErrorsOf, readCatalog } from "../../../backup/catalog.ts";
 import { bytesOf } from "../../../backup/histories.ts";
 import type { RecoveryPoint } from "../../../backup/names.ts";
-import { openTarget, targetKindOf } from "../../../backup/open-target.ts";
+import { targetKindOf } from "../../../backup/open-target.ts";
 import { timeText } from "../../../backup/plan-restore.ts";
 import { replacedHistories } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
@@ -12,7 +12,7 @@ import { exists } from "../../../runtime/files/exists.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { textTable } from "../../flags/text-table.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
-import { OutageWaiter } from "./outage-waiter.ts";
+import { withTarget } from "./outage-waiter.ts";
 import { describeReplaced, removeReplaced } from "./remove-replaced.ts";
 
 const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
@@ -21,7 +21,8 @@ const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget)
   table: tables,
 };
 
-export async function backups({ flags, args, output }: CommandCall): Promise<number> {
+export async function backups(call: CommandCall): Promise<number> {
+  const { flags, args, output } = call;
   if (args.length > 0) {
     return failWith(
       output,
@@ -37,10 +38,9 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
       "unsupported output format: simple, table or json was expected",
     );
   }
-  const waiter = new OutageWaiter(output);
-  try {
-    const from = flags.string("from");
-    const target = await openTarget(from, flags.string("key-file"), flags.bool("allow-plaintext"), waiter);
+
+  const from = flags.string("from");
+  return withTarget(call, { location: from, keyFile: flags.string("key-file") }, async (target) => {
     // A script expects nothing but the list on stdout.
     const report = flags.string("write-out") === "json" ? output.err : output.out;
     if (flags.bool("remove-replaced")) await removeReplaced(target, (line) => report(`${line}\n`));
@@ -57,11 +57,7 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
     return listError
       ? failWith(output, ExitCode.error, `the list is incomplete: ${listError}`)
       : ExitCode.success;
-  } catch (error) {
-    return failWith(output, ExitCode.error, error);
-  } finally {
-    waiter.end();
-  }
+  }).catch((error) => failWith(output, ExitCode.error, error));
 }
 
 function simpleText(catalog: Catalog, target: BackupTarget): string {

@@ -6,7 +6,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Catalog, readCatalog } from "../../../backup/catalog.ts";
 import type { EncryptedTarget } from "../../../backup/encrypted-target.ts";
-import { openTarget } from "../../../backup/open-target.ts";
 import {
   candidateHistories,
   type Goal,
@@ -42,18 +41,23 @@ import { printResult } from "../../flags/print-result.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless, readConfigFlag } from "../member-settings.ts";
-import { OutageWaiter } from "./outage-waiter.ts";
+import { withTarget } from "./outage-waiter.ts";
 import { goalOf } from "./restore.ts";
 import { verifyBackup } from "./verify-backup.ts";
 
-interface Drill {
+/** What the flags specify. */
+interface DrillRequest {
   readonly config: Config | undefined;
-  readonly target: EncryptedTarget;
+  readonly location: string;
   readonly keyFile: string;
-  readonly catalog: Catalog;
   readonly goal: Goal;
   readonly timeline: string | undefined;
   readonly allowsPlaintext: boolean;
+}
+
+interface Drill extends DrillRequest {
+  readonly target: EncryptedTarget;
+  readonly catalog: Catalog;
   readonly onProgress?: OnProgress | undefined;
 }
 
@@ -94,34 +98,36 @@ async function bytesToKeep(dir: string): Promise<number> {
 }
 
 export async function drill(call: CommandCall, onProgress?: OnProgress): Promise<number> {
-  const { flags, output } = call;
-  const waiter = new OutageWaiter(output);
   try {
-    const source = { ...(await sourceOf(flags, waiter)), onProgress };
-    if (flags.bool("all")) {
-      const files = await readCatalog(source.target, { mayBlock: true });
-      await verifyBackup(source.target, files, (line) => output.err(`${line}\n`), onProgress);
-    }
-
-    // Reading every file can take hours, in which retention deletes some. The restore therefore has its own
-    // listing.
-    const startMs = performance.now();
-    const settings = { ...source, catalog: await readCatalog(source.target, { skipSizes: true }) };
-    const { target, catalog, goal, timeline } = settings;
-    const plan = planRestore(candidateHistories(catalog, target.location, timeline), goal);
-    const parent = await chooseParent(flags.string("temp-dir"), settings, plan);
-
-    const result = await withTemporaryDir(join(parent, "etclite-drill-"), (dataDir) => {
-      output.err(`Restoring ${target.location} into ${dataDir}, which is removed afterwards.\n`);
-      return restoreAndCheck(dataDir, settings, startMs, loggerTo(output, "warn"));
-    });
+    const request = await requestOf(call.flags);
+    const result = await withTarget(call, request, (target) =>
+      perform({ ...request, target, onProgress }, call),
+    );
     printResult(call, result, linesOf(result));
     return result.ok ? ExitCode.success : ExitCode.error;
   } catch (error) {
-    return failWith(output, ExitCode.error, error);
-  } finally {
-    waiter.end();
+    return failWith(call.output, ExitCode.error, error);
   }
+}
+
+async function perform(source: Omit<Drill, "catalog">, { flags, output }: CommandCall): Promise<Result> {
+  if (flags.bool("all")) {
+    const files = await readCatalog(source.target, { mayBlock: true });
+    await verifyBackup(source.target, files, (line) => output.err(`${line}\n`), source.onProgress);
+  }
+
+  // Reading every file can take hours, in which retention deletes some. The restore therefore has its own
+  // listing.
+  const startMs = performance.now();
+  const settings = { ...source, catalog: await readCatalog(source.target, { skipSizes: true }) };
+  const { target, catalog, goal, timeline } = settings;
+  const plan = planRestore(candidateHistories(catalog, target.location, timeline), goal);
+  const parent = await chooseParent(flags.string("temp-dir"), settings, plan);
+
+  return withTemporaryDir(join(parent, "etclite-drill-"), (dataDir) => {
+    output.err(`Restoring ${target.location} into ${dataDir}, which is removed afterwards.\n`);
+    return restoreAndCheck(dataDir, settings, startMs, loggerTo(output, "warn"));
+  });
 }
 
 async function restoreAndCheck(
@@ -183,7 +189,7 @@ const drilledSettings: readonly FieldName[] = [
   "clusterSecretFile",
 ];
 
-async function sourceOf(flags: CommandCall["flags"], waiter: OutageWaiter): Promise<Omit<Drill, "catalog">> {
+async function requestOf(flags: CommandCall["flags"]): Promise<DrillRequest> {
   const config = await readConfigFlag(flags, [...drilledSettings, ...backupSettingsUnless(flags)]);
   const from = flags.string("from") || config?.backupTo;
   if (!from) throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
@@ -191,9 +197,8 @@ async function sourceOf(flags: CommandCall["flags"], waiter: OutageWaiter): Prom
   const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
   const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : (config?.backupKeyFile ?? "");
   const allowsPlaintext = flags.bool("allow-plaintext");
-  const target = await openTarget(from, keyFile, allowsPlaintext, waiter);
   const timeline = flags.string("timeline") || undefined;
-  return { config, target, keyFile, goal, timeline, allowsPlaintext };
+  return { config, location: from, keyFile, goal, timeline, allowsPlaintext };
 }
 
 /**

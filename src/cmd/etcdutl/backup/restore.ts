@@ -1,7 +1,6 @@
 /** `etclite utl restore`: validates the flags and calls restore-backup.ts. */
 
 import { stat } from "node:fs/promises";
-import { openTarget } from "../../../backup/open-target.ts";
 import { type Goal, timeText } from "../../../backup/plan-restore.ts";
 import {
   type Restored,
@@ -24,7 +23,7 @@ import { loggerTo } from "../log-lines.ts";
 import { backupSettingsUnless } from "../member-settings.ts";
 import { restoreDestinationOf } from "../restore-member.ts";
 import { createSharedLog } from "../restore-shared-log.ts";
-import { OutageWaiter } from "./outage-waiter.ts";
+import { withTarget } from "./outage-waiter.ts";
 
 export async function restore(call: CommandCall, onProgress?: OnProgress): Promise<number> {
   const { flags, args, output } = call;
@@ -36,7 +35,6 @@ export async function restore(call: CommandCall, onProgress?: OnProgress): Promi
     );
   }
   const logger = loggerTo(output);
-  const waiter = new OutageWaiter(output);
   try {
     const destination = await restoreDestinationOf(call, backupSettingsUnless(flags));
     const from = flags.string("from") || destination.backupTo;
@@ -46,32 +44,34 @@ export async function restore(call: CommandCall, onProgress?: OnProgress): Promi
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
     const keyFile = flags.isGiven("key-file") ? flags.string("key-file") : destination.backupKeyFile;
-    const target = await openTarget(from, keyFile, flags.bool("allow-plaintext"), waiter);
-    const { backupTo, clusterSecretFile } = destination;
-    const source = {
-      target,
-      goal,
-      timeline: flags.string("timeline") || undefined,
-      bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
-      hasClusterSecret: clusterSecretFile !== "",
-      hasTrustRecord: from === backupTo && (await hasTrustRecord(target.inner, clusterSecretFile)),
-      replacesData: flags.bool("replace"),
-      onProgress,
-    };
-    if ("sharedLog" in destination) {
-      if (source.replacesData)
-        throw new Error("--replace does not apply to a shared log: restore into a new one");
-      const restored = await createSharedLog(destination, logger, (dir) => restoreStore(source, dir, logger));
-      printRestored(call, restored, undefined, goal);
-    } else {
-      const restored = await restoreBackup({ ...source, ...destination }, logger);
-      printRestored(call, restored, destination.dataDir, goal);
-    }
+
+    await withTarget(call, { location: from, keyFile }, async (target) => {
+      const { backupTo, clusterSecretFile } = destination;
+      const source = {
+        target,
+        goal,
+        timeline: flags.string("timeline") || undefined,
+        bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
+        hasClusterSecret: clusterSecretFile !== "",
+        hasTrustRecord: from === backupTo && (await hasTrustRecord(target.inner, clusterSecretFile)),
+        replacesData: flags.bool("replace"),
+        onProgress,
+      };
+      if ("sharedLog" in destination) {
+        if (source.replacesData)
+          throw new Error("--replace does not apply to a shared log: restore into a new one");
+        const restored = await createSharedLog(destination, logger, (dir) =>
+          restoreStore(source, dir, logger),
+        );
+        printRestored(call, restored, undefined, goal);
+      } else {
+        const restored = await restoreBackup({ ...source, ...destination }, logger);
+        printRestored(call, restored, destination.dataDir, goal);
+      }
+    });
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
-  } finally {
-    waiter.end();
   }
 }
 
