@@ -140,8 +140,7 @@ describe("LagProbe", () => {
       return finish(server.machine.storage.times.of([server.store.revision as Revision]))[0]!.isUncertain;
     };
     await pass(1_000);
-    // The first revision after startup is always uncertain.
-    assert.equal(await isUncertain(), true);
+    assert.equal(await isUncertain(), false);
     for (let i = 0; i < 3; i++) {
       await pass(1_500);
       assert.equal(await isUncertain(), false);

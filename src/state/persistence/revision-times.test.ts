@@ -119,10 +119,10 @@ describe("RevisionTimes", () => {
     const after = put(3_000_000);
     const [before, atStart] = of(after - 1, after);
     assert.deepEqual(before, { revision: after - 1, timeMs: 2_100_000, isUncertain: false });
-    assert.deepEqual(atStart, { revision: after, timeMs: 3_000_000, isUncertain: true });
+    assert.deepEqual(atStart, { revision: after, timeMs: 3_000_000, isUncertain: false });
   });
 
-  it("flags the first revision after a restart as uncertain", () => {
+  it("flags the time before the first revision after a restart as uncertain", () => {
     const { put, at, flush, restart, setTime } = setUp();
     const before = put(2_000_000);
     flush();
@@ -132,6 +132,33 @@ describe("RevisionTimes", () => {
     put(3_010_000);
     setTime(3_100_000);
     assert.deepEqual(at(3_005_000), { revision: after, latestRevision: after, isUncertain: false });
+  });
+
+  it("flags the first revision after a start only if the member is behind", () => {
+    for (const isBehind of [false, true]) {
+      const { put, of, flush, restart, setBehind } = setUp();
+      setBehind(isBehind);
+      const first = put(2_000_000);
+      flush();
+      restart();
+      const second = put(3_000_000);
+      assert.deepEqual(of(first, second), [
+        { revision: first, timeMs: 2_000_000, isUncertain: isBehind },
+        { revision: second, timeMs: 3_000_000, isUncertain: isBehind },
+      ]);
+    }
+  });
+
+  it("keeps the last row if the first revision after a restart has the same time", () => {
+    const { put, of, flush, restart } = setUp();
+    const before = put(2_000_000);
+    flush();
+    restart();
+    const after = put(2_000_000);
+    assert.deepEqual(of(before, after), [
+      { revision: before, timeMs: 2_000_000, isUncertain: false },
+      { revision: after, timeMs: 2_000_001, isUncertain: true },
+    ]);
   });
 
   it("flags revisions applied while lagging as uncertain", () => {
@@ -173,7 +200,7 @@ describe("RevisionTimes", () => {
     const unset = put(20_000);
     const third = put(3_000_000);
     put(3_010_000);
-    assert.equal(rows(), 4);
+    assert.equal(rows(), 5);
     setTime(3_020_000);
     assert.deepEqual(at(2_005_000), { revision: first, latestRevision: first, isUncertain: false });
     assert.deepEqual(at(2_500_000), { revision: unset, latestRevision: unset, isUncertain: true });
