@@ -26,7 +26,7 @@ const quoteIt = "put a value with special characters in quotes";
 /** A missing file is an empty one. Rejects with the system's error, or with the position of a mistake. */
 export async function readContextFile(path: string): Promise<ContextFile> {
   const text = (await unlessMissing(readText(path))) ?? "";
-  const parsed = parseOneDocument(text, path, { schema: "failsafe", hasSecrets: true });
+  const parsed = parseOneDocument(text, path, { schema: "failsafe" });
   const { document } = parsed;
 
   let current: string | undefined;

@@ -1,12 +1,10 @@
 /** Parses a file with one YAML 1.2 document. The server's configuration follows etcd's rules instead. */
-import { type Document, isScalar, LineCounter, type Node, parseDocument, visit } from "yaml";
+import { type Document, isScalar, LineCounter, type Node, parseDocument, visit, type YAMLError } from "yaml";
 import { linkAliases, withLineFeeds } from "./linear-parsing.ts";
 
 export interface OneDocumentOptions {
   /** With `failsafe`, every scalar is the text that was typed. */
   readonly schema: "core" | "failsafe";
-  /** Hides the parser's messages, which can quote the source. */
-  readonly hasSecrets: boolean;
 }
 
 export interface OneDocument {
@@ -17,19 +15,31 @@ export interface OneDocument {
   invalid(node: Node | null | undefined, problem: string): Error;
 }
 
+const quoteIt = "put a value with special characters in quotes";
+
+/** The parser's messages for these errors never quote the source, in which any value may be a secret. */
+const unquotingCodes: readonly YAMLError["code"][] = [
+  "BAD_INDENT",
+  "BLOCK_AS_IMPLICIT_KEY",
+  "MISSING_CHAR",
+  "MULTILINE_IMPLICIT_KEY",
+  "TAB_AS_INDENT",
+];
+
+const describeError = ({ code, message }: YAMLError): string =>
+  unquotingCodes.includes(code)
+    ? `expected YAML or JSON: ${message}; ${quoteIt}`
+    : `invalid YAML: check the indentation, and ${quoteIt}`;
+
 /** @throws Error that starts with `NAME:LINE:COLUMN` if the text is malformed, or a map repeats a key. */
 export function parseOneDocument(text: string, name: string, options: OneDocumentOptions): OneDocument {
-  const { schema, hasSecrets } = options;
+  const { schema } = options;
   const lineCounter = new LineCounter();
   const invalidAt = (offset: number, problem: string): Error => {
     const { line, col } = lineCounter.linePos(offset);
     return new Error(`${name}:${Math.max(line, 1)}:${Math.max(col, 1)}: ${problem}`);
   };
   const invalid: OneDocument["invalid"] = (node, problem) => invalidAt(node?.range?.[0] ?? 0, problem);
-  const syntax = (message: string): string =>
-    hasSecrets
-      ? "invalid YAML: check the indentation, and put a value with special characters in quotes"
-      : `expected YAML or JSON: ${message}`;
 
   // With `uniqueKeys`, the parser would compare each key of a map with all earlier ones.
   const parserOptions = { schema, lineCounter, uniqueKeys: false, prettyErrors: false } as const;
@@ -38,12 +48,12 @@ export function parseOneDocument(text: string, name: string, options: OneDocumen
   // A value that starts with "!" would lose its first word as an unknown tag.
   const error = document.errors[0] ?? document.warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
   if (error?.code === "MULTIPLE_DOCS") throw invalidAt(error.pos[0], "expected one YAML document");
-  if (error) throw invalidAt(error.pos[0], syntax(error.message));
+  if (error) throw invalidAt(error.pos[0], describeError(error));
 
   const repeatedLength = linkAliases(document);
   visit(document, {
     Alias(_, alias): void {
-      if (!alias.resolve(document)) throw invalid(alias, syntax(`unknown anchor "${alias.source}"`));
+      if (!alias.resolve(document)) throw invalid(alias, `invalid YAML: unknown anchor; ${quoteIt}`);
     },
     Map(_, { items }): void {
       const seen = new Set<unknown>();

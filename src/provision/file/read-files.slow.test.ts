@@ -49,7 +49,7 @@ describe("a file of keys", () => {
       ['{"kvs": [\n{"key": "YQ==", "lease": 1, "ttl": 5}]}', ':2:36: entry 1 has the unknown field "ttl"'],
       ['{"kvs": [\n{"key": "?"}]}', ":2:9: entry 1 is not valid base64"],
       ["- key: a\n  value: b\n  value: c\n", ":3:3: duplicate key"],
-      ["- key: a\n  value: !b c\n", ":2:10: expected YAML or JSON: Unresolved tag"],
+      ["- key: a\n  value: !b c\n", ":2:10: invalid YAML"],
     ] as const) {
       await assert.rejects(read(content), ({ message }: Error) => {
         assert.equal(message.slice(0, path.length + problem.length), path + problem);
@@ -57,6 +57,24 @@ describe("a file of keys", () => {
       });
     }
     await assert.rejects(readFiles([join(dir, "absent")], {}), /absent: no such file or directory/);
+  });
+
+  it("quotes no value in a syntax error", async () => {
+    for (const value of [
+      "!s3cret",
+      "*s3cret",
+      "|s3cret",
+      ">s3cret",
+      '"\\Us3cret00"',
+      "!s3cret!",
+      "!<s3cret",
+    ]) {
+      await assert.rejects(read(`keys:\n  /token: ${value}\n`), ({ message }) => {
+        assert.match(message, /:2:\d+: .*in quotes$/);
+        assert.doesNotMatch(message, /s3cret/);
+        return true;
+      });
+    }
   });
 
   it("may be UTF-16, but not another encoding", async () => {

@@ -16,8 +16,7 @@ export const fitsYaml = (text: string): boolean =>
 
 /** @throws Error that starts with `NAME:LINE:COLUMN`. */
 export function yamlRoot(name: string, text: string): FileNode {
-  const hasSecrets = text.includes("password");
-  const { document, repeatedLength } = parseOneDocument(text, name, { schema: "failsafe", hasSecrets });
+  const { document, repeatedLength } = parseOneDocument(text, name, { schema: "failsafe" });
 
   const file = new YamlFile({ name, text }, document);
   file.grow(text.length + repeatedLength);
