@@ -9,6 +9,9 @@ import { restoreDestinationOf } from "./restore-member.ts";
 import { createSharedLog } from "./restore-shared-log.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 
+/** Leaves half of the revisions that a store can count. */
+const bumpMax = BigInt(Number.MAX_SAFE_INTEGER) / 2n;
+
 export async function snapshotRestore(call: CommandCall, onProgress: OnProgress): Promise<number> {
   const { flags, args, output } = call;
   const [snapshotPath] = args;
@@ -20,7 +23,7 @@ export async function snapshotRestore(call: CommandCall, onProgress: OnProgress)
     return failWith(output, ExitCode.badArguments, "--mark-compacted required if --revision-bump > 0");
   }
   try {
-    if (bumpRevision > BigInt(Number.MAX_SAFE_INTEGER) / 2n) throw new Error("--bump-revision is too large");
+    if (bumpRevision > bumpMax) throw new Error(`--bump-revision is too large: the limit is ${bumpMax}`);
     const options = {
       snapshotPath,
       ...(await restoreDestinationOf(call)),

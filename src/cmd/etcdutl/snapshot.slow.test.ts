@@ -306,6 +306,11 @@ describe("etcdutl snapshot restore", () => {
     assert.match((await utl("check", "--data-dir", dir)).out, /no problems found/);
   });
 
+  it("names the limit of --bump-revision", async () => {
+    const { err } = await utl("snapshot", "restore", "x", "--mark-compacted", `--bump-revision=${2 ** 52}`);
+    assert.equal(err, `Error: --bump-revision is too large: the limit is ${2 ** 52 - 1}\n`);
+  });
+
   it("applies --bump-revision", async () => {
     const dir = newDir();
     const bump = ["--bump-revision", "1000", "--mark-compacted"];

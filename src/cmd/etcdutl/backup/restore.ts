@@ -93,7 +93,8 @@ const isFile = (path: string): Promise<boolean> =>
 /** The recovery point that `--to-revision` and `--to-time` specify. */
 export function goalOf(revision: bigint, time: string): Goal {
   if (revision > 0n && time !== "") throw new Error("--to-revision and --to-time are mutually exclusive");
-  if (revision > BigInt(Number.MAX_SAFE_INTEGER)) throw new Error("--to-revision is too large");
+  if (revision > BigInt(Number.MAX_SAFE_INTEGER))
+    throw new Error(`--to-revision is too large: the limit is ${Number.MAX_SAFE_INTEGER}`);
   if (revision > 0n) return { revision: Number(revision) as Revision };
   if (time === "") return {};
   const atMs = parseTime(time, Date.now());
