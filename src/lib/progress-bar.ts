@@ -47,6 +47,8 @@ export function progressBar(screen: Screen, label: string): ProgressBar {
 export interface Activity {
   /** Once the total is known, the bar shows a percentage. */
   readonly at: OnProgress;
+  /** Shows `text` instead of the label while the total is unknown. Undefined restores the label. */
+  relabel(text: string | undefined): void;
   /** Erases the bar until it next moves, so that a line can be printed. */
   erase(): void;
   /** Erases the bar for good. */
@@ -57,18 +59,19 @@ const markerWidth = 6;
 
 /** Shows a moving bar and the elapsed time, for work whose total may be unknown. */
 export function showActivity(screen: Screen, label: string): Activity {
-  if (!screen.isTerminal) return { at() {}, erase() {}, end() {} };
+  if (!screen.isTerminal) return { at() {}, relabel() {}, erase() {}, end() {} };
 
   const startMs = performance.now();
   const measured = progressBar(screen, label);
   let isMeasured = false;
+  let shownLabel = label;
   let step = 0;
   const draw = (): void => {
     if (isMeasured) return;
 
     const offset = step++ % (width - markerWidth + 1);
     const bar = ("·".repeat(offset) + "━".repeat(markerWidth)).padEnd(width, "·");
-    screen.err(`\r${label} ${bar} ${Math.floor((performance.now() - startMs) / 1000)} s\x1b[K`);
+    screen.err(`\r${shownLabel} ${bar} ${Math.floor((performance.now() - startMs) / 1000)} s\x1b[K`);
   };
   const erase = (): void => screen.err("\r\x1b[K");
 
@@ -78,6 +81,10 @@ export function showActivity(screen: Screen, label: string): Activity {
     at(done, total, part) {
       isMeasured = total > 0;
       if (isMeasured) measured.at(done, total, part);
+    },
+    relabel(text = label) {
+      shownLabel = text;
+      draw();
     },
     erase,
     end() {

@@ -1,7 +1,7 @@
 /** `etcdutl defrag`: returns the unused space of a stopped member's backend to the file system. */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
-import { openStopped, storeOf } from "../../datadir/offline/open-stopped.ts";
+import { type OnLockWait, openStopped, storeOf } from "../../datadir/offline/open-stopped.ts";
 import { restoreGuard } from "../../datadir/restore-guard.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -11,13 +11,13 @@ import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
-export async function defrag({ flags, output }: CommandCall): Promise<number> {
+export async function defrag({ flags, output }: CommandCall, onLockWait: OnLockWait): Promise<number> {
   const dataDir = flags.string("data-dir");
   const logger = loggerTo(output);
   const started = performance.now();
   try {
     const path = join(await storeOf(dataDir), "store.db");
-    const { backend, found, close } = await openStopped(dataDir, flags.durationMs("timeout"));
+    const { backend, found, close } = await openStopped(dataDir, flags.durationMs("timeout"), onLockWait);
     try {
       // The snapshot of the last stop may have the versions that this erases.
       await restoreGuard(found.member, { storeId: found.storeId, position: backend.position });

@@ -4,6 +4,7 @@ import { KilledRepairs } from "../../datadir/killed-repairs.ts";
 import {
   type LockedDataDir,
   lockStopped,
+  type OnLockWait,
   releaseToOwner,
   requireOwnWal,
 } from "../../datadir/offline/open-stopped.ts";
@@ -28,7 +29,7 @@ import type { CommandCall } from "../flags/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { type MemberSettings, readSettings } from "./member-settings.ts";
 
-export async function repair(call: CommandCall): Promise<number> {
+export async function repair(call: CommandCall, onLockWait: OnLockWait): Promise<number> {
   const { flags, output } = call;
   const format = flags.string("write-out");
   if (format !== "simple" && format !== "json") {
@@ -37,7 +38,7 @@ export async function repair(call: CommandCall): Promise<number> {
   try {
     const settings = await readSettings("repair", call);
     const stopCollecting = keepWithinMemoryLimit(settings.config);
-    const report = await repairMember(settings, call).finally(stopCollecting);
+    const report = await repairMember(settings, call, onLockWait).finally(stopCollecting);
     output.out(format === "json" ? jsonOf(report) : textOf(report));
     return ExitCode.success;
   } catch (error) {
@@ -58,6 +59,7 @@ function keepWithinMemoryLimit(config: Config): () => void {
 async function repairMember(
   { config, hasOnlyDirs }: MemberSettings,
   { flags, output }: CommandCall,
+  onLockWait: OnLockWait,
 ): Promise<RepairReport> {
   const walDir = config.walDir || undefined;
   const run = async (locked: LockedDataDir) => {
@@ -82,6 +84,7 @@ async function repairMember(
   try {
     const locked = await lockStopped(config.dataDir, walDir, flags.durationMs("timeout"), {
       mayLackDatabase: true,
+      onLockWait,
     });
     return await run(locked).finally(() => releaseToOwner(locked));
   } catch (error) {

@@ -245,6 +245,26 @@ describe("utl defrag", () => {
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
   });
 
+  for (const [command, label] of [
+    ["defrag", "defragmenting"],
+    ["repair", "repairing"],
+  ]) {
+    it(`shows on a terminal that ${command} waits for the lock`, async () => {
+      const dir = await stopped();
+      const lock = await lockDir(join(dir, "member"));
+      const labels = [];
+      const err = (text) => {
+        const shown = /^\r([a-z ]+) [·━]/.exec(text)?.[1];
+        if (shown === undefined || shown === labels.at(-1)) return;
+
+        labels.push(shown);
+        if (shown.startsWith("waiting")) lock.release();
+      };
+      await runUtl([command, "--data-dir", dir, "--timeout", "1m"], { isTerminal: true, out() {}, err });
+      assert.deepEqual(labels, [label, "waiting for the server to stop", label]);
+    });
+  }
+
   it("reports why it cannot run", async () => {
     const dir = await stopped();
     const lock = await lockDir(join(dir, "member"));

@@ -20,16 +20,23 @@ export interface StoppedDir {
   close(): Promise<void>;
 }
 
+/** Called with true when another process has a lock, and with false once that lock has been taken. */
+export type OnLockWait = (isWaiting: boolean) => void;
+
 const pollIntervalMs = 50;
 
 /**
  * Locks the data directory and opens its backend.
  * @throws Error if the directory is invalid, or is still in use after `timeoutMs` (0 waits forever).
  */
-export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedDir> {
+export async function openStopped(
+  dataDir: string,
+  timeoutMs: number,
+  onLockWait?: OnLockWait,
+): Promise<StoppedDir> {
   const member = memberDirOf(dataDir);
   const dir = await storeOf(dataDir);
-  const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
+  const lock = await whenUnlocked(() => lockDir(member), timeoutMs, onLockWait);
   try {
     const found = await takeLockedInventory({ dataDir, walDir: undefined });
     rejectLeftoverWal(found);
@@ -54,27 +61,32 @@ export interface LockedDataDir extends DirLock {
   readonly found: LockedInventory;
 }
 
+interface LockOptions {
+  /** For a repair, which can replace a database that is gone. */
+  readonly mayLackDatabase?: boolean;
+  readonly onLockWait?: OnLockWait | undefined;
+}
+
 /**
  * Locks the data directory and the WAL directory, for tools that read both.
  * @param timeoutMs How long to wait for each lock: 0 waits forever, and undefined does not wait.
- * @param mayLackDatabase For a repair, which can replace a database that is gone.
  * @throws DirInUseError if a server holds either lock.
  */
 export async function lockStopped(
   dataDir: string,
   walDir: string | undefined,
   timeoutMs: number | undefined,
-  { mayLackDatabase = false } = {},
+  { mayLackDatabase = false, onLockWait }: LockOptions = {},
 ): Promise<LockedDataDir> {
   const member = memberDirOf(dataDir);
   const store = await storeOf(dataDir, mayLackDatabase);
-  const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
+  const lock = await whenUnlocked(() => lockDir(member), timeoutMs, onLockWait);
   try {
     const found = await takeLockedInventory({ dataDir, walDir });
     rejectLeftoverWal(found);
 
     const walLock = (await exists(found.log))
-      ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs)
+      ? await whenUnlocked(() => lockWalDir(found.log, member), timeoutMs, onLockWait)
       : undefined;
 
     const claim = claimDirs({ dataDir, walDir });
@@ -169,15 +181,23 @@ export function requireOwnWal({ store, found }: LockedDataDir): void {
   if (!found.hasWal && !found.isBound) throw missingWalError(store, found.log);
 }
 
-async function whenUnlocked(lock: () => Promise<DirLock>, timeoutMs: number | undefined): Promise<DirLock> {
+async function whenUnlocked(
+  lock: () => Promise<DirLock>,
+  timeoutMs: number | undefined,
+  onWait: OnLockWait | undefined,
+): Promise<DirLock> {
   const started = performance.now();
-  for (;;) {
+  for (let hasWaited = false; ; hasWaited = true) {
     try {
-      return await lock();
+      const taken = await lock();
+      if (hasWaited) onWait?.(false);
+      return taken;
     } catch (error) {
       const isDone = timeoutMs === undefined || (timeoutMs > 0 && performance.now() - started >= timeoutMs);
       if (!(error instanceof DirInUseError) || isDone) throw error;
     }
+
+    if (!hasWaited) onWait?.(true);
     await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
   }
 }
