@@ -15,6 +15,7 @@ import { type CertificateSpec, TestCa } from "../../transport/testing/test-ca.ts
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import type { TlsSettings } from "../../transport/tls/tls-settings.ts";
+import { ConnectionHints } from "./connection-hints.ts";
 import { ctl } from "./testing/run-ctl.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-trouble-"));
@@ -350,5 +351,29 @@ describe("a command that cannot connect", () => {
     } finally {
       await server.stop();
     }
+  });
+});
+
+describe("a command that computes before its first call", () => {
+  it("does not take that time for a server that is not responding", async () => {
+    const printed = [];
+    const hinted = Promise.withResolvers();
+    const err = (text) => {
+      printed.push(text);
+      if (text.includes("silent")) hinted.resolve();
+    };
+    const hints = new ConnectionHints({ err }, true);
+    const watch = (name) => hints.watch({ endpoints: [`unix://${join(dir, name)}`] }, 5000);
+
+    const { onConnect } = watch("responsive");
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
+    setTimeout(() => onConnect(undefined, undefined), 10);
+
+    // The hints' own timers do not keep the process alive.
+    const keepAlive = setInterval(() => {}, 1000);
+    watch("silent");
+    await hinted.promise;
+    clearInterval(keepAlive);
+    assert.equal(printed.length, 1, printed.join(""));
   });
 });

@@ -63,7 +63,7 @@ export class ConnectionHints {
     const isConnected = options.createChannel !== undefined;
     const client: ClientState = { options, isConnected, diagnoses: new Map(), failures: new Map() };
     this.#clients.push(client);
-    if (this.isEager) setTimeout(() => void this.#printWaitHints(client), hintDelayMs).unref?.();
+    if (this.isEager) afterHintDelay(() => void this.#printWaitHints(client));
     return {
       firstRetryMs: this.isEager ? firstRetryMs : undefined,
       onConnect: (endpoint, error) => {
@@ -158,6 +158,15 @@ export class ConnectionHints {
       this.#io.err(`waiting: ${text}\n`);
     }
   }
+}
+
+/**
+ * Waits in two halves. A command may compute for the whole delay before its first call, as a large import
+ * does, and the second half then gives it time to connect.
+ */
+function afterHintDelay(run: () => void): void {
+  const afterHalf = (next: () => void): void => void setTimeout(next, hintDelayMs / 2).unref?.();
+  afterHalf(() => afterHalf(run));
 }
 
 /**
