@@ -112,6 +112,15 @@ describe("a file", () => {
     }
   });
 
+  it("never has the values quoted that a missing quote has made part of a name", async () => {
+    for (const [text, problem] of [
+      ['users":{"u":{"password":"hunter2","roles": []', /unknown section "users\\":\.\.\."/],
+      ["- {key: a, value:hunter2}", /unknown field "value:\.\.\."/],
+    ] as const) {
+      await assert.rejects(read(text), problem);
+    }
+  });
+
   it("is invalid if it is any part of an export", async () => {
     const keys = '[\n{"key":"a","value":"]"},\n{"key":"b","value":"}"}\n]';
     for (const whole of [keys, `{"keys":${keys},\n"roles":{\n"r":[]\n},\n"users":{\n\n}}`]) {

@@ -9,6 +9,7 @@ import {
   isScalar,
   itemsOf,
   membersOf,
+  quotedName,
   type Source,
   type SourceLocation,
   unknownMember,
@@ -73,7 +74,7 @@ export function contentOf(root: FileNode, readPassword: PasswordReader = (node) 
   if (dumped !== undefined) return { keys: dumped, ...noAccounts };
 
   const unknown = unknownMember(members, sections);
-  if (unknown) throw new FileError(unknown[1], `unknown section ${JSON.stringify(unknown[0])}: ${expected}`);
+  if (unknown) throw new FileError(unknown[1], `unknown section ${quotedName(unknown[0])}: ${expected}`);
 
   return {
     keys: keysIn(members.get("keys")),

@@ -13,6 +13,7 @@ import {
   type FileNode,
   isScalar,
   itemsOf,
+  quotedName,
   type SourceLocation,
   unknownMember,
 } from "./node.ts";
@@ -115,7 +116,7 @@ class Entry {
     const unknown = unknownMember(this.#fields, known)?.[0];
     if (unknown !== undefined) {
       const expected = `expected only ${known.join(", ")}`;
-      throw this.invalid(unknown, `has the unknown field ${JSON.stringify(unknown)}, ${expected}`);
+      throw this.invalid(unknown, `has the unknown field ${quotedName(unknown)}, ${expected}`);
     }
 
     const encoding = this.#fields.get("encoding");
