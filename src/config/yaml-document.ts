@@ -123,7 +123,7 @@ export function parseFirstDocument(original: string): FirstDocument {
   if (error) throw new YamlError({ at: position(error.pos[0]), message: describeError(error) });
 
   const [document, second] = documents;
-  if (document) linkAliases(document);
+  if (document) unlessTooDeep(() => linkAliases(document));
   const rest = second ? text.slice(second.range[0]) : "";
   return { document, rest, restAt: second && position(second.range[0]), position };
 }
@@ -189,16 +189,20 @@ function repair(text: string, { code, pos: [at] }: YAMLError): string | undefine
 const endsInsideBrackets = (text: string): boolean => [...new Lexer().lex(text)].includes(CST.FLOW_END);
 
 function documentsIn(text: string, lineCounter: LineCounter) {
+  return unlessTooDeep(() => [
+    ...parseAllDocuments(text, {
+      schema: "failsafe",
+      lineCounter,
+      uniqueKeys: false,
+      prettyErrors: false,
+      logLevel: "error",
+    }),
+  ]);
+}
+
+function unlessTooDeep<T>(step: () => T): T {
   try {
-    return [
-      ...parseAllDocuments(text, {
-        schema: "failsafe",
-        lineCounter,
-        uniqueKeys: false,
-        prettyErrors: false,
-        logLevel: "error",
-      }),
-    ];
+    return step();
   } catch (cause) {
     // The parser recurses once per nesting level and can overflow the stack without reporting a position.
     if (!(cause instanceof RangeError)) throw cause;

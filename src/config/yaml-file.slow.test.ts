@@ -352,6 +352,7 @@ describe("malformed YAML", () => {
 
   it("cannot overflow the stack", async () => {
     assert.match(await error("- ".repeat(60)), /values are nested more than 50 levels deep$/);
+    assert.match(await error("- ".repeat(300)), /^c\.yml:1:1: values are nested more than 50 levels deep$/);
     for (const end of ["", "\n- a"]) {
       const text = "- ".repeat(50_000) + end;
       assert.match(await error(text), /^c\.yml:\d+:\d+: values are nested more than 50 levels deep$/, end);

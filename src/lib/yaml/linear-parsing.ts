@@ -14,16 +14,23 @@ export function hasMoreTokensThan(text: string, tokensMax: number): boolean {
   return false;
 }
 
+/** A level of maps is two ancestors: the map and its pair. No reader accepts more than 100 levels. */
+const ancestorsMax = 256;
+
 /**
  * Lets each alias find its anchor at once, where the package would search the document. Returns the length of
  * the text that the aliases repeat, without that of the aliases within it.
+ * @throws RangeError if the document is nested too deeply, as the parser does when its stack overflows.
  */
 export function linkAliases(document: Document): number {
   const anchors = new Map<string, ReturnType<Alias["resolve"]>>();
   let repeatedLength = 0;
 
   visit(document, {
-    Node(_, node: Node): void {
+    Node(_, node: Node, ancestors): void {
+      // Every visit copies the ancestors at each level, which takes memory in the square of the depth.
+      if (ancestors.length > ancestorsMax) throw new RangeError("values are nested too deeply");
+
       if (isAlias(node)) {
         const target = anchors.get(node.source);
         const [start, end] = target?.range ?? [0, 0];

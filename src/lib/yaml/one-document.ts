@@ -33,6 +33,16 @@ const describeError = ({ code, message }: YAMLError): string =>
 
 /** @throws Error that starts with `NAME:LINE:COLUMN` if the text is malformed, or a map repeats a key. */
 export function parseOneDocument(text: string, name: string, options: OneDocumentOptions): OneDocument {
+  try {
+    return parse(text, name, options);
+  } catch (cause) {
+    // Neither the parser's stack overflow nor the limit of `linkAliases` has a position.
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new Error(`${name}:1:1: values are nested too deeply`, { cause });
+  }
+}
+
+function parse(text: string, name: string, options: OneDocumentOptions): OneDocument {
   const { schema } = options;
   const lineCounter = new LineCounter();
   const invalidAt = (offset: number, problem: string): Error => {

@@ -84,6 +84,7 @@ describe("a file", () => {
       ["keys: {a: &a {b: 1}, c: {<<: *a}}", /:1:26: maps cannot be merged/],
       ["keys: {a: &a [*a]}", /at most 100 levels/],
       ["[".repeat(100_000), /at most 100 levels/],
+      ["- ".repeat(300), /standard input:1:1: values are nested too deeply$/],
       ["roles: {r: [/config/]}", /:1:13: expected a grant like read:PREFIX/],
       ["roles: {r: [{access: read, key: b, range-end: a}]}", /sorts after the key/],
       ["roles: {r: [{access: read, key: a, prefix: true}]}", /:1:44: expected a grant/],
