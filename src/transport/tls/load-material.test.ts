@@ -65,6 +65,21 @@ describe("loadMaterial", () => {
     }
   });
 
+  it("names the file of a certificate with a malformed extension", {
+    skip: !process.versions.bun && "only on Bun are the extensions read here",
+  }, async () => {
+    const { cert, key } = await authority.issue({ dns: ["localhost"] });
+    const der = Buffer.from(new X509Certificate(cert).raw);
+    const nameLengthAt = der.lastIndexOf("localhost") - 1;
+    der[nameLengthAt]++;
+
+    const file = await dir.put("extension.pem", `${new X509Certificate(der)}\n${key}`);
+    await assert.rejects(
+      loadMaterial(dir.settings({ certFile: file, keyFile: file })),
+      /malformed certificate \(.*extension\.pem\)/,
+    );
+  });
+
   it("accepts a combined PEM file and legacy OpenSSL key formats", async () => {
     const { cert, key } = await authority.issue({ dns: ["localhost"] });
     const older = createPrivateKey(key).export({ type: "sec1", format: "pem" });

@@ -143,7 +143,8 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
 
   // Bun cannot present an EC certificate whose key usage lacks "digital signature". It can present an RSA
   // one, which only peers running on Bun reject.
-  if (hasUnsupportedKeyUsage(leaf) && privateKey.asymmetricKeyType === "ec") {
+  const isUnsupported = inFile(certFile, () => hasUnsupportedKeyUsage(leaf));
+  if (isUnsupported && privateKey.asymmetricKeyType === "ec") {
     throw new Error(`x509: ${keyUsageMessage} (${certFile})`);
   }
 
@@ -185,8 +186,13 @@ function describeContents(bytes: Buffer): string {
 const pemPrivateKey = /-----BEGIN ([A-Z0-9 ]*PRIVATE KEY)-----[\s\S]*?-----END \1-----/;
 async function readCertificates(path: string): Promise<X509Certificate[]> {
   const pem = (await read(path)).toString("utf8");
+  return inFile(path, () => certificatesIn(pem));
+}
+
+/** Runs a parser of certificates, and adds the file's name to its error. */
+function inFile<T>(path: string, parse: () => T): T {
   try {
-    return certificatesIn(pem);
+    return parse();
   } catch (cause) {
     throw new Error(`x509: malformed certificate (${path}): ${messageOf(cause)}`, { cause });
   }
