@@ -1,14 +1,6 @@
 /** Writes and edits configuration files, so that the server reads what was meant. */
-import {
-  type Document,
-  isAlias,
-  isScalar,
-  type Node,
-  parseDocument,
-  stringify,
-  visit,
-  type YAMLMap,
-} from "yaml";
+import { isScalar, type Node, parseDocument, stringify, type YAMLMap } from "yaml";
+import { detachAliases, editedText } from "../lib/yaml/editing.ts";
 import { parseFirstDocument } from "./yaml-document.ts";
 import { canonical } from "./yaml-keys.ts";
 
@@ -18,7 +10,7 @@ export const toYaml = (value: unknown): string => stringify(value, { compat: "ya
 /**
  * Sets top-level keys in a file that is a map. Comments, references and the spelling of all other values
  * stay.
- * @throws YamlError
+ * @throws YamlError, or as `editedText` does.
  */
 export function withSettings(text: string, changes: Iterable<readonly [string, unknown]>): string {
   const { document, rest } = parseFirstDocument(text);
@@ -37,13 +29,5 @@ export function withSettings(text: string, changes: Iterable<readonly [string, u
     node.comment = pair.value?.comment ?? null;
     pair.value = node;
   }
-  return document!.toString({ lineWidth: 0 }) + rest;
-}
-
-/** The keys that refer to `anchored` keep its value. */
-function detachAliases(document: Document, anchored: Node): void {
-  const copy = (): Node => Object.assign(anchored.clone() as Node, { anchor: undefined, comment: null });
-  visit(document, {
-    Node: (_, node) => (isAlias(node) && node.resolve(document) === anchored ? copy() : undefined),
-  });
+  return editedText(document!, "the configuration file") + rest;
 }

@@ -68,6 +68,11 @@ describe("an edit", () => {
     assert.equal(edited, "# Mine.\nname: b # Short.\ndata-dir: a\nmax-wals: 010\n---\nb: c\n");
   });
 
+  it("gives the remedy for a file that it cannot write back", () => {
+    const edit = () => withSettings("name: a\n? wal-dir\n", [["name", "b"]]);
+    assert.throws(edit, /the configuration file cannot be rewritten: write it without/);
+  });
+
   it("works on JSON", () => {
     const edited = withSettings('{"name": "a"}', [["initial-cluster", "a=http://a:1,b=http://b:1"]]);
     assert.deepEqual(writtenSettingsOf(edited), {

@@ -27,6 +27,19 @@ describe("the file of contexts", () => {
     }
   });
 
+  it("keeps the values that refer to the current name when that changes", async () => {
+    const { document } = await read("current-context: &c a\ncontexts:\n  a: { user: *c }\n  b: {}\n");
+    document.set("current-context", "b");
+    await writeContextFile(path, document);
+
+    const { current, contexts } = await readContextFile(path);
+    assert.deepEqual([current, contexts.get("a")!.get("user")], ["b", "a"]);
+  });
+
+  it("rejects a name that a tag has made something other than text", async () => {
+    await assert.rejects(read("contexts:\n  !!binary YQ==: {}\n"), /ctl\.yaml:2:\d+: expected "key: value"/);
+  });
+
   it("gives the position of a password that needs quotes, and never prints it", async () => {
     const typed = [
       "@hunter",

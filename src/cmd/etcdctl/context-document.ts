@@ -3,6 +3,7 @@ import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Scalar } from "yaml";
 import { replaceFile } from "../../lib/disk.ts";
+import { detachAliases, editedText } from "../../lib/yaml/editing.ts";
 import { type OneDocument, parseOneDocument } from "../../lib/yaml/one-document.ts";
 import { nodeDisk } from "../../runtime/disk/disk.ts";
 import { diskForOwner } from "../../runtime/files/dir-owner.ts";
@@ -45,10 +46,18 @@ export async function readContextFile(path: string): Promise<ContextFile> {
   // Beside contexts, an empty name is an unknown one. It must not select the default endpoint.
   if (current === "" && contexts.size === 0) current = undefined;
 
+  prepareEdits(document, contexts.size > 0);
+  return { document, current, contexts };
+}
+
+function prepareEdits(document: Document, hasContexts: boolean): void {
+  // An edit of the current name must not reach its aliases.
+  const currentNode = document.get("current-context", true);
+  if (isScalar(currentNode) && currentNode.anchor) detachAliases(document, currentNode);
+
   // An edit cannot add to an empty scalar.
   if (isEmpty(document.contents)) document.contents = null;
-  else if (contexts.size === 0) document.delete("contexts");
-  return { document, current, contexts };
+  else if (!hasContexts) document.delete("contexts");
 }
 
 /** Replaces the file at `path`, or the one that it links to. */
@@ -59,7 +68,7 @@ export async function writeContextFile(path: string, document: Document): Promis
   const file = (await unlessMissing(realpath(path))) ?? path;
   const dir = dirname(file);
   await nodeDisk.makeDir(dir);
-  await replaceFile(diskForOwner(dir), dir, basename(file), document.toString({ lineWidth: 0 }));
+  await replaceFile(diskForOwner(dir), dir, basename(file), editedText(document, path));
 }
 
 const isEmpty = (node: Value): boolean => !node || (isScalar(node) && !node.value);
@@ -74,7 +83,8 @@ function pairsOf(parsed: OneDocument, given: Value, what: string): [Scalar<strin
 
   return node.items.map(({ key, value }) => {
     // Within braces, the rest of a password after a comma, or after a colon without a space, is such a key.
-    if (!isScalar<string>(key) || !value) throw parsed.invalid(key, `expected "key: value"; ${quoteIt}`);
+    const hasName = isScalar<string>(key) && typeof key.value === "string";
+    if (!hasName || !value) throw parsed.invalid(key, `expected "key: value"; ${quoteIt}`);
     return [key, value];
   });
 }
