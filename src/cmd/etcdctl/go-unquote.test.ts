@@ -18,3 +18,13 @@ it("rejects a malformed escape after other text", () => {
     assert.equal(takeQuoted(literal), undefined, literal);
   }
 });
+
+it("splits only at ASCII white space, as etcdctl does", () => {
+  for (const space of ["\u00a0", "\u3000", "\u2028", "\ufeff", "\v"]) {
+    assert.deepEqual(splitLine(`del\ta${space}b ${space}`), ["del", `a${space}b`, space]);
+  }
+});
+
+it("rejects a backslash before a line separator in quotes", () => {
+  assert.throws(() => splitLine('del "a\\\u2028 b"'), /bad quoted string/);
+});

@@ -63,7 +63,8 @@ export function takeQuoted(text: string): { readonly value: string; readonly res
   return value === undefined ? undefined : { value, rest: text.slice(match[0].length) };
 }
 
-const words = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
+/** Go's `\s` is ASCII. JavaScript's would split a key at a no-break space, and make `del` delete a range. */
+const words = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*/gs;
 
 /** Splits on whitespace. Single or double quotes group words. */
 export function splitLine(line: string): string[] {
