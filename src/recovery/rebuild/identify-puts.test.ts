@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { toBinary } from "../../codec/messages.ts";
+import { type MessageInit, toBinary } from "../../codec/messages.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
@@ -8,6 +8,7 @@ import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { alarmBucket } from "../../state/requests/alarm/alarms.ts";
 import type { BackendPosition, MetaChange } from "../../storage/backend/backend.ts";
 import type { WantedValue } from "../../storage/backend/sqlite/check/salvage.ts";
+import { addition, type Frame, peerId, snapshotFrame, walOf } from "../testing/member-log.ts";
 import { entriesOf, putOf, type Request, request, updateOf, walWith } from "../testing/request-log.ts";
 import { identifyPuts } from "./identify-puts.ts";
 
@@ -16,13 +17,15 @@ interface Changes {
   readonly position?: Partial<Record<keyof BackendPosition, number>>;
   readonly rejected?: number[];
   readonly meta?: MetaChange[];
+  /** Records between the first batch and the others. */
+  readonly between?: Frame[];
 }
 
 /**
  * The key "k" has a value of three bytes at revision 50. "early" was last written before that, "late" after.
  */
 async function valueIn(batches: Entry[][], changes: Changes = {}): Promise<string | undefined> {
-  const { rejected = [], meta = [] } = changes;
+  const { rejected = [], meta = [], between } = changes;
   const metadata = { key: "k", modRevision: 50, sub: 0, createRevision: 10, version: 5, lease: 0n };
   const row = { seq: 50, valueBytes: 3, previousRevision: 40, mayBeSuperseded: false };
   const wanted = { ...metadata, ...row, ...changes.wanted } as WantedValue;
@@ -31,7 +34,9 @@ async function valueIn(batches: Entry[][], changes: Changes = {}): Promise<strin
   const { index, term } = batches.at(-1)!.at(-1)!;
   const position = { appliedIndex: index, appliedTerm: term, revision: 51, ...changes.position };
   const search = { wanted: [wanted], meta, latestSeqOf: (key: Uint8Array) => seqs[toBinaryKey(key)] };
-  const source = { walFiles: await walWith(...batches), rejected };
+  const frames = batches.map((entries): Frame => ({ entries })).toSpliced(1, 0, ...(between ?? []));
+  const walFiles = await (between ? walOf([snapshotFrame(99), ...frames]) : walWith(...batches));
+  const source = { walFiles, rejected };
   const value = (await identifyPuts(source, position as BackendPosition, search)).get(50);
   return value && toBinaryKey(value);
 }
@@ -43,6 +48,17 @@ const early = putOf("early", "");
 const late = putOf("late", "");
 const old = putOf("k", "old");
 const current = putOf("k", "new");
+
+/** Puts "old" after a read, if `compare` holds. */
+function oldIf(compare: MessageInit<"Compare">): Request {
+  const key = encodeUtf8("k");
+  const success = [
+    { request: { case: "requestRange", value: { key } } },
+    { request: { case: "requestPut", value: { key: encodeUtf8("another key") } } },
+    { request: { case: "requestPut", value: { key, value: encodeUtf8("old") } } },
+  ];
+  return request("txn", "TxnRequest", { compare: [{ key, ...compare }], success });
+}
 
 describe("identifyPuts", () => {
   it("takes the last put that cannot have failed", async () => {
@@ -105,14 +121,100 @@ describe("identifyPuts", () => {
       { bucket: authBuckets.users, key: "root", value: bytes },
     ];
     const byRoot = { ...current, caller: { username: "root", authRevision: 1 } };
-    const grant = request("authUserGrantRole", "AuthUserGrantRoleRequest", {});
     assert.equal(await valueAfter([byRoot], { meta }), "new");
-    assert.equal(await valueAfter([byRoot, grant], { meta }), undefined);
+
+    const ofUsers = ["Add", "Delete", "ChangePassword", "GrantRole", "RevokeRole"].map(
+      (name) => `User${name}`,
+    );
+    const ofRoles = ["Add", "Delete", "GrantPermission", "RevokePermission"].map((name) => `Role${name}`);
+    for (const name of ["Enable", ...ofUsers, ...ofRoles]) {
+      const change = request(`auth${name}`, `Auth${name}Request`, {});
+      assert.equal(await valueAfter([byRoot, change], { meta }), undefined, name);
+      assert.equal(await valueAfter([current, change]), "new", `${name}, without authentication`);
+    }
   });
 
   it("needs the exact revision of a put in the compacted history", async () => {
     const wanted = { mayBeSuperseded: true };
     assert.equal(await valueAfter([current, late], { wanted }), "new");
     assert.equal(await valueAfter([old, current], { wanted }), undefined);
+  });
+
+  it("does not take a put that may have failed for the one in the compacted history", async () => {
+    const changes = { wanted: { mayBeSuperseded: true }, position: { revision: 50 } };
+    assert.equal(await valueAfter([updateOf("k", "new", 40)], changes), undefined);
+  });
+
+  it("continues a run in a new term, unless a record before it may have replaced entries", async () => {
+    const valueAround = (between: Frame[], term = 2) =>
+      valueIn([entriesOf([current], 100), entriesOf([late], 101, term)], { between });
+    const corrupt = { ...snapshotFrame(100), isCorrupt: true };
+
+    assert.equal(await valueAround([]), "new");
+    assert.equal(await valueAround([snapshotFrame(100, 1)]), "new");
+    assert.equal(await valueAround([snapshotFrame(100, 2)]), undefined);
+    assert.equal(await valueAround([corrupt]), undefined);
+    assert.equal(await valueAround([corrupt], 1), "new");
+  });
+
+  it("passes over entries without a request", async () => {
+    const [first, empty, ofV2Api] = entriesOf([current, late, late], 100);
+    const others = [
+      { ...empty, data: new Uint8Array() },
+      { ...ofV2Api, data: Uint8Array.of(0x12, 0) },
+    ];
+    const grant = request("leaseGrant", "LeaseGrantRequest", { ID: 1n, TTL: 9n });
+    assert.equal(
+      await valueIn([[first, ...others, addition(103, peerId), ...entriesOf([grant], 104)]]),
+      "new",
+    );
+  });
+
+  it("considers a put that keeps the value or the lease, unless the version has created its key", async () => {
+    const keepsValue = putOf("k", "", { ignoreValue: true });
+    const keepsLease = putOf("k", "old", { ignoreLease: true });
+    const created = { wanted: { version: 1 } };
+
+    for (const keeping of [keepsValue, keepsLease]) {
+      assert.equal(await valueAfter([current, keeping]), undefined);
+      assert.equal(await valueAfter([current, keeping, updateOf("k", "new", 40)]), undefined);
+      assert.equal(await valueAfter([current, keeping], created), "new");
+    }
+    assert.equal(await valueAfter([early, keepsLease], { wanted: { lease: 1n } }), "old");
+  });
+
+  it("takes a put that may have failed, beside others that are of no interest", async () => {
+    const leased = [putOf("other", "", { lease: 1n }), putOf("k", "new", { lease: 1n })];
+    assert.equal(await valueAfter([early, ...leased], { wanted: { lease: 1n } }), "new");
+  });
+
+  it("does not count a put without a key, which has failed", async () => {
+    assert.equal(await valueAfter([old, putOf("", "")], { wanted: { mayBeSuperseded: true } }), undefined);
+  });
+
+  it("rules out a transaction only by a condition that was certainly false", async () => {
+    const is = (name: string, target: number) => (value: number) => ({
+      target,
+      targetUnion: { case: name, value: BigInt(value) },
+    });
+    const [version, create, mod] = [is("version", 0), is("createRevision", 1), is("modRevision", 2)];
+    const created = { version: 1, createRevision: 50 };
+    const unknown = { previousRevision: undefined };
+
+    const certainlyFalse = [[version(5)], [create(0)], [create(50), created], [mod(0), unknown]];
+    const mayHold = [
+      [version(4)],
+      [create(10)],
+      [create(0), created],
+      [mod(35), unknown],
+      [{ ...mod(35), result: 1 }],
+      [{ ...mod(35), key: encodeUtf8("another key") }],
+      [{ ...mod(35), rangeEnd: encodeUtf8("z") }],
+      [{ target: 4, targetUnion: { case: "lease", value: 1n } }],
+    ];
+    for (const [compare, wanted] of certainlyFalse)
+      assert.equal(await valueAfter([current, oldIf(compare)], { wanted }), "new");
+    for (const [compare, wanted] of mayHold)
+      assert.equal(await valueAfter([current, oldIf(compare)], { wanted }), undefined);
   });
 });
