@@ -1,6 +1,7 @@
 /** Tests the step "rebase" of perform.ts and rebuild-member.ts: a base that the member's WAL continues. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { CopyTooLargeError } from "../../datadir/copy-space.ts";
 import { indexAfterBump } from "../../replication/raft/revision-bump.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
 import { WalIoError } from "../../storage/wal/wal.ts";
@@ -20,9 +21,10 @@ import {
   trimmed,
   uncommitted,
 } from "../testing/member-log.ts";
-import { backupWith, type MemberFiles, StoppedMember } from "../testing/stopped-member.ts";
+import { backupWith, type MemberFiles, peerOf, StoppedMember, sourceOf } from "../testing/stopped-member.ts";
 import { UnfitBaseError } from "./base-source.ts";
 import type { WithSources } from "./perform.ts";
+import { clusterSources } from "./rebuild-member.ts";
 
 const offline = new Error("no response");
 const operator = { onWarning() {} };
@@ -250,6 +252,16 @@ describe("a member that takes its uploads back", () => {
 });
 
 describe("the failure of a base", () => {
+  it("names the lack of space of any source", async () => {
+    const shortage = { path: "data", freeBytes: 1, downloadBytes: 0 };
+    const sources = clusterSources(
+      [peerOf(offline)],
+      [sourceOf("the backup", new CopyTooLargeError("full", shortage))],
+    );
+    const member = await StoppedMember.with({ wal: trimmed(2, 3) });
+    assert.deepEqual((await member.rebase((_, use) => use(sources))).shortage, shortage);
+  });
+
   it("is certain only if the member's own files are lost", async () => {
     const failureAfter = async (error: Error) => {
       const member = await StoppedMember.with({});

@@ -90,6 +90,24 @@ describe("the base of a cluster member", () => {
     assert.equal((await member.log()).isComplete, true);
   });
 
+  it("drops uncommitted entries that another leader has replaced", async () => {
+    const member = await StoppedMember.with({
+      wal: [...committed(clusterLogTo(3)), ...uncommitted(puts(4, 5))],
+    });
+    const base = [...clusterLogTo(3), { ...put(4, 2), data: put(40).data }];
+    assert.equal(await member.outcomeOf(member.rebase(clusterWith(peerOf(base)), baseInCluster())), "k3 k40");
+    assert.deepEqual((await surveyWal(member.files))!.end, { index: 4, term: 2 });
+    assert.equal(member.installed!.isAutomatic, true);
+  });
+
+  it("may come from the backup if it may lose nothing, and the WAL is complete", async () => {
+    const backup = clusterWith(sourceOf("the backup", clusterLogTo(3)));
+    assert.equal(
+      await outcomeOf({ wal }, backup, { mustBeLossless: true }),
+      "k3 k4 k5 | k3 k4 k5 k6 | recovering",
+    );
+  });
+
   it("must have the member's ID, as a voter or as a learner", async () => {
     const files = { wal: committed(puts(4, 4)).toSpliced(0, 0, snapshotFrame(3, 1, [ownId, peerId])) };
     const baseWith = (id: bigint, isLearner = false) =>

@@ -37,8 +37,8 @@ async function valueIn(batches: Entry[][], changes: Changes = {}): Promise<strin
   const frames = batches.map((entries): Frame => ({ entries })).toSpliced(1, 0, ...(between ?? []));
   const walFiles = await (between ? walOf([snapshotFrame(99), ...frames]) : walWith(...batches));
   const source = { walFiles, rejected };
-  const value = (await identifyPuts(source, position as BackendPosition, search)).get(50);
-  return value && toBinaryKey(value);
+  const values = await identifyPuts(source, position as BackendPosition, search);
+  return values.has(50) ? toBinaryKey(values.get(50)!) : undefined;
 }
 
 /** The WAL starts at entry 100. */
@@ -157,15 +157,26 @@ describe("identifyPuts", () => {
     assert.equal(await valueAround([corrupt], 1), "new");
   });
 
-  it("passes over entries without a request", async () => {
+  it("continues a run after an earlier snapshot, and in a segment that starts where the run ends", async () => {
+    const filling = putOf("other", "".padEnd(9000));
+    const valueAround = (between: Frame[], index = 101) =>
+      valueIn([entriesOf([current], 100, 2), entriesOf([late], index, 4)], { between });
+
+    assert.equal(await valueAround([{ snapshot: snapshotFrame(99).snapshot }]), "new");
+    assert.equal(await valueAround([{ entries: entriesOf([filling], 101, 2) }], 102), "new");
+    assert.equal(await valueAround([{ entries: entriesOf([filling], 100, 3), isCorrupt: true }]), undefined);
+    assert.equal(await valueAround([{ entries: entriesOf([filling], 101, 2), isCorrupt: true }]), undefined);
+  });
+
+  it("passes over entries without a put", async () => {
     const [first, empty, ofV2Api] = entriesOf([current, late, late], 100);
     const others = [
       { ...empty, data: new Uint8Array() },
       { ...ofV2Api, data: Uint8Array.of(0x12, 0) },
     ];
-    const grant = request("leaseGrant", "LeaseGrantRequest", { ID: 1n, TTL: 9n });
+    const deletion = request("deleteRange", "DeleteRangeRequest", { key: encodeUtf8("other") });
     assert.equal(
-      await valueIn([[first, ...others, addition(103, peerId), ...entriesOf([grant], 104)]]),
+      await valueIn([[first, ...others, addition(103, peerId), ...entriesOf([deletion], 104)]]),
       "new",
     );
   });

@@ -3,10 +3,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CopyTooLargeError } from "../../datadir/copy-space.ts";
 import { jumpRevisions } from "../../lib/ids.ts";
+import { silentLogger } from "../../lib/logger.ts";
 import { UnknownFormatError } from "../../lib/unknown-format-error.ts";
 import { indexAfterBump } from "../../replication/raft/revision-bump.ts";
 import { DirInUseError, LockFailedError } from "../../runtime/files/dir-lock.ts";
 import { BackendCorruptError, BackendIoError } from "../../storage/backend/errors.ts";
+import type { RebaseFailure, RepairFailure } from "../facts.ts";
+import type { RepairReport } from "../report.ts";
 import {
   addition,
   bumpFrame,
@@ -21,7 +24,8 @@ import {
   trimmed,
   uncommitted,
 } from "../testing/member-log.ts";
-import { type MemberFiles, StoppedMember } from "../testing/stopped-member.ts";
+import { clusterWith, type MemberFiles, peerOf, StoppedMember } from "../testing/stopped-member.ts";
+import { announce } from "./perform.ts";
 import { surveyWal } from "./survey-wal.ts";
 
 const mayLose = { lossMax: "last writes" } as const;
@@ -55,6 +59,11 @@ describe("the source of a repair", () => {
       await outcomeOf({ ...closed, applied: [...logTo(3), otherEntry] }, mayLose),
       "k2 k3 k40, bumped",
     );
+  });
+
+  it("is the database if a leader's snapshot has replaced the first entries", async () => {
+    const wal = [...committed(logTo(4)), ...trimmed(8, 9)];
+    assert.equal(await outcomeOf({ ...closed, wal, doubts: ["keys"] }), "loses keys");
   });
 
   it("is missing if the database is unreadable, and the WAL lacks the first entry", async () => {
@@ -150,15 +159,15 @@ describe("the end of the WAL", () => {
 
 describe("rejected entries", () => {
   it("stay without effect, from either source, and in a later repair", async () => {
-    const wal = [...committed(logTo(3)), ...uncommitted(puts(4, 5))];
-    for (const files of [{ wal }, { wal: [...trimmed(2, 3), ...uncommitted(puts(4, 5))] }]) {
-      const member = await StoppedMember.with({
-        ...files,
-        applied: logTo(2),
-        wasClosed: true,
-        rejected: [3, 4],
-      });
-      assert.equal(await member.outcomeOf(member.repair()), "k2 k5");
+    const cases: [MemberFiles["wal"], boolean, string][] = [
+      [committed(logTo(3)), true, "k2 k5"],
+      [committed(logTo(3)), false, "k2 k5, bumped"],
+      [trimmed(2, 3), true, "k2 k5"],
+    ];
+    for (const [start, wasClosed, keys] of cases) {
+      const wal = [...start!, ...uncommitted(puts(4, 5))];
+      const member = await StoppedMember.with({ wal, applied: logTo(2), wasClosed, rejected: [3, 4] });
+      assert.equal(await member.outcomeOf(member.repair()), keys);
 
       member.database = undefined;
       assert.equal(await member.outcomeOf(member.repair(mayLoseKeys)), "no result");
@@ -211,11 +220,11 @@ describe("the WAL after a repair", () => {
     await fromRows.repair();
     assert.notEqual(fromRows.installed!.replacement, undefined);
 
-    const withoutIds = await StoppedMember.with({
+    const withBadFrame = await StoppedMember.with({
       wal: [...committed(logTo(3)), { ...committed([put(3)])[0], isCorrupt: true }, ...committed([put(4)])],
     });
-    assert.equal(await withoutIds.outcomeOf(withoutIds.repair()), "k2 k3 k4, bumped");
-    assert.equal((await surveyWal(withoutIds.files))!.isIntact, true);
+    assert.equal(await withBadFrame.outcomeOf(withBadFrame.repair()), "k2 k3 k4, bumped");
+    assert.equal((await surveyWal(withBadFrame.files))!.isIntact, true);
   });
 });
 
@@ -252,6 +261,19 @@ describe("a WAL with bumps", () => {
       await old.write({ ...old.position, appliedIndex, appliedTerm, versions: [], meta: [] });
       assert.equal(await member.outcomeOf(member.repair()), "k2 k3 k4 k5, bumped");
     }
+  });
+
+  it("rises above a bump that it loses with a gap, and above that of the old database", async () => {
+    const withGap = await StoppedMember.with({
+      wal: wal.with(1, { ...wal[1], isCorrupt: true }),
+      applied: logTo(1),
+    });
+    assert.ok((await withGap.repair(mayLose)).revision > 3 * jumpRevisions);
+
+    const member = await StoppedMember.with({ wal: committed(logTo(3)), applied: [] });
+    const old = member.database!;
+    await old.write({ ...old.position, revision: 2 * jumpRevisions, versions: [], meta: [] });
+    assert.equal((await member.repair(mayLose)).revision, 3 * jumpRevisions);
   });
 
   it("skips no entry to reach a bump if the WAL has become corrupt since its survey", async () => {
@@ -331,5 +353,33 @@ describe("the installation of a repair", () => {
     assert.equal(member.installed!.isAutomatic, true);
     await member.repair(mayLoseKeys, { operator: {} });
     assert.equal(member.installed!.isAutomatic, false);
+  });
+});
+
+describe("the announcement of a new database", () => {
+  async function announcementOf(
+    result: Promise<RepairReport | RepairFailure | RebaseFailure>,
+  ): Promise<string> {
+    const calls: string[] = [];
+    const [onLoss, onRepair] = [() => calls.push("loss"), () => calls.push("repair")];
+    return announce(await result, { logger: silentLogger, onLoss, onRepair })?.kind ?? calls.join();
+  }
+
+  it("reports a loss unless the member has every write, or its peers may have them", async () => {
+    const withGap = { wal: corruptAt(logTo(5), 4), applied: logTo(3), check: "intact" } as const;
+    const truncation = { ...mayLose, truncates: { index: 3, mayBeInBackup: false, changesAccess: false } };
+    const afterRepair = async (files: MemberFiles, step = {}) =>
+      announcementOf((await StoppedMember.with(files)).repair(step));
+
+    assert.equal(await afterRepair(closed), "repair");
+    assert.equal(await afterRepair(withGap), "loses last writes");
+    assert.equal(await afterRepair(withGap, mayLose), "loss");
+    assert.equal(await afterRepair(withGap, truncation), "loss");
+
+    const member = await StoppedMember.with({ wal: corruptAt(clusterLogTo(5), 4) });
+    assert.equal(
+      await announcementOf(member.rebase(clusterWith(peerOf(clusterLogTo(3))), { isSingle: false })),
+      "repair",
+    );
   });
 });

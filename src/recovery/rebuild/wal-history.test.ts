@@ -12,6 +12,7 @@ import {
   committed,
   corruptAt,
   enablingAuth,
+  entryOf,
   type Frame,
   logTo,
   ownId,
@@ -23,6 +24,7 @@ import {
   uncommitted,
   walOf,
 } from "../testing/member-log.ts";
+import { putOf } from "../testing/request-log.ts";
 import { sharedPrefix } from "./shared-prefix.ts";
 import { surveyWal } from "./survey-wal.ts";
 
@@ -132,6 +134,15 @@ describe("surveyWal", () => {
     const whole = committed(logTo(3));
     assert.equal((await surveyOf(whole)).isIntact, true);
     assert.equal((await surveyOf(whole, corruptVote, committed([put(4)]))).isIntact, false);
+  });
+
+  it("takes a missing segment for a gap", async () => {
+    const filling = puts(2, 4).map((entry) => entryOf(entry.index, putOf("k", "".padEnd(9000))));
+    const files = await walOf(committed([put(1), ...filling]));
+    await files.disk.remove(files.disk.paths()[1]!);
+
+    const { isIntact, baseIndexes } = (await surveyWal(files))!;
+    assert.deepEqual([isIntact, baseIndexes], [false, [2, 0]]);
   });
 
   it("finds the last entry that may have changed a key", async () => {
