@@ -161,3 +161,17 @@ describe("attemptsAfter", () => {
     assert.deepEqual(after({ action: "watch" }, removed), noAttempts);
   });
 });
+
+describe("the delay of the next attempt to heal", () => {
+  const failure = { kind: "unfit", reason: "", hasCopied: false } as const;
+
+  it("grows after a base that has copied nothing, if the member is single or has usable data", () => {
+    const healsAfter = (step: Step, changes = {}) => {
+      const from = failed({ repair: hasPeers, ...changes });
+      return after(step, from, {}, 0, { ...from, rebase: failure }).heals;
+    };
+    assert.equal(healsAfter(baseInCluster()), 0);
+    assert.equal(healsAfter(baseInCluster(), { indexInBackup: 20 }), 1);
+    assert.equal(healsAfter({ ...baseInCluster(), isSingle: true }), 1);
+  });
+});

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { LogPosition } from "../codec/raftpb/entry.ts";
 import { inSync } from "../datadir/history-state.ts";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
+import { retiredBucket } from "../state/mvcc/write/retired-lists.ts";
 import { timesBucket } from "../state/persistence/revision-times.ts";
 import type { BackendPosition } from "../storage/backend/backend.ts";
 import {
@@ -12,13 +14,15 @@ import {
   mayLoseWrites,
   nextCopy,
   objectionTo,
+  ownSource,
   ownUploads,
   shortfallOf,
   type Terms,
 } from "./decide-copy.ts";
 import type { RepairFailure } from "./facts.ts";
+import { hasPeers } from "./failure.ts";
 import type { Candidate, OldState, RepairReport } from "./report.ts";
-import type { RebaseStep } from "./steps.ts";
+import type { RebaseStep, RepairStep } from "./steps.ts";
 import { ownResult, uncompared } from "./testing/examples.ts";
 
 /** A new database that ends at entry 9 and revision 90, as the old one did. */
@@ -92,6 +96,20 @@ describe("nextCopy", () => {
     }
   });
 
+  it("tells a repair that the member can serve without it", () => {
+    const terms: Terms = { ...inLoop, lossMax: "nothing" };
+    assert.equal((nextCopy({ servedRevision: 90 }, terms) as RepairStep).canServe, true);
+  });
+
+  it("offers a member with peers no copy of a single member", () => {
+    assert.equal(nextCopy({ repair: hasPeers }, inLoop), undefined);
+  });
+
+  it("requires a restore to reach the entry by which authentication was enabled", () => {
+    const step = nextCopy({ repair: hasNoResult, rebase: { ...unfit, authIndex: 8 } }, inLoop);
+    assert.deepEqual(step, { action: "restore over", revisionMin: 0, authIndex: 8 });
+  });
+
   it("restores no backup if there is none", () => {
     const tried = { repair: hasNoResult, rebase: unfit };
     assert.equal(nextCopy(tried, inLoop)?.action, "restore over");
@@ -101,7 +119,10 @@ describe("nextCopy", () => {
 
 describe("lossOf", () => {
   it("counts neither old versions nor the times of revisions", () => {
-    const report = reportOf({ historyBefore: 92 as Revision, incompleteBuckets: [timesBucket] });
+    const report = reportOf({
+      historyBefore: 92 as Revision,
+      incompleteBuckets: [timesBucket, retiredBucket],
+    });
     assert.equal(lossOf(report), "nothing");
   });
 
@@ -253,5 +274,29 @@ describe("disablesAuth", () => {
     assert.equal(disablesAuth(candidateOf({}, { auth: { isEnabled: true, revision: 1 } }), withAuth), false);
     assert.equal(disablesAuth(candidateOf({ recoveredIndex: 11 as RaftIndex }), withAuth), false);
     assert.equal(disablesAuth(candidateOf({ hasPeers: true }), withAuth), false);
+  });
+});
+
+describe("a repair that only drops the history", () => {
+  const step: RepairStep = { action: "repair", lossMax: "nothing", isListedAlone: true, canServe: true };
+  const dropsHistory = { onlyDropsHistory: true };
+
+  it("has no result for a member that can serve, unless it is known to lose more", () => {
+    assert.equal(shortfallOf(step, candidateOf({}, dropsHistory))?.kind, "no result");
+    assert.equal(shortfallOf(step, candidateOf({ writes: ["a put"] }, dropsHistory))?.kind, "loses keys");
+    assert.equal(shortfallOf(step, candidateOf()), undefined);
+    assert.equal(shortfallOf({ ...step, canServe: undefined }, candidateOf({}, dropsHistory)), undefined);
+  });
+});
+
+describe("ownSource", () => {
+  it("takes the WAL instead of a database that has no entry", () => {
+    assert.equal(ownSource({ index: 0, term: 0 } as LogPosition, undefined), "wal");
+  });
+});
+
+describe("ownUploads", () => {
+  it("is a step of a single member, which a base with peers must not complete", () => {
+    assert.equal(ownUploads(20, inSync).isSingle, true);
   });
 });

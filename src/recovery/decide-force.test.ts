@@ -26,6 +26,11 @@ describe("a member that has ignored --force-new-cluster", () => {
     assert.deepEqual(stepAt(15_000, "again"), { action: "reject force" });
   });
 
+  it("neither forces nor fails beside a leader", () => {
+    for (const ignoredForce of ["after a restore", "again"] as const)
+      assert.deepEqual(stepAt(15_000, ignoredForce, { hasLeader: true }), polls);
+  });
+
   it("fails beside a learner, but does not force restored data beside one", () => {
     assert.deepEqual(stepAt(15_000, "again", { peerSeenMs: 15_000 }), { action: "reject force" });
     assert.deepEqual(stepAt(15_000, "after a restore", { peerSeenMs: 15_000 }), polls);

@@ -3,7 +3,9 @@ import { describe, it } from "node:test";
 import { type HistoryState, inSync, newGeneration } from "../datadir/history-state.ts";
 import { jumpRevisions } from "../lib/ids.ts";
 import { decide } from "./decide.ts";
+import { baseInCluster } from "./decide-copy.ts";
 import type { BackupState, Facts, PendingUpload } from "./facts.ts";
+import { assertMayPerform } from "./invariants.ts";
 import { preview } from "./preview.ts";
 import {
   ahead,
@@ -342,5 +344,28 @@ describe("decide, before the first upload of a member that is not in sync", () =
     assert.deepEqual(replaced(bumped(true), current), ["to 90", "to 100", "to 200"]);
     assert.deepEqual(replaced(bumped(true), ahead), ["to 90"]);
     assert.deepEqual(replaced(bumped(false), current), ["to 90"]);
+  });
+});
+
+describe("decide, for a sole voter that has won an election after a known loss", () => {
+  const attempts = { bump: { lastIndex: soleVoter.index, isDue: true } };
+
+  it("bumps when it serves, and changes no step before that", () => {
+    assert.deepEqual(decide(factsOf(loaded(), { attempts })), decide(factsOf(loaded())));
+    assert.deepEqual(decide(factsOf(loaded(), { attempts, backup: disabled(false) })), {
+      ...serve,
+      mustBump: true,
+    });
+  });
+});
+
+describe("decide, for a member of a cluster that has lost entries which only the backup has", () => {
+  it("may take a base, and so keeps its ID", () => {
+    const changes = { policy: { mayRepair: true }, backup: ahead, nowMs: 5_000 };
+    const member = starting({ data: { ...clusterVoter, isRecovering: true }, requiredIndex: 20 });
+    const { facts, step } = preview(factsOf(member, changes));
+
+    assert.deepEqual(step, baseInCluster(20));
+    assertMayPerform(step, facts);
   });
 });

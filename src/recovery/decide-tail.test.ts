@@ -69,6 +69,12 @@ describe("a corrupt tail", () => {
     assert.deepEqual(stepOf(afterFinding(byDefault, uploaded, "unfit")), truncation(uploaded));
   });
 
+  it("passes over a source that has failed only with `automatic`", () => {
+    const precedesLoss = (policy: Partial<Policy>) =>
+      (stepOf(afterFinding(policy, uploaded)) as RebaseStep).precedesLoss;
+    assert.deepEqual([precedesLoss(byDefault), precedesLoss(automatic)], [undefined, true]);
+  });
+
   it("waits for a backup that may have the entries, but not with `automatic`", () => {
     assert.equal(stepOf(afterFinding(byDefault, uploaded, "blocked")).action, "halt");
     assert.deepEqual(stepOf(afterFinding(automatic, uploaded, "blocked")), truncation(uploaded));

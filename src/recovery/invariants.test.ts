@@ -126,3 +126,15 @@ describe("the invariants of the recovery", () => {
     assertMayPerform(step, facts);
   });
 });
+
+describe("the invariants of a repair and a rejoin", () => {
+  it("let no setting give up a key", () => {
+    const facts = factsOf(failed({ repair, rebase: unfit }), heals);
+    assertMayPerform(lossyRepair, facts);
+    assert.throws(() => assertMayPerform({ ...lossyRepair, lossMax: "keys" }, facts), AssertionError);
+  });
+
+  it("require no base before a rejoin if the member has turned out to be single", () => {
+    assertMayPerform(rejoin, factsOf(failed({ repair }), rejoins));
+  });
+});

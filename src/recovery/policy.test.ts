@@ -57,6 +57,18 @@ describe("policyOf", () => {
     }
   });
 
+  it("restores the backup into an empty directory only on request, and only if there is one", () => {
+    const cases = [
+      [single, "wait"],
+      [{ ...single, ...automatic }, "restore"],
+      [{ ...single, ...auto }, "restore"],
+      [{ ...single, recovery: "off" }, "ignore"],
+      [{ ...single, ...automatic, backupTo: "" }, "ignore"],
+    ] as const;
+    for (const [settings, expected] of cases)
+      assert.equal(policyFor(settings).onEmpty, expected, JSON.stringify(settings));
+  });
+
   it("asks the peers only with auto on Raft", () => {
     assert.equal(policyFor(auto).asksPeers, true);
     assert.equal(policyFor({ ...auto, sharedLog: "postgres://db" }).asksPeers, false);
