@@ -18,6 +18,7 @@ import {
   ownUploads,
   shortfallOf,
   type Terms,
+  withoutLastWrites,
 } from "./decide-copy.ts";
 import type { RepairFailure } from "./facts.ts";
 import { hasPeers } from "./failure.ts";
@@ -298,5 +299,19 @@ describe("ownSource", () => {
 describe("ownUploads", () => {
   it("is a step of a single member, which a base with peers must not complete", () => {
     assert.equal(ownUploads(20, inSync).isSingle, true);
+  });
+});
+
+describe("withoutLastWrites", () => {
+  it("lets a base end with the unread rows only if those are beyond the WAL", () => {
+    const indexWith = (walEnd: number) => withoutLastWrites({ index: 9, message: "" }, walEnd).result.index;
+    assert.deepEqual([indexWith(8), indexWith(9)], [8, 9]);
+  });
+});
+
+describe("a base that ends with the old database", () => {
+  it("does not count as turning authentication off", () => {
+    const old = { ...later, auth: { isEnabled: true, revision: 1 } };
+    assert.equal(disablesAuth(candidateOf({ recoveredIndex: 10 as RaftIndex }), old), false);
   });
 });

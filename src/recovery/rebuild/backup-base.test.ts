@@ -127,6 +127,7 @@ describe("the choice of a recovery point", () => {
     assert.equal(await baseFrom(backup, later, recorded("another", 3)), "unfit");
     assert.equal(await baseFrom(backup, later, { revisionMin: 5 }), "point 5");
     assert.equal(await baseFrom(backup, later, { revisionMin: 6 }), "unfit");
+    assert.equal(await baseFrom(backup, later, { indexMin: 5 }), "point 5");
     assert.equal(await baseFrom(backup, later, { indexMin: 6 }), "unfit");
   });
 
@@ -148,13 +149,14 @@ describe("the choice of a recovery point", () => {
 });
 
 describe("the restore of a recovery point", () => {
+  const outage = new BackupTargetError("no response", { isOutage: true });
   const wal = committed(logTo(4));
 
   it("stops before a corrupt file, and is of no use if that is too early", async () => {
     const backup = await backupOf(logTo(5), [2]);
     backup.target.files.set(backup.entryFiles.get(4)!, new Uint8Array(100));
 
-    assert.equal(await baseFrom(backup, committed(logTo(3))), "k2 k3");
+    assert.equal(await baseFrom(backup, committed(logTo(3)), { indexMin: 3 }), "k2 k3");
     assert.match(await baseFrom(backup, committed(logTo(3)), { indexMin: 4 }), /not an entries file/);
   });
 
@@ -172,21 +174,23 @@ describe("the restore of a recovery point", () => {
     const backup = await backupOf(logTo(4), [2, 4]);
     const { files } = backup.target;
     for (const name of backup.entryFiles.values()) files.delete(name);
-    files.set(
-      formatName({ kind: "snapshot", timeline: backup.timeline, ...pointAt(4) }),
-      new Uint8Array(100),
-    );
+    const latest = formatName({ kind: "snapshot", timeline: backup.timeline, ...pointAt(4) });
+    files.set(latest, new Uint8Array(100));
 
     assert.equal(await baseFrom(backup, wal), "k2");
     assert.match(await baseFrom(backup, wal, { indexMin: 3 }), /the snapshot is corrupt/);
+
+    backup.target.failReads(latest, outage);
+    assert.equal(await baseFrom(backup, wal), "no response");
   });
 
-  it("does not stop for an outage", async () => {
+  it("does not stop for an outage, even if that looks like a rejection at first", async () => {
     const backup = await backupOf(logTo(4), [2]);
-    backup.target.failReads(
-      backup.entryFiles.get(3)!,
-      new BackupTargetError("no response", { isOutage: true }),
-    );
+    backup.target.failReads(backup.entryFiles.get(3)!, outage);
+    assert.equal(await baseFrom(backup, wal), "no response");
+
+    backup.target.failReads(backup.entryFiles.get(3)!, new BackupTargetError("permission denied"));
+    backup.target.has = () => Promise.reject(outage);
     assert.equal(await baseFrom(backup, wal), "no response");
   });
 });

@@ -157,15 +157,22 @@ describe("identifyPuts", () => {
     assert.equal(await valueAround([corrupt], 1), "new");
   });
 
-  it("continues a run after an earlier snapshot, and in a segment that starts where the run ends", async () => {
-    const filling = putOf("other", "".padEnd(9000));
-    const valueAround = (between: Frame[], index = 101) =>
-      valueIn([entriesOf([current], 100, 2), entriesOf([late], index, 4)], { between });
+  it("continues a run after a snapshot of an earlier entry", async () => {
+    const between = [{ snapshot: snapshotFrame(99).snapshot }];
+    assert.equal(
+      await valueIn([entriesOf([current], 100, 2), entriesOf([late], 101, 3)], { between }),
+      "new",
+    );
+  });
 
-    assert.equal(await valueAround([{ snapshot: snapshotFrame(99).snapshot }]), "new");
-    assert.equal(await valueAround([{ entries: entriesOf([filling], 101, 2) }], 102), "new");
-    assert.equal(await valueAround([{ entries: entriesOf([filling], 100, 3), isCorrupt: true }]), undefined);
-    assert.equal(await valueAround([{ entries: entriesOf([filling], 101, 2), isCorrupt: true }]), undefined);
+  it("continues a run in a new segment only if that starts where the run ends", async () => {
+    const overfilling = putOf("other", "".padEnd(9000));
+    const valueAround = (...between: Frame[]) =>
+      valueIn([entriesOf([current], 100, 2), entriesOf([overfilling], 101, 4)], { between });
+
+    assert.equal(await valueAround(), "new");
+    assert.equal(await valueAround({ entries: entriesOf([late], 100, 3), isCorrupt: true }), undefined);
+    assert.equal(await valueAround({ entries: entriesOf([late], 101, 2), isCorrupt: true }), undefined);
   });
 
   it("passes over entries without a put", async () => {

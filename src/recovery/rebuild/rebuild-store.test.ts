@@ -4,7 +4,7 @@ import type { Entry } from "../../codec/raftpb/entry.ts";
 import { jumpRevisions } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { bumpTo } from "../../replication/raft/revision-bump.ts";
-import { authBuckets } from "../../state/auth/auth-state.ts";
+import { authBuckets, authEnabledKey } from "../../state/auth/auth-state.ts";
 import { leaseBucket } from "../../state/lease/lessor.ts";
 import { keyCountBucket } from "../../state/mvcc/read/key-count.ts";
 import { retiredBucket } from "../../state/mvcc/write/retired-lists.ts";
@@ -237,7 +237,11 @@ describe("lost or doubtful metadata", () => {
 
 describe("stateOf", () => {
   it("calls a database loadable if its seal agrees, and it lacks only derived rows", async () => {
-    const old = await databaseOf([...logTo(1), ...enablingAuth(2)]);
+    const namesake = request("authUserAdd", "AuthUserAddRequest", {
+      name: authEnabledKey,
+      options: { noPassword: true },
+    });
+    const old = await databaseOf([...logTo(1), entryOf(2, namesake), ...enablingAuth(3)]);
     const isLoadable = async (damage: Damage) => (await stateOf(salvageOf(old, damage))).isLoadable;
 
     assert.equal(await isLoadable({ incompleteBuckets: [timesBucket] }), true);

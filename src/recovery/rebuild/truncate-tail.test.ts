@@ -76,6 +76,11 @@ describe("a corrupt tail", () => {
     assert.equal(await member.outcomeOf(member.repair({ lossMax: "keys" }, { operator })), "k2 k3, bumped");
   });
 
+  it("is found although the WAL has lost the member's ID, which the database has too", async () => {
+    const member = await memberWith({ hasCorruptIds: true });
+    assert.equal(await member.outcomeOf(member.repair(truncation)), "k2 k3, bumped");
+  });
+
   it("may be in the backup if that, or the record of the uploads, has a later entry", async () => {
     const member = await memberWith();
     const mayBeInBackup = async (recorded: number, endIndex: () => Promise<number>) => {

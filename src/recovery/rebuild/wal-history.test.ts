@@ -128,6 +128,10 @@ describe("surveyWal", () => {
     assert.equal((await surveyOf(added, [snapshotFrame(3)])).hasPeers, false);
     assert.equal((await surveyOf(added, uncommitted([put(2, 2)]))).hasPeers, false);
     assert.equal((await surveyOf(added, uncommitted([put(3, 2)]))).hasPeers, true);
+
+    const addedLast = uncommitted(clusterLogTo(2));
+    assert.equal((await surveyOf(addedLast, [snapshotFrame(2)])).hasPeers, false);
+    assert.equal((await surveyOf(addedLast, uncommitted([put(2, 2)]))).hasPeers, false);
   });
 
   it("calls a WAL intact unless a frame is corrupt, even one without an entry", async () => {
@@ -188,6 +192,7 @@ describe("sharedPrefix", () => {
   it("finds another request with the same index and term, whatever the member has recorded", async () => {
     const forked = [put(2), otherPut(3), otherPut(4)];
     assert.deepEqual(await compare(forked, 4), { index: 2, hasForked: true });
+    assert.deepEqual(await compare(forked, 3), { index: 2, hasForked: true });
   });
 
   it("relies on the member's record only where no entries can be compared", async () => {

@@ -2,6 +2,7 @@
  * Builds the log of member 7, and a WAL or a database from it. Entry 1 adds that member. By default, each
  * later entry puts a key that is named for its index, and so takes that index as its revision.
  */
+import assert from "node:assert/strict";
 import { encodeConfChange } from "../../codec/conf-change-wire.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
@@ -109,7 +110,10 @@ export async function walOf(frames: readonly Frame[], hasCorruptIds = false) {
   const path = disk.paths()[0]!;
   const content = disk.contentOf(path);
   const isCorrupt = [hasCorruptIds, ...frames.map((frame) => frame.isCorrupt)];
-  for (const [at, start] of frameStarts(content).entries()) {
+  const starts = frameStarts(content);
+  assert.ok(isCorrupt.lastIndexOf(true) < starts.length, "only the first segment can be corrupted");
+
+  for (const [at, start] of starts.entries()) {
     if (isCorrupt[at]) content[start + 32]! ^= 1;
   }
   disk.put(path, content);
