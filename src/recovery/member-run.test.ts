@@ -7,7 +7,7 @@ import type { MemberHooks } from "./host.ts";
 import { MemberRun } from "./member-run.ts";
 import { clusterVoter } from "./testing/examples.ts";
 
-/** Starts a member that has yet to join its cluster. `announced` has each `isReady` that the host has seen. */
+/** Starts a member that has yet to join. `announced` has each `isReady` that the host has seen. */
 async function start({ hadWal = true, log = {} } = {}) {
   const [started, failed, removed] = [
     Promise.withResolvers(),

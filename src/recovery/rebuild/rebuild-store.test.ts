@@ -24,10 +24,10 @@ import {
   walOf,
 } from "../testing/member-log.ts";
 import { entriesOf, putOf, type Request, request, updateOf } from "../testing/request-log.ts";
-import { type Damage, salvageOf } from "../testing/stopped-member.ts";
+import { type Corruption, salvageOf } from "../testing/stopped-member.ts";
 import { rebuildStore, stateOf } from "./rebuild-store.ts";
 
-interface Given extends Damage {
+interface Given extends Corruption {
   /** The entries of the old database. By default, it has "k2" to "k4". */
   readonly applied?: readonly Entry[];
   /** The requests after it. */
@@ -162,7 +162,7 @@ describe("a corrupt value", () => {
   });
 
   it("makes a repair useless if that only drops the history", async () => {
-    const onlyDrops = async (damage: Damage) => (await rebuild(damage)).onlyDropsHistory;
+    const onlyDrops = async (corruption: Corruption) => (await rebuild(corruption)).onlyDropsHistory;
     assert.equal(await onlyDrops({ hasLostVersions: true, fixesNothing: true }), true);
     assert.equal(await onlyDrops({ hasLostVersions: true, fixesNothing: false }), false);
     assert.equal(await onlyDrops({ fixesNothing: true }), false);
@@ -242,7 +242,8 @@ describe("stateOf", () => {
       options: { noPassword: true },
     });
     const old = await databaseOf([...logTo(1), entryOf(2, namesake), ...enablingAuth(3)]);
-    const isLoadable = async (damage: Damage) => (await stateOf(salvageOf(old, damage))).isLoadable;
+    const isLoadable = async (corruption: Corruption) =>
+      (await stateOf(salvageOf(old, corruption))).isLoadable;
 
     assert.equal(await isLoadable({ incompleteBuckets: [timesBucket] }), true);
     assert.equal(await isLoadable({ incompleteBuckets: [timesBucket, leaseBucket] }), false);

@@ -24,7 +24,7 @@ import { databaseOf, type Frame, keysOf, newBackend, walOf } from "./member-log.
 const everything = Number.MAX_SAFE_INTEGER;
 
 /** What is wrong with a database. */
-export interface Damage extends Partial<Omit<Salvaged, "placeholders">> {
+export interface Corruption extends Partial<Omit<Salvaged, "placeholders">> {
   /** The keys whose values are corrupt. A value that the WAL still has is found. */
   readonly corruptKeys?: readonly string[];
   readonly seal?: SalvagedMeta["seal"];
@@ -32,8 +32,8 @@ export interface Damage extends Partial<Omit<Salvaged, "placeholders">> {
 }
 
 /** Returns what a salvage would read of `backend`. */
-export function salvageOf(backend: Backend, damage: Damage = {}): OldDatabase {
-  const { corruptKeys = [], incompleteBuckets = [], seal = "matches", wasClosed = false } = damage;
+export function salvageOf(backend: Backend, corruption: Corruption = {}): OldDatabase {
+  const { corruptKeys = [], incompleteBuckets = [], seal = "matches", wasClosed = false } = corruption;
   const { position } = backend;
   const metaOf = (buckets: readonly string[]) =>
     buckets
@@ -70,13 +70,13 @@ export function salvageOf(backend: Backend, damage: Damage = {}): OldDatabase {
         gaps: [],
         doubts: [],
         incompleteBuckets,
-        ...damage,
+        ...corruption,
       };
     },
   };
 }
 
-export interface MemberFiles extends Damage {
+export interface MemberFiles extends Corruption {
   /** Undefined if it is missing. */
   readonly wal?: readonly Frame[];
   readonly hasCorruptIds?: boolean;
