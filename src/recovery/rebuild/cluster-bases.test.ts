@@ -60,6 +60,14 @@ describe("the base of a cluster member", () => {
     assert.equal(await outcomeOf(files), "k3 | k3 k4 | recovering | has had 6");
   });
 
+  it("is installed only if the WAL has recorded that the member is recovering", async () => {
+    const member = await StoppedMember.with({ wal });
+    member.files.disk.hook = ({ kind }) => (kind.startsWith("write") ? { code: "ENOSPC" } : undefined);
+
+    assert.equal(await member.outcomeOf(member.rebase(peer, baseInCluster())), "blocked");
+    assert.equal(member.database, undefined);
+  });
+
   it("empties rejected entries in the WAL", async () => {
     assert.equal(await outcomeOf({ ...closed, rejected: [4, 6] }), "k3 | k3 k5");
   });
