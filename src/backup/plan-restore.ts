@@ -74,7 +74,11 @@ function supersededTips(all: readonly History[]): Timeline[] {
 function requireComplete(timelines: readonly Timeline[]): void {
   const [error] = listErrorsOf(timelines);
   if (error === undefined) return;
-  throw new Error(`the listing is incomplete: ${error}; make that timeline readable, and try again`);
+  throw new Error(
+    `the listing is incomplete: ${error}; make that timeline readable, and try again. ` +
+      "If that is impossible, `etclite utl backups -w table` lists the recovery points that remain: " +
+      "pass the timeline of one to `etclite utl restore --timeline`",
+  );
 }
 
 function planListed(all: readonly History[], goal: Goal): RestorePlan {

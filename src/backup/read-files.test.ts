@@ -56,7 +56,7 @@ describe("a failed read", () => {
 
     await assert.rejects(
       planLatest(backup),
-      /the listing is incomplete: denied; make that timeline readable/,
+      /the listing is incomplete: denied; make that timeline readable.* If that is impossible.* --timeline/,
     );
     assert.equal((await planLatest(backup, last)).chain.to.index, 30);
     assert.equal((await readCatalog(backup.target)).timelines.get(last)!.infoError, undefined);
