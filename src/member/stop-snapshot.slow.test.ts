@@ -6,6 +6,7 @@ import { after, describe, it } from "node:test";
 import { databaseIn, occupantOf, snapDirIn, writeEtcdGuardFile } from "../datadir/etcd-guard-file.ts";
 import { storesDirIn } from "../datadir/layout.ts";
 import { type LogFields, silentLogger } from "../lib/logger.ts";
+import { fileSystemOf } from "../runtime/disk/file-system.ts";
 import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
 import { type StopSnapshotLimits, saveStopSnapshot } from "./stop-snapshot.ts";
 
@@ -14,9 +15,10 @@ after(() => rmSync(root, { recursive: true, force: true }));
 
 const mebibyte = 1024 * 1024;
 const patient = { timeoutMs: 600_000 };
+const hasTmpfs = (await fileSystemOf("/dev/shm")) === "memory";
 
-async function stoppedMember(inUseBytes = 0) {
-  const memberDir = mkdtempSync(join(root, "member-"));
+async function stoppedMember(inUseBytes = 0, parent = root) {
+  const memberDir = mkdtempSync(join(parent, "member-"));
   const storesDir = storesDirIn(memberDir);
   mkdirSync(storesDir, { recursive: true });
   await writeEtcdGuardFile(memberDir);
@@ -62,6 +64,17 @@ describe("the snapshot at a stop", () => {
   it("leaves the space for a repair", async () => {
     const limits = { freeBytes: async () => 12 * mebibyte };
     await assertKeepsGuard(await stoppedMember(10 * mebibyte), limits, /of free disk space/);
+  });
+
+  it("takes no more of a tmpfs than the memory limit leaves", { skip: !hasTmpfs }, async () => {
+    const member = await stoppedMember(10 * mebibyte, "/dev/shm");
+    try {
+      await assertKeepsGuard(member, { memoryBytes: () => 12 * mebibyte }, /of free disk space/);
+      await saveStopSnapshot(member, patient);
+      assert.equal(await occupantOf(member.memberDir), "snapshot");
+    } finally {
+      rmSync(member.memberDir, { recursive: true });
+    }
   });
 
   it("is not attempted for a large database", async () => {

@@ -18,6 +18,10 @@ import { humanBytes } from "../lib/human-bytes.ts";
 import type { Logger } from "../lib/logger.ts";
 import { rm } from "../runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../runtime/disk/disk.ts";
+import { diskSpace } from "../runtime/disk/disk-space.ts";
+import { fileSystemOf } from "../runtime/disk/file-system.ts";
+import { anonymousBytes } from "../runtime/memory/memory-pressure.ts";
+import { systemMemory } from "../runtime/memory/system-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
 import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
@@ -30,6 +34,8 @@ export interface StopSnapshotLimits {
   /** A larger database would only waste that time. */
   readonly databaseBytesMax: number;
   readonly freeBytes: FreeBytes;
+  /** Returns the memory of the cgroup or the host, in bytes. */
+  readonly memoryBytes: () => number;
 }
 
 /** Docker kills a container 10 s after it has asked it to stop. */
@@ -37,6 +43,7 @@ const defaultLimits: StopSnapshotLimits = {
   timeoutMs: 5000,
   databaseBytesMax: 256 * 1024 * 1024,
   freeBytes: freeOnDisk,
+  memoryBytes: () => systemMemory().bytes,
 };
 
 /** A sync cannot be cancelled, and the process cannot exit during one, so each must be short. */
@@ -121,7 +128,7 @@ async function writeSnapshot(
   }).open({ isCancelled: () => signal.aborted, onAborted() {} });
 
   try {
-    requireSpace(snapshot, inUseBytes, await limits.freeBytes(storesDir));
+    requireSpace(snapshot, inUseBytes, await usableBytes(storesDir, limits));
 
     const { storeId } = await readBinding({ stores: storesDir, log: walDir });
     const header = stopSnapshotHeader(member.memberId, { storeId, position: snapshot.position });
@@ -133,6 +140,17 @@ async function writeSnapshot(
   } finally {
     snapshot.close();
   }
+}
+
+/** The files of a tmpfs count against the memory limit, so the kernel can kill the member before it is full. */
+async function usableBytes(dir: string, limits: StopSnapshotLimits): Promise<number> {
+  const freeBytes = await limits.freeBytes(dir);
+  if ((await fileSystemOf(dir)) !== "memory") return freeBytes;
+
+  const space = await diskSpace(dir);
+  const fileBytes = space === undefined ? 0 : space.totalBytes - space.availableBytes;
+  const freeMemoryBytes = Math.max(0, limits.memoryBytes() - fileBytes - anonymousBytes());
+  return Math.min(freeBytes, freeMemoryBytes);
 }
 
 /** The next start may have to repair the database, so the snapshot must not take the space for that. */
