@@ -264,6 +264,44 @@ describe("a call", () => {
     assert.equal(beforeCall(test), undefined);
   });
 
+  it("does not wait for the scan after a pause in which no key has expired", async () => {
+    const test = await setUp();
+    await test.putTimed("k", 7200);
+    await test.pass(1200);
+
+    test.clock.pause(hourMs);
+    assert.equal(beforeCall(test), undefined);
+    test.clock.pause(1000);
+    test.server.leases.tick();
+    assert.equal(beforeCall(test), undefined);
+  });
+
+  it("finds no key that has expired after the clock was set back and forth", async () => {
+    const test = await setUp();
+    await test.putTimed("long", 7200);
+    await test.pass(1200);
+    test.setClock(-hourMs);
+    await test.putTimed("k", 60);
+    test.clock.pause(600);
+    test.server.leases.tick();
+    test.setClock(0);
+
+    const found = beforeCall(test)?.then(() => test.existing("k", "long"));
+    await test.run();
+    assert.deepEqual(await found, ["long"]);
+  });
+
+  it("waits for a search while a promotion's scan has not reached an expired key", async (context) => {
+    const test = await setUp();
+    await test.putTimed("k", 60);
+    await test.pass(50_000);
+    test.clock.pause(11_000);
+    context.mock.method(test.server.lessor, "ids", () => []);
+    test.server.leases.promote(undefined);
+
+    assert.notEqual(beforeCall(test), undefined);
+  });
+
   it("revokes nothing in a cluster, which may have another leader by now", async () => {
     const test = await setUp();
     await test.putTimed("k", 60);

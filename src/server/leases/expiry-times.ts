@@ -33,6 +33,8 @@ export class ExpiryTimes {
   readonly #options: ExpiryTimesOptions;
   /** The wall clock less the lease clock when the last scan started. Undefined if a scan is due. */
   #scannedOffsetMs: number | undefined;
+  /** The same for the last scan that has ended. Undefined if a deadline may be later than it has left them. */
+  #settledOffsetMs: number | undefined;
   #isScanning = false;
   #isStopped = false;
   #endSearch: (() => void) | undefined;
@@ -44,6 +46,7 @@ export class ExpiryTimes {
   /** Call after a promotion, which gives every lease more time. */
   promoted(): void {
     this.#scannedOffsetMs = undefined;
+    this.#settledOffsetMs = undefined;
     this.poll();
   }
 
@@ -59,10 +62,12 @@ export class ExpiryTimes {
   poll(): void {
     if (!this.#hasDrifted || this.#isScanning) return;
 
+    if (this.#lagMs === undefined) this.#settledOffsetMs = undefined;
     this.#scannedOffsetMs = this.#offsetMs;
     this.#isScanning = true;
     void this.#run(this.#shortenAll()).then(() => {
       this.#isScanning = false;
+      this.#settledOffsetMs = this.#scannedOffsetMs;
     });
   }
 
@@ -74,6 +79,17 @@ export class ExpiryTimes {
   get #hasDrifted(): boolean {
     const scannedMs = this.#scannedOffsetMs;
     return scannedMs === undefined || Math.abs(this.#offsetMs - scannedMs) >= resolutionMs;
+  }
+
+  /**
+   * How much later than its time of expiry a deadline can be, because the wall clock has moved ahead since
+   * the last complete scan. Undefined after a promotion or a step back, until a scan has ended.
+   */
+  get #lagMs(): number | undefined {
+    if (this.#settledOffsetMs === undefined) return undefined;
+
+    const aheadMs = this.#offsetMs - this.#settledOffsetMs;
+    return aheadMs > -resolutionMs ? Math.max(0, aheadMs) : undefined;
   }
 
   /** False if `findExpired` would certainly find nothing. It reads no key. */
@@ -101,10 +117,11 @@ export class ExpiryTimes {
    */
   #peekExpired(wallMs: number): LeaseId[] | undefined {
     const { lessor, leaseClockMs, slackMs } = this.#options;
-    if (this.#isScanning || this.#hasDrifted) return undefined;
+    const lagMs = this.#lagMs;
+    if (lagMs === undefined) return undefined;
 
     return lessor
-      .peekDue(leaseClockMs() + resolutionMs + slackMs)
+      .peekDue(leaseClockMs() + lagMs + resolutionMs + slackMs)
       ?.filter(({ id, isOrdinary }) => !isOrdinary && expiryMsOf(id) <= wallMs)
       .map(({ id }) => id);
   }
