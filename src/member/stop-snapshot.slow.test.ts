@@ -66,7 +66,7 @@ describe("the snapshot at a stop", () => {
     await assertKeepsGuard(await stoppedMember(10 * mebibyte), limits, /of free disk space/);
   });
 
-  it("takes no more of a tmpfs than the memory limit leaves", { skip: !hasTmpfs }, async () => {
+  it("takes no more of a tmpfs than the memory limit leaves", { skip: !hasTmpfs && "no tmpfs" }, async () => {
     const member = await stoppedMember(10 * mebibyte, "/dev/shm");
     try {
       await assertKeepsGuard(member, { memoryBytes: () => 12 * mebibyte }, /of free disk space/);

@@ -142,7 +142,7 @@ async function writeSnapshot(
   }
 }
 
-/** The files of a tmpfs count against the memory limit, so the kernel can kill the member before it is full. */
+/** The files of a tmpfs count against the memory limit, which may be reached before it is full. */
 async function usableBytes(dir: string, limits: StopSnapshotLimits): Promise<number> {
   const freeBytes = await limits.freeBytes(dir);
   if ((await fileSystemOf(dir)) !== "memory") return freeBytes;

@@ -276,7 +276,7 @@ describe("a call", () => {
     assert.equal(beforeCall(test), undefined);
   });
 
-  it("finds no key that has expired after the clock was set back and forth", async () => {
+  it("finds no key that has expired after the clock has stepped back and then forward", async () => {
     const test = await setUp();
     await test.putTimed("long", 7200);
     await test.pass(1200);

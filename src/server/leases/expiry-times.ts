@@ -33,7 +33,7 @@ export class ExpiryTimes {
   readonly #options: ExpiryTimesOptions;
   /** The wall clock less the lease clock when the last scan started. Undefined if a scan is due. */
   #scannedOffsetMs: number | undefined;
-  /** The same for the last scan that has ended. Undefined if a deadline may be later than it has left them. */
+  /** The same for the last scan that has ended. Undefined after a promotion or a step back. */
   #settledOffsetMs: number | undefined;
   #isScanning = false;
   #isStopped = false;
