@@ -87,7 +87,11 @@ describe("the snapshot at a stop", () => {
 
   it("does not wait for a disk that hangs", async () => {
     const limits = { timeoutMs: 1, freeBytes: () => new Promise<number>(() => {}) };
-    await assertKeepsGuard(await stoppedMember(), limits, /takes more than 1ms/);
+    // Unlike a real disk, neither that promise nor the timeout keeps the event loop alive.
+    const alive = setInterval(() => {}, 1000);
+    await assertKeepsGuard(await stoppedMember(), limits, /takes more than 1ms/).finally(() =>
+      clearInterval(alive),
+    );
   });
 
   it("keeps a file that someone has put in the place of the guard", async () => {

@@ -246,11 +246,13 @@ describe("a call", () => {
     const test = await setUp();
     await test.putTimed("k", 60);
     await test.putTimed("other", 60);
-    context.mock.method(ExpiryTimes.prototype, "findExpired", () => new Promise(() => {}));
+    const search = context.mock.method(ExpiryTimes.prototype, "findExpired", () => new Promise(() => {}));
     test.setClock(hourMs);
 
     const found = beforeCall(test, single("k"))!.then(() => test.existing("k", "other"));
     await test.run();
+    // Deno would keep the mock for the later tests.
+    search.mock.restore();
     assert.deepEqual(await found, ["other"]);
   });
 
