@@ -100,7 +100,7 @@ describe("utl check", () => {
     assert.match(out, /^log: .*: 1 segments, 2 entries, from 6 to 7 of term 2, committed up to 7$/m);
     assert.match(
       out,
-      /^store: .*store\.db: 52 keys, 54 versions, revision 55, compacted up to \S+, applied up to entry 5$/m,
+      /^store: .*store\.db: 51 keys, 54 versions, revision 55, compacted up to \S+, applied up to entry 5$/m,
     );
     assert.match(out, /^note: 2 WAL entries have not been applied yet/m);
     assert.match(out, /^no problems found\n$/m);

@@ -40,7 +40,7 @@ const describe = (table: KeyTableName, row: Row, problem: string): string =>
   `${table} ${keyName(row.storedKey())}: ${problem}`;
 
 export class KeyCheck {
-  /** The rows of `cur` and `tombstone`. */
+  /** The rows of `cur`. Deleted keys do not count. */
   keys = 0;
 
   readonly #context: CheckContext;
@@ -65,7 +65,8 @@ export class KeyCheck {
   /** Returns the row if it is intact. */
   visitKey(table: KeyTableName, columns: Columns): Row | undefined {
     const { findings, facts } = this.#context;
-    this.keys++;
+    if (table === "cur") this.keys++;
+
     const row = keyRowOf(columns);
     if (row === undefined) {
       findings.corruptRow(table, nameOfColumn(columns, 0));

@@ -81,6 +81,7 @@ const changes: readonly Change[] = [
 describe("checkStore", () => {
   const dir = join(tempDir, "store");
   let versions = 0;
+  let liveKeys = 0;
 
   before(async () => {
     mkdirSync(dir);
@@ -92,6 +93,7 @@ describe("checkStore", () => {
     await store.write({ versions: [], meta: [], appliedIndex, appliedTerm, revision, compactRevision });
     await store.compact(compactRevision);
     versions = store.history({ revision: rev(0), sub: 0 }, 1e6, Number.POSITIVE_INFINITY).length;
+    liveKeys = store.scan({ from: "", to: undefined }, { atRevision: revision, limit: 100 }).length;
     await store.close();
   });
 
@@ -101,7 +103,7 @@ describe("checkStore", () => {
     assert.deepEqual([...parts], ["structure"], "a small store reports only the first phase");
     assert.deepEqual(report.problems, []);
     assert.equal(report.versions, versions);
-    assert.ok(report.keys > 40 && report.keys <= 60);
+    assert.equal(report.keys, liveKeys, "deleted keys do not count");
     assert.equal(report.state?.compacted_revision, 100);
   });
 

@@ -35,6 +35,7 @@ export interface StoreReport {
    */
   readonly hasOnlyCorruptRows?: boolean;
   readonly versions: number;
+  /** The keys that exist at the latest revision. */
   readonly keys: number;
   /** Undefined if it could not be read. */
   readonly state: State | undefined;
