@@ -4,14 +4,12 @@
  */
 
 import type { Permission_Type } from "../../codec/gen/authpb/auth_pb.ts";
-import { encode } from "../../codec/messages.ts";
 import { ConfigError } from "../../config/config.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
 import { type AccountStore, planAccounts } from "../../provision/cluster/plan-accounts.ts";
 import type { Accounts } from "../../provision/file/content.ts";
-import type { FileKey } from "../../provision/file/key-list.ts";
-import { describeLocation, FileError } from "../../provision/file/node.ts";
+import { FileError } from "../../provision/file/node.ts";
 import { accessTypes, byRange } from "../../provision/file/permissions.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { authEnable } from "../../state/requests/auth/enable.ts";
@@ -27,10 +25,7 @@ import { proposalOf } from "../../state/requests/message-kind.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { ClusterUser } from "./options.ts";
 import { withUsers } from "./seed.ts";
-
-/** Limits on the puts that are in flight together. */
-const batchKeysMax = 500;
-const batchBytesMax = 1024 * 1024;
+import type { SeedBatch } from "./seed-batches.ts";
 
 function propose<Request, Result>(
   server: EtcdServer,
@@ -48,36 +43,50 @@ export const catchUp = (server: EtcdServer): Promise<void> =>
   new Promise((resolve, reject) => server.linearizable(resolve, reject));
 
 /**
- * Writes the keys in order, one revision each.
+ * Writes the keys in order, one revision each. Removes each batch from the list, so that its memory is free
+ * for the store.
  * @throws ConfigError that names the file and the key that the server rejected.
  */
-export async function writeSeed(server: EtcdServer, keys: readonly FileKey[]): Promise<void> {
-  const leased = keys.filter(({ lease }) => lease !== undefined);
-  for (const [{ name }, { length }] of Map.groupBy(leased, ({ source }) => source)) {
+export async function writeSeed(server: EtcdServer, batches: SeedBatch[]): Promise<void> {
+  warnOfLeases(batches);
+
+  let writtenCount = 0;
+  for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
+    await writeBatch(server, batch, writtenCount);
+    writtenCount += batch.ends.length;
+  }
+}
+
+function warnOfLeases(batches: readonly SeedBatch[]): void {
+  for (const [file, ofFile] of Map.groupBy(batches, ({ file }) => file)) {
+    const count = ofFile.reduce((sum, { leasedCount }) => sum + leasedCount, 0);
+    if (count === 0) continue;
+
     // By default, the commands log only errors, and the library logs nothing.
     process.emitWarning(
-      `etclite: ${name}: a seed has no leases, so its leased keys (${length}) will not expire`,
+      `etclite: ${file}: a seed has no leases, so its leased keys (${count}) will not expire`,
     );
   }
+}
 
-  let batch: Promise<void>[] = [];
-  let batchBytes = 0;
-  for (const [index, entry] of keys.entries()) {
-    const { key, value } = entry;
-    const bytes = encode("PutRequest", { key: fromBinaryKey(key), value: fromBinaryKey(value) });
-    const written = propose(server, { kind: put, request: put.decode(bytes), bytes }).catch(
-      (error: Error) => {
-        throw new ConfigError(
-          `${describeLocation(entry)}: cannot write entry ${index + 1} (${displayKey(key)}): ${error.message}`,
-        );
-      },
-    );
-    batchBytes += bytes.length;
-    if (batch.push(written) < batchKeysMax && batchBytes < batchBytesMax) continue;
-    await Promise.all(batch);
-    [batch, batchBytes] = [[], 0];
-  }
-  await Promise.all(batch);
+function writeBatch(server: EtcdServer, batch: SeedBatch, writtenCount: number): Promise<void> {
+  const { file, ends } = batch;
+  return new Promise((resolve, reject) => {
+    let pendingCount = ends.length;
+    for (let index = 0; index < ends.length; index++) {
+      const bytes = batch.bytes.subarray(ends[index - 1] ?? 0, ends[index]);
+      const request = put.decode(bytes);
+      server.propose({ kind: put, request, bytes, caller: server.auth.asRoot }, (error) => {
+        if (error) {
+          const entry = `entry ${writtenCount + index + 1} (${displayKey(toBinaryKey(request.key))})`;
+          reject(new ConfigError(`${file}: cannot write ${entry}: ${error.message}`));
+        }
+
+        pendingCount--;
+        if (pendingCount === 0) resolve();
+      });
+    }
+  });
 }
 
 /**

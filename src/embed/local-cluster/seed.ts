@@ -3,12 +3,18 @@ import { ConfigError } from "../../config/config.ts";
 import { fromText } from "../../lib/binary-text.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { printableMessage } from "../../lib/printable.ts";
-import type { Accounts, Content } from "../../provision/file/content.ts";
+import type { Accounts } from "../../provision/file/content.ts";
 import { FileError } from "../../provision/file/node.ts";
 import { byRange, prefixPermission } from "../../provision/file/permissions.ts";
 import { readFiles, readObject } from "../../provision/file/read-files.ts";
 import { rootName } from "../../state/auth/caller.ts";
 import type { ClusterUser, Grant } from "./options.ts";
+import { type SeedBatch, seedBatches } from "./seed-batches.ts";
+
+export interface Seed extends Accounts {
+  /** The keys, in order. `writeSeed` empties this list. */
+  readonly batches: SeedBatch[];
+}
 
 const allKeys: readonly Grant[] = [{ access: "readwrite", prefix: "" }];
 
@@ -16,11 +22,14 @@ const allKeys: readonly Grant[] = [{ access: "readwrite", prefix: "" }];
  * Reads a seed, which is the path of a file, a list of paths, or the parsed content of a file.
  * @throws ConfigError that starts with `FILE:LINE:COLUMN` if a file is malformed.
  */
-export async function readSeed(seed: unknown): Promise<Content> {
+export async function readSeed(seed: unknown): Promise<Seed> {
   const paths = [seed].flat();
   const isPaths = paths.length > 0 && paths.every((path) => typeof path === "string");
   try {
-    return isPaths ? await readFiles(paths, process.env) : readObject("seed", seed, process.env);
+    const { keys, roles, users } = isPaths
+      ? await readFiles(paths, process.env)
+      : readObject("seed", seed, process.env);
+    return { batches: seedBatches(keys), roles, users };
   } catch (error) {
     throw new ConfigError(printableMessage(messageOf(error)));
   }
