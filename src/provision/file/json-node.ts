@@ -19,6 +19,11 @@ const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 const plainString = /"[ !#-[\]-\uffff]*"/y;
 const backslash = 0x5c;
 
+const space = "[ \\n\\r\\t]*";
+const plainMember = `${space}${plainString.source}${space}:${space}(?:${plainString.source}|${literal.source})${space}`;
+/** A map like the entry of a key. Without the bound, a map of all keys would exhaust the matcher's stack. */
+const smallFlatMap = new RegExp(`\\{(?:${plainMember},){0,7}${plainMember}\\}`, "y");
+
 const kinds: Readonly<Record<string, FileNode["kind"]>> = {
   "{": "map",
   "[": "list",
@@ -111,10 +116,17 @@ export class JsonNode implements FileNode {
   #findEnd(): number {
     if (this.#end !== undefined) return this.#end;
 
-    if (this.kind === "map") this.members();
+    if (this.kind === "map") this.#skipMap();
     else if (this.kind === "list") for (const _ of this.items());
     else this.#end = this.kind === "string" ? this.#stringEnd() : this.#literalEnd();
     return this.#end!;
+  }
+
+  /** The entries of a section are skipped before they are read, so `members` would run twice for each. */
+  #skipMap(): void {
+    smallFlatMap.lastIndex = this.at;
+    if (smallFlatMap.test(this.#json)) this.#end = smallFlatMap.lastIndex;
+    else this.members();
   }
 
   #stringEnd(): number {
