@@ -27,9 +27,16 @@ export interface WritePlan {
   readonly leaseEnded: readonly string[];
 }
 
-/** Compares `keys` with the store. A key that has a lease in the store keeps it. Any other gets its own. */
-export async function planWrites(keys: readonly KeyAndValue[], onBatch = () => {}): Promise<WritePlan> {
-  const existing = await findExisting(keys, onBatch);
+/**
+ * Compares `keys` with the store. A key that has a lease in the store keeps it. Any other gets its own.
+ * @param areAbsent The caller has just seen that none of the keys exists.
+ */
+export async function planWrites(
+  keys: readonly KeyAndValue[],
+  onBatch = () => {},
+  areAbsent = false,
+): Promise<WritePlan> {
+  const existing = await findExisting(areAbsent ? [] : keys, onBatch);
   const writes = keys.flatMap(({ key, value, lease = 0n }) => {
     const now = existing.get(key);
     return now?.isSame ? [] : { key, value, lease: now?.lease || lease, modRevision: now?.modRevision ?? 0 };

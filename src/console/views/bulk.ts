@@ -12,7 +12,7 @@ import { notify, notifyUntilClosed, type Running, showDialog, withProgress } fro
 import { chooseFile, download } from "../files.ts";
 import { keysText, keyText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
-import { readKeys, type Selected } from "../selection.ts";
+import { countKeys, readKeys, type Selected } from "../selection.ts";
 import { confirmAndWrite, type Preview, preview } from "./write-preview.ts";
 
 /** Reads the selected keys at `revision` (0 for the current one), and appends them to `keys`. */
@@ -83,9 +83,16 @@ export function undoPrefixDeletion(prefix: string, onChange: () => void): Promis
       throw new Error("The history has no deletion in this prefix. Import an export, or restore a backup.");
     }
 
+    // The history of a queue can have far more keys than the mistake.
+    const { count } = await countKeys([{ key: prefix, isDirectory: true }]);
+    const areAbsent = count === 0;
+
     const initial = { first: latest, last: latest };
     const source = `${keyText(prefix)} before the deletion`;
-    return preview({ verb: "Restore", source, revision: latest - 1, initial, ...deleted }, running);
+    return preview(
+      { verb: "Restore", source, revision: latest - 1, initial, areAbsent, ...deleted },
+      running,
+    );
   }, onChange);
 }
 

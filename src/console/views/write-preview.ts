@@ -19,6 +19,8 @@ export interface WriteRequest {
   /** The past revision at which the keys were read. 0 or absent if they are not from the history. */
   readonly revision?: number;
   readonly keys: readonly KeyAndValue[];
+  /** Whether none of `keys` exists now, which saves looking each of them up. */
+  readonly areAbsent?: boolean;
   /** Leased keys that were left out of `keys`, because a copy would get another name. */
   readonly leasedElsewhere?: readonly string[];
   /** Set for an undo whose deletions are not known yet: where in the history `keys` were read. */
@@ -41,7 +43,7 @@ export async function preview(request: WriteRequest, { report }: Running): Promi
   const { keys, undoes, deletions = [] } = request;
   const onBatch = () => report(`Comparing ${keysText(keys.length)}…`);
   onBatch();
-  const plan = await planWrites(keys, onBatch);
+  const plan = await planWrites(keys, onBatch, request.areAbsent);
   if (undoes === undefined) return { ...request, plan, deletions };
 
   // Only now does the history have the deletion of every key that the plan found absent.

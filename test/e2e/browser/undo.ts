@@ -38,6 +38,7 @@ export async function checkUndo(suite: ConsoleSuite): Promise<void> {
   await check("the console's own undo revives no key that was deleted again", ownUndo);
   await check("a deleted prefix leads to its undo", deletedPrefix);
   await check("the undo of a prefix restores the selected deletions, each with its last values", ownValues);
+  await check("the undo of a prefix looks its keys up only if it is not empty", emptyPrefix);
   await server.stop();
 
   await report.check("warns of a time at which the member was down", () => missedTime(suite), timeoutMs);
@@ -88,6 +89,27 @@ async function laterDeletions(page: Page, { suite, server, store }: World): Prom
   await openPreview(page, server, "jobs/", revision);
   await page.getByText("0 new, 3 unchanged").waitFor();
   await page.getByRole("dialog").getByText("4 keys were deleted later, and stay absent").waitFor();
+}
+
+async function emptyPrefix(page: Page, { server, store }: World): Promise<void> {
+  await store.put(numbered("queue/done/", 3_000));
+  await store.removePrefix("queue/");
+  await store.put(numbered("queue/open/", 3));
+  await store.removePrefix("queue/");
+  await page.goto(`${server.url}/console#/keys/queue/?prefix`);
+
+  let txnCount = 0;
+  page.on("request", (request) => {
+    if (request.url().endsWith("/Txn")) txnCount++;
+  });
+  await button(page, "Undo the deletion").click();
+  await page.getByText("3 new, 0 unchanged").waitFor();
+  assert.ok(txnCount < 10, `${txnCount} transactions`);
+  await pressInDialog(page, "Cancel");
+
+  await keysOf(server).put("queue/open/00000", "written again");
+  await button(page, "Undo the deletion").click();
+  await page.getByText("2 new, 0 unchanged, 1 with a different value").waitFor();
 }
 
 async function longMistake(page: Page, { suite, server, store }: World): Promise<void> {
