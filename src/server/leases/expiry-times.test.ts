@@ -293,6 +293,23 @@ describe("a call", () => {
     assert.deepEqual(await found, ["long"]);
   });
 
+  for (const pauseMs of [0, 60_000]) {
+    it(`finds no expired key after a step back between two polls and a pause of ${pauseMs} ms`, async () => {
+      const test = await setUp();
+      await test.putTimed("long", 7200);
+      await test.pass(1200);
+      test.setClock(-hourMs);
+      void beforeCall(test);
+      await test.putTimed("k", 600);
+      test.setClock(0);
+      test.clock.pause(pauseMs);
+
+      const found = beforeCall(test)?.then(() => test.existing("k", "long"));
+      await test.run();
+      assert.deepEqual(await found, ["long"]);
+    });
+  }
+
   it("waits for a search while a promotion's scan has not reached an expired key", async (context) => {
     const test = await setUp();
     await test.putTimed("k", 60);

@@ -45,8 +45,7 @@ export class ExpiryTimes {
 
   /** Call after a promotion, which gives every lease more time. */
   promoted(): void {
-    this.#scannedOffsetMs = undefined;
-    this.#settledOffsetMs = undefined;
+    this.#forgetScans();
     this.poll();
   }
 
@@ -60,15 +59,26 @@ export class ExpiryTimes {
    * was suspended, or the clock was set. Call it regularly on the leader.
    */
   poll(): void {
+    this.#detectStepBack();
     if (!this.#hasDrifted || this.#isScanning) return;
 
-    if (this.#lagMs === undefined) this.#settledOffsetMs = undefined;
     this.#scannedOffsetMs = this.#offsetMs;
     this.#isScanning = true;
     void this.#run(this.#shortenAll()).then(() => {
       this.#isScanning = false;
       this.#settledOffsetMs = this.#scannedOffsetMs;
     });
+  }
+
+  #forgetScans(): void {
+    this.#scannedOffsetMs = undefined;
+    this.#settledOffsetMs = undefined;
+  }
+
+  /** A deadline that is set while the wall clock is behind stays too late after the clock has returned. */
+  #detectStepBack(): void {
+    const scannedMs = this.#scannedOffsetMs;
+    if (scannedMs !== undefined && scannedMs - this.#offsetMs >= resolutionMs) this.#forgetScans();
   }
 
   get #offsetMs(): number {
@@ -87,9 +97,7 @@ export class ExpiryTimes {
    */
   get #lagMs(): number | undefined {
     if (this.#settledOffsetMs === undefined) return undefined;
-
-    const aheadMs = this.#offsetMs - this.#settledOffsetMs;
-    return aheadMs > -resolutionMs ? Math.max(0, aheadMs) : undefined;
+    return Math.max(0, this.#offsetMs - this.#settledOffsetMs);
   }
 
   /** False if `findExpired` would certainly find nothing. It reads no key. */
@@ -117,6 +125,7 @@ export class ExpiryTimes {
    */
   #peekExpired(wallMs: number): LeaseId[] | undefined {
     const { lessor, leaseClockMs, slackMs } = this.#options;
+    this.#detectStepBack();
     const lagMs = this.#lagMs;
     if (lagMs === undefined) return undefined;
 
