@@ -115,6 +115,18 @@ describe("etcdctl", () => {
     assert.equal(Buffer.from(received.failure[0]!.request_delete_range!.range_end).toString(), "l");
   });
 
+  it("ignores a byte order mark before a transaction, and keeps one at the end of a key", async () => {
+    let key = "";
+    const deleting = single((message) => {
+      key = Buffer.from(decode("TxnRequest", message).success[0]!.request_delete_range!.key).toString();
+      return encode("TxnResponse", { succeeded: true });
+    });
+    await withServer({ "/etcdserverpb.KV/Txn": deleting }, async (endpoint) => {
+      await ctl(["txn", "--endpoints", endpoint], { input: "\ufeff\ndel k\ufeff \u0085\n\n\n" });
+    });
+    assert.equal(key, "k\ufeff");
+  });
+
   it("exits with etcd's error message and status", () =>
     withServer(
       { "/etcdserverpb.KV/Range": { kind: "single", onRequest: (call) => call.fail(errors.compacted()) } },

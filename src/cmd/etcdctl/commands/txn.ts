@@ -30,8 +30,11 @@ export async function txn(call: CtlCall): Promise<undefined> {
   await call.display("txn", await orExit(client.unary(method, { compare, success, failure })));
 }
 
-/** Without the lookbehind, each space of a long run inside the line would start another scan of that run. */
-const outerSpace = /^[\s\u0085]+|(?<![\s\u0085])[\s\u0085]+$/g;
+/**
+ * Go's white space, and a leading byte order mark. Without the lookbehind, each space of a long run inside
+ * the line would start another scan of that run.
+ */
+const outerSpace = /^[\p{White_Space}\ufeff]+|(?<!\p{White_Space})\p{White_Space}+$/gu;
 
 const trimmed = (text: string): string => text.replace(outerSpace, "");
 
