@@ -264,6 +264,16 @@ describe("the options of a cluster", { timeout: 120_000 }, () => {
     });
   });
 
+  it("name a rejected key of the seed by its position in its own file", async () => {
+    const seed = [join(dir, "first.json"), join(dir, "second.json")];
+    writeFileSync(seed[0], JSON.stringify({ keys: { a: "", b: "" } }));
+    writeFileSync(seed[1], JSON.stringify({ keys: { c: "", big: "x".repeat(4096) } }));
+
+    await assert.rejects(start({ members: 1, maxRequestBytes: 2048, seed }), {
+      message: /second\.json: cannot write entry 2 \(big\)/,
+    });
+  });
+
   it("are rejected with what was expected", async () => {
     const cases: [object, RegExp][] = [
       [{ members: "3" }, /^members is "3", but must be between 1 and 6$/],

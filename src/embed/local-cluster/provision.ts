@@ -50,10 +50,11 @@ export const catchUp = (server: EtcdServer): Promise<void> =>
 export async function writeSeed(server: EtcdServer, batches: SeedBatch[]): Promise<void> {
   warnOfLeases(batches);
 
-  let writtenCount = 0;
+  const writtenByFile = new Map<string, number>();
   for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
+    const writtenCount = writtenByFile.get(batch.file) ?? 0;
     await writeBatch(server, batch, writtenCount);
-    writtenCount += batch.ends.length;
+    writtenByFile.set(batch.file, writtenCount + batch.ends.length);
   }
 }
 
