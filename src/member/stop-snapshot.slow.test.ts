@@ -69,7 +69,7 @@ describe("the snapshot at a stop", () => {
   it("takes no more of a tmpfs than the memory limit leaves", { skip: !hasTmpfs && "no tmpfs" }, async () => {
     const member = await stoppedMember(10 * mebibyte, "/dev/shm");
     try {
-      await assertKeepsGuard(member, { memoryBytes: () => 12 * mebibyte }, /of free disk space/);
+      await assertKeepsGuard(member, { memoryBytes: () => 12 * mebibyte }, /of memory on this tmpfs/);
       await saveStopSnapshot(member, patient);
       assert.equal(await occupantOf(member.memberDir), "snapshot");
     } finally {

@@ -128,7 +128,7 @@ async function writeSnapshot(
   }).open({ isCancelled: () => signal.aborted, onAborted() {} });
 
   try {
-    requireSpace(snapshot, inUseBytes, await usableBytes(storesDir, limits));
+    await requireSpace(storesDir, spaceNeeded(snapshot, inUseBytes), limits);
 
     const { storeId } = await readBinding({ stores: storesDir, log: walDir });
     const header = stopSnapshotHeader(member.memberId, { storeId, position: snapshot.position });
@@ -142,25 +142,29 @@ async function writeSnapshot(
   }
 }
 
-/** The files of a tmpfs count against the memory limit, which may be reached before it is full. */
-async function usableBytes(dir: string, limits: StopSnapshotLimits): Promise<number> {
-  const freeBytes = await limits.freeBytes(dir);
-  if ((await fileSystemOf(dir)) !== "memory") return freeBytes;
+/** The next start may have to repair the database, so the snapshot must not take the space for that. */
+function spaceNeeded(snapshot: DatabaseSnapshot, databaseBytes: number): number {
+  const bytes = contentBytes(snapshot);
+  return bytes + Math.max(bytes, spaceToRun(databaseBytes));
+}
 
+async function requireSpace(dir: string, neededBytes: number, limits: StopSnapshotLimits): Promise<void> {
+  const needed = humanBytes(neededBytes);
+  const freeBytes = await limits.freeBytes(dir);
+  if (freeBytes < neededBytes) {
+    throw new Error(`it needs ${needed} of free disk space, and ${humanBytes(freeBytes)} are free`);
+  }
+  if ((await fileSystemOf(dir)) !== "memory") return;
+
+  // The files of a tmpfs count against the memory limit, which may be reached before it is full.
   const space = await diskSpace(dir);
   const fileBytes = space === undefined ? 0 : space.totalBytes - space.availableBytes;
   const freeMemoryBytes = Math.max(0, limits.memoryBytes() - fileBytes - anonymousBytes());
-  return Math.min(freeBytes, freeMemoryBytes);
-}
-
-/** The next start may have to repair the database, so the snapshot must not take the space for that. */
-function requireSpace(snapshot: DatabaseSnapshot, databaseBytes: number, freeBytes: number): void {
-  const bytes = contentBytes(snapshot);
-  const neededBytes = bytes + Math.max(bytes, spaceToRun(databaseBytes));
-  if (freeBytes >= neededBytes) return;
+  if (freeMemoryBytes >= neededBytes) return;
 
   throw new Error(
-    `it needs ${humanBytes(neededBytes)} of free disk space, and ${humanBytes(freeBytes)} are free`,
+    `it needs ${needed} of memory on this tmpfs, whose files take ${humanBytes(fileBytes)}, ` +
+      `and the memory limit leaves ${humanBytes(freeMemoryBytes)}`,
   );
 }
 
