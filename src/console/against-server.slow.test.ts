@@ -147,6 +147,18 @@ describe("writing many keys", () => {
     for (const key of ["/plan/created", "/plan/changed"]) assert.equal((await getKey(key))?.value, "later");
   });
 
+  it("skips a key that was recreated after the caller saw that none exists", async () => {
+    await putIfUnchanged("/absent/recreated", "later", 0);
+    const keys = ["/absent/recreated", "/absent/plain"].map((key) => ({ key, value: "planned" }));
+    const { absent } = await planWrites(keys, undefined, true);
+
+    const writer = new KeyWriter();
+    await writer.write(absent);
+    assert.deepEqual([...writer.written], ["/absent/plain"]);
+    assert.deepEqual([...writer.skipped], [["/absent/recreated", "changed"]]);
+    assert.equal((await getKey("/absent/recreated"))?.value, "later");
+  });
+
   it("skips a key that is too large for a transaction, and writes the later ones", async () => {
     const { absent } = await planWrites([
       { key: "/limit/large", value: "x".repeat(1.5 * 1024 * 1024) },
