@@ -51,6 +51,9 @@ export function secretIn(text: string): string {
   return text.slice(0, end);
 }
 
+/** Quotes a name up to its first colon. After a missing space or quote, the rest can be values. */
+export const quotedName = (name: string): string => JSON.stringify(name.replace(/([:=]).+/s, "$1..."));
+
 function lineCount(text: string): number {
   let count = 1;
   for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count++;

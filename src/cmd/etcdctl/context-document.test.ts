@@ -40,6 +40,10 @@ describe("the file of contexts", () => {
     await assert.rejects(read("contexts:\n  !!binary YQ==: {}\n"), /ctl\.yaml:2:\d+: expected "key: value"/);
   });
 
+  it("does not print the values that a stray quote has made part of a key", async () => {
+    await assert.rejects(read('{"contexts: {a: {password: hunter}}": {}}'), /unknown key "contexts:\.\.\.",/);
+  });
+
   it("gives the position of a password that needs quotes, and never prints it", async () => {
     const typed = [
       "@hunter",

@@ -3,6 +3,7 @@ import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Scalar } from "yaml";
 import { replaceFile } from "../../lib/disk.ts";
+import { quotedName } from "../../lib/user-files.ts";
 import { detachAliases, editedText } from "../../lib/yaml/editing.ts";
 import { type OneDocument, parseOneDocument } from "../../lib/yaml/one-document.ts";
 import { nodeDisk } from "../../runtime/disk/disk.ts";
@@ -39,7 +40,7 @@ export async function readContextFile(path: string): Promise<ContextFile> {
         contexts.set(name.value, flagsOf(parsed, settings, `context ${name.value}`));
       }
     } else if (value?.anchor === undefined) {
-      throw parsed.invalid(key, `unknown key "${key.value}", expected current-context or contexts`);
+      throw parsed.invalid(key, `unknown key ${quotedName(key.value)}, expected current-context or contexts`);
     }
   }
 

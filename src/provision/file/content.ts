@@ -1,3 +1,4 @@
+import { quotedName } from "../../lib/user-files.ts";
 import { rootName } from "../../state/auth/caller.ts";
 import { JsonNode } from "./json-node.ts";
 import { type FileKey, keysOfDump, keysOfList } from "./key-list.ts";
@@ -9,7 +10,6 @@ import {
   isScalar,
   itemsOf,
   membersOf,
-  quotedName,
   type Source,
   type SourceLocation,
   unknownMember,

@@ -5,6 +5,7 @@
 import { leaseIdOf, rule } from "../../client/api/arguments.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { fromBase64, toBase64 } from "../../lib/binary-text.ts";
+import { quotedName } from "../../lib/user-files.ts";
 import { tryDecodeUtf8 } from "../../lib/utf8.ts";
 import {
   bytesOfText,
@@ -13,7 +14,6 @@ import {
   type FileNode,
   isScalar,
   itemsOf,
-  quotedName,
   type SourceLocation,
   unknownMember,
 } from "./node.ts";

@@ -77,9 +77,6 @@ export function describeKind(node: FileNode | undefined): string {
   return node.kind === "null" || node.text() === "" ? "empty" : `a ${node.kind}`;
 }
 
-/** Quotes a name up to its first colon. After a missing space or quote, the rest can be values. */
-export const quotedName = (name: string): string => JSON.stringify(name.replace(/([:=]).+/s, "$1..."));
-
 export const isScalar = ({ kind }: FileNode): boolean => kind !== "map" && kind !== "list";
 
 /**
