@@ -36,6 +36,9 @@ const goPackages = {
 /** Kubernetes requires the latest Go release, which an older `go` downloads as a module. */
 const goEnvironment = { ...process.env, GOTOOLCHAIN: "auto" };
 
+/** As in etcd's releases, which need no C library and always use Go's resolver. */
+const withoutCgo = { CGO_ENABLED: "0" };
+
 export type ToolName = keyof typeof goPackages;
 
 /** Returns the path of a tool, building it if necessary. Tools from the same Go module share a directory. */
@@ -43,7 +46,7 @@ export async function tool(name: ToolName): Promise<string> {
   const [set, pkg] = goPackages[name];
   const source = join(repository, "test", "tools", set);
   const dir = join(toolsDir, `${set}-${hashOf(source)}`);
-  await build(source, pkg, join(dir, name), linkFlags(set));
+  await build(source, pkg, join(dir, name), { flags: linkFlags(set), env: set === "etcd" ? withoutCgo : {} });
   return join(dir, name);
 }
 
@@ -229,21 +232,27 @@ export async function buildGoTests(
 /** Builds that have been started, keyed by output path. */
 const building = new Map<string, Promise<void>>();
 
-function build(source: string, pkg: string, target: string, more: readonly string[] = []): Promise<void> {
+interface BuildOptions {
+  readonly flags?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+function build(source: string, pkg: string, target: string, options: BuildOptions = {}): Promise<void> {
   let built = building.get(target);
   if (built === undefined) {
-    built = existsSync(target) ? Promise.resolve() : runBuild(source, pkg, target, more);
+    built = existsSync(target) ? Promise.resolve() : runBuild(source, pkg, target, options);
     building.set(target, built);
   }
   return built;
 }
 
-async function runBuild(source: string, pkg: string, target: string, more: readonly string[]): Promise<void> {
+async function runBuild(source: string, pkg: string, target: string, options: BuildOptions): Promise<void> {
+  const { flags = [], env } = options;
   mkdirSync(join(target, ".."), { recursive: true });
   console.error(`building ${pkg === "." ? source : pkg}`);
   const part = `${target}.${process.pid}`;
-  const args = ["build", "-trimpath", ...more, "-o", part, pkg];
-  await mustExec("go", args, { cwd: source, env: goEnvironment, timeoutMs: 3_600_000 });
+  const args = ["build", "-trimpath", ...flags, "-o", part, pkg];
+  await mustExec("go", args, { cwd: source, env: { ...goEnvironment, ...env }, timeoutMs: 3_600_000 });
   renameSync(part, target); // atomic, so other processes never see a partial file
 }
 

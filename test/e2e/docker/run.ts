@@ -53,8 +53,7 @@ function etcdImage(): Promise<Image> {
     entries: [...binaries, directory("var/etcd"), directory("var/lib/etcd"), directory("tmp", 0o1777)],
     config: {
       User: "0",
-      // etcd's releases are built without cgo, so they always use Go's resolver.
-      Env: ["PATH=/usr/local/bin", "GODEBUG=netdns=go"],
+      Env: ["PATH=/usr/local/bin"],
       WorkingDir: "/var/lib/etcd",
       ExposedPorts: { "2379/tcp": {}, "2380/tcp": {} },
       Cmd: ["/usr/local/bin/etcd"],
