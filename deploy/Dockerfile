@@ -1,6 +1,6 @@
 # Builds a container image from source. Run it from the repository root:
 #
-#   docker build -f deploy/Dockerfile -t etclite .
+#   docker build -f deploy/Dockerfile -t etclite:0.6.0 .
 #
 # The image has the same layout and settings as the release image (scripts/release/image.ts). The base image must provide glibc.
 ARG BUILD_IMAGE=docker.io/library/node:26-trixie-slim
