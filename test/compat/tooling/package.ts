@@ -20,9 +20,9 @@ const bin = (name: string) => join(repository, "node_modules", ".bin", name);
 export async function checkPackage({ binary, dir, report }: ToolingSuite): Promise<void> {
   await pack();
   const cwd = join(dir, "project");
-  const { dependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
+  const { devDependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
   const pinned = ["@bufbuild/protobuf", "@connectrpc/connect", "@connectrpc/connect-web"].map(
-    (name) => `${name}@${dependencies[name]}`,
+    (name) => `${name}@${devDependencies[name]}`,
   );
   await npmProject(cwd, [tarball, ...pinned, "grpc-web@2.1.1"]);
   const server = await ServerProcess.ready({ binary, dir: join(dir, "package") });
