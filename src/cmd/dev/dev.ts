@@ -1,5 +1,5 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { EtcdClusterOptions } from "../../embed/local-cluster/options.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -74,7 +74,7 @@ function banner(
   const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
   const contexts = contextPath(processIo());
   const warning =
-    contexts && existsSync(contexts)
+    contexts && existsSync(contexts) && statSync(contexts).size > 0
       ? `\n          Without this, "etclite ctl" uses the current context in ${contexts}.`
       : "";
   const isDefaultPortTaken = port === undefined && !endpoints[0]!.endsWith(":2379");

@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { request } from "node:http";
 import { createServer } from "node:net";
+import { devNull } from "node:os";
 import { it } from "node:test";
 import { exec, killOnExit } from "../../framework/exec.ts";
 import { requestAsPage, upgradeHeaders } from "../../framework/page-request.ts";
@@ -27,6 +28,7 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   const args = ["dev", "--members=3", "--port=0", "--max-txn-ops", "1", ...admitted];
   const child = spawn(binary, [...leadingArgs, ...args], {
     stdio: ["pipe", "pipe", "inherit"],
+    env: { ...process.env, ETCDCTL_CONFIG: devNull },
   });
   killOnExit(child);
   const ended = new Promise((resolve) => child.once("exit", resolve));
@@ -39,6 +41,7 @@ it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   const endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(output)?.[1]?.split(",") ?? [];
   assert.equal(endpoints.length, 3, output);
   assert.doesNotMatch(output, /is in use/);
+  assert.doesNotMatch(output, /current context/);
   const ids = new Set<string>();
   for (const endpoint of endpoints) {
     const response = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
