@@ -18,10 +18,15 @@ export const initChecks: Record<string, (host: Host) => Promise<void>> = {
   async "accepted paths and ports work"(host) {
     await host.must("install -d -o etclite /opt/real; ln -s /opt/real /srv/link");
     await RemovableDisk.add(host, "/media/my disk");
+
+    // Unless it exists, a path with a quote or a variable counts as a mistake.
+    const oddDir = `'/srv/100%n "odd" \\$HOME:dir'`;
+    await host.must(`install -d -o etclite ${oddDir}`);
+
     const argumentLists = [
       "--data-dir /srv/new/etclite",
       "--data-dir /srv/link",
-      `--data-dir '/srv/100%n "odd" \\$HOME:dir'`,
+      `--data-dir ${oddDir}`,
       "--data-dir '/media/my disk/etclite'",
       "device=127.0.0.1:443",
     ];
