@@ -27,6 +27,8 @@ const interruptions: ReadonlyMap<string, { readonly kind: RecoveryFaultKind; rea
     ["added a member as a learner", { kind: "crash in a rejoin", withinMs: 20 }],
   ]);
 
+/** Most members repair themselves from a peer, so few seeds have a rejoin before the faults end. */
+const interruptedRejoinShare = 0.8;
 const everyMs = 4_000;
 /** Without `auto`, an operator repairs a corrupt member this long after the other faults have ended. */
 const operatorMs = 20_000;
@@ -60,8 +62,10 @@ export class RecoveryFaults {
     const interruptedShare = random.pick([0, 0.2, 0.5]);
     cluster.onMessage = (member, message) => {
       const step = interruptions.get(message);
-      if (step !== undefined && random.chance(interruptedShare))
-        this.#interrupt(member, step.kind, step.withinMs);
+      if (step === undefined) return;
+
+      const share = step.kind === "crash in a rejoin" ? interruptedRejoinShare : interruptedShare;
+      if (random.chance(share)) this.#interrupt(member, step.kind, step.withinMs);
     };
     this.#schedule();
     this.#scheduleReads();
