@@ -91,6 +91,7 @@ class StoreCheck {
   readonly meta = new Map<string, Map<BinaryKey, Uint8Array>>();
   versions = 0;
   keys = 0;
+  #deletedKeys = 0;
   /** Rows of `log` that another row references as `prev`. */
   #linked = 0;
   /**
@@ -139,7 +140,7 @@ class StoreCheck {
     for (const problem of this.#values.allocationProblems(this.#db)) this.#report(problem);
 
     // Each row of `log` is either the latest version of a key or the predecessor of another row.
-    const extra = this.versions - this.keys - this.#linked;
+    const extra = this.versions - this.keys - this.#deletedKeys - this.#linked;
     if (extra !== 0) {
       this.#report(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
     } else if (this.#unreferenced !== 0 && this.#problems.length === this.#corruptValues) {
@@ -286,7 +287,8 @@ class StoreCheck {
     const codec = new KeyCodec(this.#db, this.#file);
     const select = this.#db.prepare<KeyColumns>(`SELECT * FROM ${table} ORDER BY key`);
     for (const { key, record } of select.iterate()) {
-      this.keys++;
+      if (table === "cur") this.keys++;
+      else this.#deletedKeys++;
 
       const name = `${table} ${keyName(key)}`;
       const row = decodeKeyedRecord(key, record);
