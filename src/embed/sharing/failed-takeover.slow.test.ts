@@ -67,6 +67,9 @@ describe("a takeover that fails", () => {
 
   it("is repeated until the process has descriptors", posix, async () => {
     await using test = await setUp({ wrapper: ["sh", "-c", 'ulimit -n 200 && exec "$@"', "sh"] });
+
+    // Otherwise Deno sets up its handling of signals later, when it needs descriptors for that.
+    await test.guest.run('process.on("SIGHUP", () => {})');
     await test.guest.run(`
       globalThis.descriptors = [];
       try { for (;;) descriptors.push(fs.openSync("/dev/null", "r")) } catch {}`);

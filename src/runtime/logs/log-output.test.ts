@@ -246,6 +246,8 @@ describe("log output", () => {
        const output = await openLogOutput([${JSON.stringify(path)}]);
        output.write("started\\n", false);
        await output.flush();
+       // Otherwise Deno sets up its handling of signals later, when it needs descriptors for that.
+       process.on("SIGHUP", () => {});
        const descriptors = [];
        try {
          for (;;) descriptors.push(openSync("/dev/null", "r"));
