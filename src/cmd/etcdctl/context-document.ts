@@ -5,7 +5,7 @@ import { type Document, isAlias, isMap, isScalar, isSeq, type Node, type Scalar 
 import { replaceFile } from "../../lib/disk.ts";
 import { quotedName } from "../../lib/user-files.ts";
 import { detachAliases, editedText } from "../../lib/yaml/editing.ts";
-import { type OneDocument, parseOneDocument } from "../../lib/yaml/one-document.ts";
+import { type OneDocument, parseOneDocument, quoteIt } from "../../lib/yaml/one-document.ts";
 import { nodeDisk } from "../../runtime/disk/disk.ts";
 import { diskForOwner } from "../../runtime/files/dir-owner.ts";
 import { unlessMissing } from "../../runtime/files/exists.ts";
@@ -23,7 +23,6 @@ export interface ContextFile {
 type Value = Node | null | undefined;
 
 const credentials: readonly string[] = ["user", "password", "auth-jwt-token"];
-const quoteIt = "put a value with special characters in quotes";
 
 /** A missing file is an empty one. Rejects with the system's error, or with the position of a mistake. */
 export async function readContextFile(path: string): Promise<ContextFile> {

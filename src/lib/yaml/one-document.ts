@@ -15,7 +15,7 @@ export interface OneDocument {
   invalid(node: Node | null | undefined, problem: string): Error;
 }
 
-const quoteIt = "put a value with special characters in quotes";
+export const quoteIt = "put a value with special characters in quotes";
 
 /** The parser's messages for these errors never quote the source, in which any value may be a secret. */
 const unquotingCodes: readonly YAMLError["code"][] = [
