@@ -16,6 +16,7 @@ const regressions = new Map([
   [226, "the last voter could be removed"],
   [170487520, "a write failure surfaced only after the fault phase, and the member stayed down"],
   [8051, "a member that could not join was restarted endlessly without time advancing"],
+  [239889518, "two removals that overlapped left a single member, whose rows then became corrupt"],
 ]);
 
 const reports: SimulationReport[] = [];

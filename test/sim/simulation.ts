@@ -298,7 +298,9 @@ export class Simulation {
     const workload = this.#workload;
     startKeyClients(workload, this.#random);
     if (this.#random.chance(0.5) && !this.#options.isAuto && !this.#options.hasWitness) {
-      this.#operator = new Operator(workload, 100 + this.#random.below(1_500));
+      // A single member rejects an entry that needs a corrupt row, which only the checks of `--healing` model.
+      const mustKeepPeers = this.#recoveryFaults !== undefined;
+      this.#operator = new Operator(workload, 100 + this.#random.below(1_500), mustKeepPeers);
       this.#operator.start();
     }
     if (this.#changesHistory) new HistoryClient(workload, 301, 100 + this.#random.below(900)).start();

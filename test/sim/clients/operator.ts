@@ -17,15 +17,20 @@ const membersMin = 2;
 export class Operator {
   readonly #workload: Workload;
   readonly #everyMs: number;
+  readonly #mustKeepPeers: boolean;
   #made = 0;
   #isCalm = false;
   /** The last member list that the operator received. */
   #members: readonly Member[] = [];
+  /** A removal without a response may still be committed, also after a later list has shown the member. */
+  readonly #maybeRemoved = new Set<bigint>();
   changes = 0;
 
-  constructor(workload: Workload, everyMs: number) {
+  /** Without `mustKeepPeers`, removals that overlap can leave fewer than `membersMin` members. */
+  constructor(workload: Workload, everyMs: number, mustKeepPeers: boolean) {
     this.#workload = workload;
     this.#everyMs = everyMs;
+    this.#mustKeepPeers = mustKeepPeers;
   }
 
   start(): void {
@@ -106,6 +111,10 @@ export class Operator {
   }
 
   async #remove({ ID }: Member): Promise<void> {
+    const remaining = this.#members.filter((other) => other.ID !== ID && !this.#maybeRemoved.has(other.ID));
+    if (this.#mustKeepPeers && remaining.length < membersMin) return;
+
+    this.#maybeRemoved.add(ID);
     const request = create(MemberRemoveRequestSchema, { ID });
     if (await this.#call("MemberRemove", toBinary(MemberRemoveRequestSchema, request))) this.changes++;
   }
