@@ -98,7 +98,7 @@ export function systemctl(...args: string[]): void {
   });
   if (status === 0) return;
 
-  throw new Error(
-    `\`systemctl ${args.join(" ")}\` failed (${error?.message ?? stderr.trim()}): run it again as root`,
-  );
+  const couldRootHelp = error === undefined && process.geteuid?.() !== 0;
+  const advice = couldRootHelp ? ": run it again as root" : "";
+  throw new Error(`\`systemctl ${args.join(" ")}\` failed (${error?.message ?? stderr.trim()})${advice}`);
 }
