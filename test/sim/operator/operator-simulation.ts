@@ -17,6 +17,7 @@ import {
   startRotation,
 } from "../../../src/transport/tls/secret-rotation.ts";
 import { bytesOf } from "../clients/workload.ts";
+import { healthyNetwork } from "../world/network.ts";
 import { type SimCluster, urlOf } from "../world/sim-cluster.ts";
 import { type Credential, type Host, tokenSignedWith } from "./host.ts";
 import { Ledger } from "./ledger.ts";
@@ -385,6 +386,9 @@ export class OperatorSimulation {
     const restore = this.#pickRestore();
     this.#note(`${restore.source} with a bump of ${restore.bumpRevision}`);
     for (const host of site.hosts) site.wipe(host);
+
+    // A restore can repeat the IDs of the members, but no connection carries their messages beyond their end.
+    await site.run(healthyNetwork.maxMs);
     for (const { member } of site.hosts) await restoreInto(member, restore);
 
     const [first] = this.#present;
