@@ -298,7 +298,7 @@ export class Simulation {
     const workload = this.#workload;
     startKeyClients(workload, this.#random);
     if (this.#random.chance(0.5) && !this.#options.isAuto && !this.#options.hasWitness) {
-      // A single member rejects an entry that needs a corrupt row, which only the checks of `--healing` model.
+      // A single member rejects an entry that needs a corrupt row, which only `--healing` models.
       const mustKeepPeers = this.#recoveryFaults !== undefined;
       this.#operator = new Operator(workload, 100 + this.#random.below(1_500), mustKeepPeers);
       this.#operator.start();

@@ -387,7 +387,7 @@ export class OperatorSimulation {
     this.#note(`${restore.source} with a bump of ${restore.bumpRevision}`);
     for (const host of site.hosts) site.wipe(host);
 
-    // A restore can repeat the IDs of the members, but no connection carries their messages beyond their end.
+    // A restore can repeat the members' IDs, so their last messages must not reach their successors.
     await site.run(healthyNetwork.maxMs);
     for (const { member } of site.hosts) await restoreInto(member, restore);
 
