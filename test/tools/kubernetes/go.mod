@@ -12,7 +12,7 @@ tool (
 require (
 	k8s.io/client-go v0.38.0
 	k8s.io/klog/v2 v2.140.0
-	k8s.io/kubernetes v1.38.0-rc.0
+	k8s.io/kubernetes v1.38.0
 )
 
 require (
