@@ -29,6 +29,8 @@ interface Cost {
 const preloadedKeys = 50_000;
 const overwrittenKeys = 100;
 const valueBytes = 256;
+/** etclite checkpoints a preload only after a pause. Without one, that could be charged to the later puts. */
+const afterPreloadMs = 20_000;
 const settleMs = 30_000;
 /** Spans two of etclite's longest delays before it writes to the database. */
 const durationMs = 120_000;
@@ -119,7 +121,10 @@ async function measure(
   const isServing = () =>
     withClient(deployment, (client) => client.put("ready", "")).then(Boolean, () => false);
   await eventually("the first put succeeds", isServing, { timeoutMs: 60_000 });
-  if (isPreloaded) await withClient(deployment, (client) => fill(client, keys));
+  if (isPreloaded) {
+    await withClient(deployment, (client) => fill(client, keys));
+    await sleep(afterPreloadMs * scale);
+  }
   await awaitOthers();
 
   const term = await termOf(deployment);
