@@ -93,7 +93,7 @@ export class HealingOperator {
   }
 
   async #repair(host: SimRecoveryHost, member: SimMember): Promise<void> {
-    const { backup, log } = this.#options;
+    const { backup, check, log } = this.#options;
     const options: RepairOptions = {
       withSite: (work) => host.withSite((site) => work(this.#excusingRows(site))),
       surveyWal: () => host.surveyWal(),
@@ -114,6 +114,7 @@ export class HealingOperator {
 
     await repairForOperator(options)
       .catch(withoutBackup)
+      .then(() => check.acceptLossesOf(member))
       .catch((error: Error) => {
         log(`the repair of ${member.name} has failed: ${error.message}`);
         if (!mayRetry(error)) this.#unrepaired.add(member);

@@ -11,6 +11,7 @@ const seedsMax = 300;
 /** These reproduce their bugs only while the order of random draws is unchanged. */
 const seedsWithBugs = {
   "stale data advances through a recovery point that is not the latest": 101092,
+  "a member takes back its uploads after an operator has given up later writes": 998726297,
 };
 
 describe("the simulation of healing loses nothing if", () => {

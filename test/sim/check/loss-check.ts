@@ -50,7 +50,7 @@ export class LossCheck implements Excuses {
   hasLookedStale = false;
   /** Whether a member of a pair has lost the promotion of its peer since then. */
   hasLostPromotion = false;
-  /** The writes whose loss a readable entry shows, until a member starts. */
+  /** The writes whose loss a readable entry shows, until a member starts or an operator gives them up. */
   knownLosses: ReadonlySet<string> = new Set();
   readonly lostRows = new Map<string, number>();
   readonly exceptions: Exceptions;
@@ -429,6 +429,12 @@ export class LossCheck implements Excuses {
     const { history = new Set() } = await this.#marks.copyOf(member);
     const [lost] = knownLosses.difference(history);
     return lost;
+  }
+
+  /** Call it after an operator's repair. A later step of the member cannot give up the same writes again. */
+  async acceptLossesOf(member: SimMember): Promise<void> {
+    const { history = new Set<string>() } = await this.#marks.copyOf(member);
+    this.knownLosses = this.knownLosses.intersection(history);
   }
 
   /** Whether there is a complete copy, and an intact base that the member's WAL continues. */
