@@ -121,6 +121,26 @@ describe("HashKV", () => {
     });
   }
 
+  for (const flushed of [false, true]) {
+    it(`looks up old versions instead of holding many long keys ${flushed ? "of the backend" : "of the overlay"}`, (context) => {
+      const { store, put, compact, flush, backend } = storeFixture();
+      put("kept", "old");
+      put("replaced", "old");
+      const compacted = store.revision;
+      compact(compacted);
+      flush();
+      put("replaced", "new");
+      for (let i = 0; i < 100; i++) put(`${i}/`.padEnd(100_000, "k"));
+      if (flushed) flush();
+      const before = finish(store.hashByRevision(0));
+
+      void backend.compact(compacted);
+      const { mock } = context.mock.method(backend, "latestMetadata");
+      assert.deepEqual(finish(store.hashByRevision(0)), before);
+      assert.ok(mock.calls.some((call) => call.arguments[0] === "kept"));
+    });
+  }
+
   it("rejects future and compacted revisions", () => {
     const { hash, compact } = history(false);
     assert.throws(() => hash(7), /future/);

@@ -15,6 +15,7 @@ import { noBytes } from "../../../lib/bytes.ts";
 import { combineCrc32c, crc32c, crc32cOfView } from "../../../lib/crc32c.ts";
 import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import { noLease } from "../../../lib/ids.ts";
+import { MiB } from "../../../lib/scales.ts";
 import type { DiskSteps, Steps } from "../../../lib/steps.ts";
 import {
   type BinaryKey,
@@ -37,10 +38,10 @@ const pageLimits = { rows: 512, bytes: bytesPerStep };
 const batchBytes = 128 * 1024;
 
 /**
- * Maximum number of changed keys that a hash keeps in memory. With more, it queries the backend for each
- * version, which is several times slower.
+ * Limits the changed keys that a hash keeps in memory. With more, it queries the backend for each version,
+ * which is several times slower.
  */
-const changedKeysMax = 65_536;
+const changedKeysMax = { count: 65_536, bytes: 8 * MiB };
 
 /**
  * Computes HashKV at revision `requested`. If `compacted` is given, computes the hash of a compaction at
@@ -238,13 +239,7 @@ class Hasher {
       return;
     }
 
-    const changed = yield* keysChangedInBackend(view, after);
-    for (const page of overlayHistory(view)) {
-      if (changed.size > changedKeysMax) break;
-      for (const { key } of page) changed.add(key);
-      yield;
-    }
-    if (changed.size <= changedKeysMax) this.#changed = changed;
+    this.#changed = yield* keysOf(changesAfter(view, after));
   }
 
   #add(version: DigestedVersion): void {
@@ -285,25 +280,34 @@ class Hasher {
   }
 }
 
-/**
- * Returns the keys that changed after a revision and below the overlay. Stops early beyond `changedKeysMax`
- * keys.
- */
-function* keysChangedInBackend(view: ReadView, after: Revision): Steps<Set<BinaryKey>> {
-  const changed = new Set<BinaryKey>();
+/** Returns the distinct keys in `pages`, or undefined as soon as they exceed `changedKeysMax`. */
+function* keysOf(pages: Iterable<readonly Version[]>): Steps<Set<BinaryKey> | undefined> {
+  const keys = new Set<BinaryKey>();
+  let bytes = 0;
+  for (const page of pages) {
+    for (const { key } of page) {
+      if (!keys.has(key)) bytes += key.length;
+      keys.add(key);
+    }
+
+    if (keys.size > changedKeysMax.count || bytes > changedKeysMax.bytes) return undefined;
+    yield;
+  }
+  return keys;
+}
+
+/** Yields the versions after a revision that is not above the view's base. */
+function* changesAfter(view: ReadView, after: Revision): Iterable<readonly Version[]> {
   let position = { revision: after, sub: Number.MAX_SAFE_INTEGER };
   for (;;) {
     const page = historyToEncode(view.backend, position, pageLimits, "digests");
-    for (const { key, modRevision } of page) {
-      if (modRevision <= view.baseRevision) changed.add(key);
-    }
+    yield page.filter(({ modRevision }) => modRevision <= view.baseRevision);
 
     const last = page[page.length - 1];
-    if (last === undefined || last.modRevision > view.baseRevision) return changed;
-    if (changed.size > changedKeysMax) return changed;
+    if (last === undefined || last.modRevision > view.baseRevision) break;
     position = { revision: last.modRevision, sub: last.sub };
-    yield;
   }
+  yield* overlayHistory(view);
 }
 
 function* overlayHistory(view: ReadView): VersionPages {
