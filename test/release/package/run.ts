@@ -166,12 +166,14 @@ await report.check("`etclite dev` prints its endpoint and exits on SIGINT", asyn
   assert.equal(await status, 0);
 });
 
+// A download must not count towards the time limit of a check.
+const node20 = await fetchBinary({ name: "node", version: "20.19.5" });
+const node18 = await fetchBinary({ name: "node", version: "18.20.8" });
 await report.check(
   "an unsupported Node version gets a one-line error naming the required version",
   async () => {
-    const old = await fetchBinary({ name: "node", version: "20.19.5" });
     const { status, stdout, stderr } = await exec(
-      old,
+      node20,
       [join(modules, "etclite", "src/cmd/npm/etclite.cjs")],
       {
         cwd: dir,
@@ -187,12 +189,10 @@ await report.check(
       ["-e", 'require("etclite/client").connect()'],
       ["-e", 'import("etclite/client").then(({ connect }) => connect())'],
     ]) {
-      const { stderr } = await exec(old, args, { cwd: dir });
+      const { stderr } = await exec(node20, args, { cwd: dir });
       assert.ok(stderr.includes(`\nError: ${message}\n`) && stderr.length < 2_000, stderr);
     }
-    const older = await exec(await fetchBinary({ name: "node", version: "18.20.8" }), ["use.js"], {
-      cwd: dir,
-    });
+    const older = await exec(node18, ["use.js"], { cwd: dir });
     assert.match(older.stderr, /^Error: etclite needs Node 22\.18 or newer/m);
   },
 );
@@ -210,10 +210,10 @@ const unsupported = [
   },
 ];
 for (const { tool, args, message } of unsupported) {
+  const binary = await fetchBinary(tool);
   await report.check(
     `an unsupported version of ${tool.name} gets an error naming the required version`,
     async () => {
-      const binary = await fetchBinary(tool);
       const commands = [
         join(modules, "etclite", "src/cmd/npm/etclite.cjs"),
         join(repository, "src/cmd/main.ts"),
