@@ -6,6 +6,8 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { databaseIn } from "../../../src/datadir/etcd-guard-file.ts";
+import { memberDirOf } from "../../../src/datadir/layout.ts";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { flagsOf, leaderOf } from "../../framework/cluster/cluster.ts";
 import { ClusterMember } from "../../framework/cluster/member.ts";
@@ -279,7 +281,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   await caughtUp(last, first);
   await last.member.stop();
   // The next start would free the snapshot of the stop, and so have more space than the trial gives it.
-  truncateSync(join(last.member.dataDir, "member/snap/db"));
+  truncateSync(databaseIn(memberDirOf(last.member.dataDir)));
   await overwrite(first, { ...largeValues, writtenBytes: 20 * MiB, changesNothing: true });
   await first.member.postPut("missed", "1");
   // A restart drops the entries that the leader keeps in memory for a member that was active recently.
