@@ -64,6 +64,12 @@ it("a member checks its database after its disk was attached again, and only the
   await mustExec("truncate", ["--size=100M", image]);
   await mustExec("mkfs.ext4", ["-q", image]);
   const attach = () => mustExec("mount", ["-o", "loop", image, disk]);
+  const detach = async () => {
+    await mustExec("umount", [disk]);
+    // A mount namespace that another test has created meanwhile keeps the disk attached until it ends.
+    const isDetached = async () => (await mustExec("losetup", ["--associated", image])).stdout === "";
+    await eventually("the disk is detached", isDetached);
+  };
   await attach();
   t.after(() => exec("umount", ["--lazy", disk]));
 
@@ -77,5 +83,5 @@ it("a member checks its database after its disk was attached again, and only the
   };
 
   assert.ok(!(await isCheckedAfter(async () => {})));
-  assert.ok(await isCheckedAfter(() => mustExec("umount", [disk]).then(attach)));
+  assert.ok(await isCheckedAfter(() => detach().then(attach)));
 });
