@@ -26,7 +26,8 @@ describe("a name with control characters", () => {
   const dir = scratchDir("stored-names", {});
   const backups = join(dir, "backups");
   let server: ServerProcess;
-  const run = (...words: string[]) => ctl([...words, "--endpoints", server.url, "--command-timeout=1m"]);
+  const timeouts = ["--dial-timeout=1m", "--command-timeout=1m"];
+  const run = (...words: string[]) => ctl([...words, "--endpoints", server.url, ...timeouts]);
 
   before(async () => {
     const [clientPort, peerPort] = [await freePort(), await freePort()];
@@ -96,7 +97,10 @@ describe("a name with control characters", () => {
       ["auth", "enable"],
       ["put", "key", "value", `--user=${name}:secret`],
     ];
-    for (const words of commands) assert.equal((await run(...words)).status, 0);
+    for (const words of commands) {
+      const { status, err } = await run(...words);
+      assert.equal(status, 0, err);
+    }
 
     const history = async () => (await run("history", "key", "--user=root:secret")).out;
     await eventually("the author is known", async () => /127\.0\.0\.1/.test(await history()));
