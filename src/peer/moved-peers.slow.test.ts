@@ -18,6 +18,7 @@ import {
 /** The address that a member had before its move. No server listens there. */
 const oldUrl = "https://127.0.0.1:1";
 const ca = certificates.authority;
+const messageStreamOpened = /^established .*"stream-reader-type":"stream Message"/;
 
 const started: TestMember[] = [];
 afterEach(() => Promise.all(started.splice(0).map((member) => member.stop())));
@@ -111,7 +112,11 @@ describe("a member that has moved", () => {
     const [peer, moved] = [await start(1), await start(2, { advertises: oldUrl })];
     const [outbound, inbound] = [await routeTo(peer), await routeTo(moved)];
     try {
+      // One direction at a time. An inbound stream aborts a pending dial, whose request can still arrive and
+      // replace the next one's stream. That stream would end instead of becoming silent.
+      addAt(peer, moved, oldUrl);
       addAt(moved, peer, outbound.url);
+      await eventually("it reads from its peer", () => moved.logged(messageStreamOpened) !== undefined);
       addAt(peer, moved, inbound.url);
       await untilConnected([peer, moved]);
 
