@@ -20,7 +20,8 @@ async function start() {
     release: () => {},
     close: async () => {},
   };
-  const settings = { ...testSettings, maxRequestBytes: 2 * large.length };
+  const storeLimits = { ...testSettings.storeLimits, overlayBytesMax: 100 * large.length };
+  const settings = { ...testSettings, storeLimits, maxRequestBytes: 2 * large.length };
   const test = await startTestServer({ openWal: newWal(wal), settings });
   await test.pass(200);
   unsynced = [];

@@ -48,6 +48,7 @@ export class Applier {
   /** Applies an entry. For a long-running entry, returns the remaining steps. Any error thrown is fatal. */
   apply(entry: Entry): DiskSteps<void> | undefined {
     const { index, term } = entry;
+    this.#context.store.countEntry(entry.data.length);
     if (entry.type !== EntryType.normal) {
       applyConfChange(this.#context, entry);
       return undefined;

@@ -31,7 +31,7 @@ import type {
 } from "../../storage/backend/backend.ts";
 import type { CacheLimits, ReadableBackend } from "./overlay/layers.ts";
 import { Layers } from "./overlay/layers.ts";
-import { keyBytesOf, toKeyValue } from "./overlay/memtable.ts";
+import { keyBytesOf, type Memtable, toKeyValue } from "./overlay/memtable.ts";
 import { changesAfter } from "./read/changes.ts";
 import { type FindRequest, type FoundKeys, findKeys } from "./read/find-keys.ts";
 import { hashAll, hashByRevision } from "./read/hash.ts";
@@ -130,14 +130,27 @@ export class MvccStore {
   }
 
   /**
-   * Bytes held by both overlay memtables. Above the limit, the server stops proposing until a flush
-   * completes. Never 0 while there is something to seal, even if that is only an applied index or a compact
-   * revision.
+   * The size of the changes in both overlay memtables. Never 0 while there is something to seal, even if that
+   * is only an applied index or a compact revision.
    */
   get overlayBytes(): number {
     const { active, sealed, appliedIndex } = this.#layers;
     const unsealed = appliedIndex === this.#sealedIndex ? 0 : 1;
     return active.bytes + (sealed?.bytes ?? 0) + unsealed;
+  }
+
+  /**
+   * The memory that a flush frees: `overlayBytes`, or the size of the log entries if that is more. Above the
+   * overlay's limit, the server stops proposing until a flush completes.
+   */
+  get flushableBytes(): number {
+    const { active, sealed } = this.#layers;
+    return this.overlayBytes + excessOfEntries(active) + excessOfEntries(sealed);
+  }
+
+  /** Call before an entry of `bytes` is applied. */
+  countEntry(bytes: number): void {
+    this.#layers.active.entryBytes += bytes;
   }
 
   /** The combined position of overlay and backend. */
@@ -548,4 +561,8 @@ export class MvccStore {
   dropSealed(): void {
     this.#layers.dropSealed();
   }
+}
+
+function excessOfEntries(memtable: Memtable | undefined): number {
+  return memtable === undefined ? 0 : Math.max(0, memtable.entryBytes - memtable.bytes);
 }

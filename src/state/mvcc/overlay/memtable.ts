@@ -165,6 +165,8 @@ export class Memtable {
    * much disk space.
    */
   bytes = 0;
+  /** The size of its log entries, which stay in memory until it is written, even if they change nothing. */
+  entryBytes = 0;
   /** The size of the tombstones that were appended to `versions`. */
   tombstoneBytes = 0;
   /**
