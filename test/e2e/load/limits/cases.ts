@@ -1,17 +1,15 @@
 /**
- * For each method, the requests that cost the server most. The suites `limits` and `sizes` send them, and
- * `npm run check` fails if a method has none.
+ * For each method, the requests that cost the server most. `npm run check` fails if a method has none.
  */
 import {
   accounts,
   bytes,
   type Fixture,
   fieldBytes,
-  largeValues,
-  leases,
+  largeKey,
   long,
+  type Size,
   sharedLease,
-  smallKeys,
   times,
   under,
 } from "./fixture.ts";
@@ -27,7 +25,9 @@ export interface Case {
   /** Undoes the call. Not measured. */
   readonly cleanUp?: (fixture: Fixture, call: number) => Promise<unknown>;
   /** The response must have at least this many bytes, which proves that the case is as large as intended. */
-  readonly bytesMin?: number;
+  readonly bytesMin?: number | ((size: Size) => number);
+  /** A call sends its request this many times, one after the other. */
+  readonly repeats?: number;
   /** The stream has no end, so the client cancels it after `bytesMin`. */
   readonly isEndless?: boolean;
   /** The call must fail with this error. */
@@ -40,8 +40,8 @@ export interface Case {
   readonly isPreparedOnce?: boolean;
 }
 
-const large = { request: () => under("large/"), bytesMin: largeValues * fieldBytes };
-const small = { request: () => under("small/"), bytesMin: smallKeys * 100 };
+const large = { request: () => under("large/"), bytesMin: (size: Size) => size.largeValues * fieldBytes };
+const small = { request: () => under("small/"), bytesMin: (size: Size) => size.smallKeys * 100 };
 const range = (request: object) => ({ request_range: request });
 const put = { request_put: { key: bytes("txn") } };
 const nested = (count: number, ops: (index: number) => object[]) =>
@@ -52,13 +52,11 @@ const cube = (op: (index: number) => object) =>
 const tooLarge = /transaction response would exceed/;
 const tooManyOps = /too many operations/;
 
-/** run.ts also uses this request to measure the speed of the host. */
-export const largestTxn: Case = {
-  name: "KV/Txn of 74,088 puts",
-  request: () => ({ success: cube((i) => ({ request_put: { key: bytes(`t${i}`) } })) }),
-  bytesMin: 74_088,
-  errorIfSmall: tooManyOps,
-};
+/** These run first, so that they do not read all that other cases write and delete. HashKV reads that. */
+const wholeStore: Case[] = [
+  { name: "Maintenance/Hash" },
+  { name: "Maintenance/Snapshot", bytesMin: large.bytesMin },
+];
 
 const kv: Case[] = [
   { name: "KV/Range of large values", ...large },
@@ -73,7 +71,7 @@ const kv: Case[] = [
   { name: "KV/RangeStream of small values", ...small },
   {
     name: "KV/Put",
-    request: () => ({ key: bytes("large/0"), value: bytes(long("")), prev_kv: true }),
+    request: () => ({ key: bytes(largeKey(0)), value: bytes(long("")), prev_kv: true }),
     bytesMin: fieldBytes,
   },
   {
@@ -112,7 +110,12 @@ const kv: Case[] = [
     bytesMin: 74_088 * 100,
     errorIfSmall: tooManyOps,
   },
-  largestTxn,
+  {
+    name: "KV/Txn of 74,088 puts",
+    request: () => ({ success: cube((i) => ({ request_put: { key: bytes(`t${i}`) } })) }),
+    bytesMin: 74_088,
+    errorIfSmall: tooManyOps,
+  },
   {
     name: "KV/Txn with too many operations",
     request: () => ({ success: times(700_000, () => ({})) }),
@@ -151,9 +154,9 @@ const lease: Case[] = [
   {
     name: "Lease/LeaseTimeToLive",
     request: () => ({ ID: sharedLease, keys: true }),
-    bytesMin: smallKeys * 10,
+    bytesMin: (size) => size.smallKeys * 10,
   },
-  { name: "Lease/LeaseLeases", bytesMin: leases * 5 },
+  { name: "Lease/LeaseLeases", bytesMin: (size) => size.leases * 5 },
 ];
 
 type Members = { members: { ID: bigint; isLearner: boolean }[] };
@@ -205,9 +208,7 @@ const cluster: Case[] = [
   ...members.map((testCase) => ({ ...testCase, isPreparedOnce: true })),
   { name: "Maintenance/Alarm" },
   { name: "Maintenance/Status" },
-  { name: "Maintenance/Hash" },
   { name: "Maintenance/HashKV" },
-  { name: "Maintenance/Snapshot", bytesMin: large.bytesMin },
   {
     name: "Maintenance/MoveLeader",
     request: async (f) => ({ targetID: await findMember(f, false) }),
@@ -425,6 +426,7 @@ const longKeys: Case[] = [
 ];
 
 export const cases: readonly Case[] = [
+  ...wholeStore,
   ...kv,
   ...lease,
   ...cluster,

@@ -15,12 +15,25 @@ export const methods: ReadonlyMap<string, ServiceMethod> = new Map(
 
 /** The size of a field that fills a request. */
 export const fieldBytes = requestBytesMax - 256;
-export const largeValues = 64;
-export const smallKeys = 100_000;
-export const leases = 20_000;
 export const accounts = 1_000;
-/** The lease that the small keys are attached to. The IDs up to `leases` exist as well. */
+/** The lease that the small keys are attached to. The IDs up to `Size.leases` exist as well. */
 export const sharedLease = 1n;
+
+/** The amount of data in a fixture. */
+export interface Size {
+  readonly largeValues: number;
+  /** How many of the large values fit into the largest response that a small member builds in memory. */
+  readonly valuesPerResponse: number;
+  /** A multiple of 100. */
+  readonly smallKeys: number;
+  readonly leases: number;
+}
+
+/** A member with 128 MiB builds responses of up to 48 MiB, which is half of the large values. */
+export const fullSize: Size = { largeValues: 64, valuesPerResponse: 31, smallKeys: 100_000, leases: 20_000 };
+
+/** The memory that a member has for state and responses, relative to a member with 128 MiB. */
+export const capacityOf = (limitMiB: number): number => (limitMiB - 32) / (128 - 32);
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text);
 /** `start`, extended to `length` characters. */
@@ -30,6 +43,8 @@ export const under = (prefix: string) => ({
   key: bytes(prefix),
   range_end: bytes(`${prefix.slice(0, -1)}0`),
 });
+/** The large keys sort by their index. */
+export const largeKey = (index: number): string => `large/${String(index).padStart(3, "0")}`;
 export const times = <T>(count: number, make: (index: number) => T): T[] =>
   Array.from({ length: count }, (_, index) => make(index));
 
@@ -38,12 +53,14 @@ export const fixtureFlags = ["--bcrypt-cost=4", "--auth-token-ttl=86400"];
 
 export class Fixture {
   readonly url: string;
+  readonly size: Size;
   token = "";
   #longKeys = 0;
   readonly #client: GrpcClient;
 
-  constructor(url: string) {
+  constructor(url: string, size = fullSize) {
     this.url = url;
+    this.size = size;
     this.#client = new GrpcClient(url);
   }
 
@@ -56,9 +73,26 @@ export class Fixture {
   }
 
   async populate(): Promise<void> {
-    await this.repeat(leases, (i) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n }));
-    for (let i = 0; i < largeValues; i++) await this.put(`large/${i}`, long(""));
-    await this.putSmallKeys("small/", smallKeys, sharedLease);
+    await this.grantLeases();
+    await this.putLargeValues();
+    await this.putLeasedKeys();
+    await this.enableAuth();
+  }
+
+  grantLeases(): Promise<void> {
+    const grant = (i: number) => this.call("Lease/LeaseGrant", { ID: BigInt(i + 1), TTL: 86_400n });
+    return this.repeat(this.size.leases, grant);
+  }
+
+  async putLargeValues(): Promise<void> {
+    for (let i = 0; i < this.size.largeValues; i++) await this.put(largeKey(i), long(""));
+  }
+
+  putLeasedKeys(): Promise<void> {
+    return this.putSmallKeys("small/", this.size.smallKeys, sharedLease);
+  }
+
+  async enableAuth(): Promise<void> {
     await this.call("Auth/UserAdd", { name: "root", password: "root" });
     await this.call("Auth/UserGrantRole", { user: "root", role: "root" });
     await this.repeat(accounts, async (i) => {
@@ -86,6 +120,12 @@ export class Fixture {
     return (await this.call<{ header: { revision: bigint } }>("KV/Put", request)).header.revision;
   }
 
+  /** Discards the history, and resolves once it is removed. */
+  async compact(): Promise<void> {
+    const revision = await this.put("txn", "");
+    await this.call("KV/Compact", { revision, physical: true });
+  }
+
   /** `count` must be a multiple of 100. */
   putSmallKeys(prefix: string, count: number, lease = 0n, suffix = ""): Promise<void> {
     const put = (i: number) => ({
@@ -94,6 +134,10 @@ export class Fixture {
     return this.repeat(count / 100, (i) =>
       this.call("KV/Txn", { success: times(100, (j) => put(100 * i + j)) }),
     );
+  }
+
+  close(): void {
+    this.#client.close();
   }
 
   /** Runs `call` for each index below `count`, 50 at a time. */

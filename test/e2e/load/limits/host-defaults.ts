@@ -11,7 +11,7 @@ import { tool } from "../../../framework/tools.ts";
 import { callOf, prepareRequest } from "./call.ts";
 import { cases } from "./cases.ts";
 import { Fixture, fixtureFlags } from "./fixture.ts";
-import { protocols } from "./protocols.ts";
+import { gateway, grpc } from "./protocols.ts";
 
 const mebibytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
 
@@ -19,9 +19,7 @@ const mebibytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
 const largeCases = cases.filter(({ name }) =>
   /^KV\/(Range (of \w+ values|sorted)|Txn that reads$)/.test(name),
 );
-const calls = protocols
-  .filter(({ name }) => name === "gRPC" || name === "gateway")
-  .flatMap((protocol) => largeCases.map((testCase) => ({ testCase, protocol })));
+const calls = [grpc, gateway].flatMap((protocol) => largeCases.map((testCase) => ({ testCase, protocol })));
 
 /** Resolves with the server's peak RSS in MiB after each of `calls`, including all earlier ones. */
 async function peaksOf(binary: string, dir: string): Promise<number[]> {

@@ -15,6 +15,8 @@ interface Call {
   readonly method: ServiceMethod;
   /** A plain message with the field names of the .proto file. */
   readonly request: object;
+  /** Pads the request to the maximum size with an unknown field, which is legal in both encodings. */
+  readonly isPadded: boolean;
   /** The client cancels the call once it has received this many bytes. */
   readonly cancelAfterBytes: number;
 }
@@ -32,20 +34,21 @@ export const requestBytesMax = 1536 * 1024 - 1024;
 export const toProtobuf = (method: ServiceMethod, request: object): Uint8Array =>
   encode(method.input as NameOf<object>, request);
 
-/** Every request is padded to the maximum size with an unknown field, which is legal in both encodings. */
 const paddingOf = (message: Uint8Array) => Buffer.alloc(Math.max(0, requestBytesMax - message.length));
 
-function protobufOf({ method, request }: Call): Uint8Array {
+function protobufOf({ method, request, isPadded }: Call): Uint8Array {
   const message = toProtobuf(method, request);
+  if (!isPadded) return message;
+
   const padding = paddingOf(message);
   const { length } = padding;
   const field1000 = [0xc2, 0x3e, (length & 0x7f) | 0x80, ((length >> 7) & 0x7f) | 0x80, length >> 14];
   return Buffer.concat([message, Uint8Array.from(field1000), padding]);
 }
 
-function jsonOf({ method, request }: Call): string {
-  const padded = { ...request, padding: paddingOf(toProtobuf(method, request)) };
-  return JSON.stringify(padded, function (this: Record<string, unknown>, name, value: unknown) {
+function jsonOf({ method, request, isPadded }: Call): string {
+  const message = isPadded ? { ...request, padding: paddingOf(toProtobuf(method, request)) } : request;
+  return JSON.stringify(message, function (this: Record<string, unknown>, name, value: unknown) {
     const original = this[name];
     if (original instanceof Uint8Array) return Buffer.from(original).toString("base64");
     return typeof value === "bigint" ? String(value) : value;
@@ -91,7 +94,7 @@ function framed(family: "Connect" | "gRPC-web", codec: "proto" | "json"): Protoc
   };
 }
 
-const grpc: Protocol = {
+export const grpc: Protocol = {
   name: "gRPC",
   serves: () => true,
   async call(call) {
@@ -113,7 +116,7 @@ const grpc: Protocol = {
 const gatewayPathOf = ({ path }: ServiceMethod): string | undefined =>
   Object.entries(gatewayPaths).find(([, name]) => `/${name}` === path)?.[0];
 
-const gateway: Protocol = {
+export const gateway: Protocol = {
   name: "gateway",
   serves: (method) => gatewayPathOf(method) !== undefined,
   call: (call) => post(call, gatewayPathOf(call.method)!, "json", Buffer.from(jsonOf(call))),

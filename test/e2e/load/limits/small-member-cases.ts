@@ -1,15 +1,10 @@
-/**
- * The table of the suite: the cases of `limits`, which cover every method, and those that come closest to the
- * limits of a member with 128 MiB.
- */
+/** The cases of all methods, followed by those that come closest to the limits of a member with 128 MiB. */
 import { nestedTxn } from "../../../../src/codec/testing/nested-txn.ts";
-import { type Case, cases as casesOfAllMethods } from "../limits/cases.ts";
-import { bytes, type Fixture, fieldBytes, long, sharedLease, times, under } from "../limits/fixture.ts";
+import { type Case, cases as casesOfAllMethods } from "./cases.ts";
+import { bytes, type Fixture, fieldBytes, largeKey, long, sharedLease, times, under } from "./fixture.ts";
 
 /** With the transactions that nest them, these are just below the default limit. */
 const opsMax = 15_800;
-/** The large values that fit into the largest response, 48 MiB. */
-const valuesMax = 31;
 const manyLeases = 100_000;
 const manyUsers = 10_000;
 const manyPermissions = 10_000;
@@ -37,12 +32,11 @@ function once(prepare: (f: Fixture) => Promise<unknown>, request: object = {}): 
   };
 }
 
-const fullValues = once(async (f) => {
-  for (let index = 0; index < valuesMax; index++) await f.put(`full/${index}`, long(""));
-});
-const ofFullValues = (request: object): Pick<Case, "request" | "bytesMin"> => ({
-  request: (f, call) => Promise.resolve(fullValues(f, call)).then(() => request),
-  bytesMin: valuesMax * fieldBytes,
+/** `requestOf` receives the range of the large values that fit into the largest response. */
+const ofLargestResponse = (requestOf: (range: object) => object): Pick<Case, "request" | "bytesMin"> => ({
+  request: ({ size }) =>
+    requestOf({ ...under("large/"), range_end: bytes(largeKey(size.valuesPerResponse)) }),
+  bytesMin: (size) => size.valuesPerResponse * fieldBytes,
 });
 
 const transactions: Case[] = [
@@ -79,7 +73,7 @@ const transactions: Case[] = [
   },
   {
     name: "KV/Txn that writes after the most compares of a large value",
-    request: withCompares(() => ({ key: bytes("large/1"), result: 1, target: 3, value: bytes("") })),
+    request: withCompares(() => ({ key: bytes(largeKey(1)), result: 1, target: 3, value: bytes("") })),
   },
   {
     name: "KV/Txn that writes and counts overlapping ranges",
@@ -98,23 +92,32 @@ const transactions: Case[] = [
   },
   {
     name: "KV/Txn with the largest response",
-    ...ofFullValues({ success: [{ request_range: under("full/") }] }),
+    ...ofLargestResponse((range) => ({ success: [{ request_range: range }] })),
   },
   {
     name: "KV/Txn that writes, with the largest response",
-    ...ofFullValues({ success: [put, { request_range: under("full/") }] }),
+    ...ofLargestResponse((range) => ({ success: [put, { request_range: range }] })),
+  },
+  {
+    // Its entries are large, but change nothing, so the size of the changes never makes a flush due.
+    name: "KV/Txn that loses a large compare-and-swap",
+    request: () => ({
+      compare: [{ ...isPositive, key: bytes("absent") }],
+      success: [{ request_put: { key: bytes("absent"), value: bytes(long("")) } }],
+    }),
+    repeats: 10,
   },
 ];
 
 const ranges: Case[] = [
   {
     name: "KV/Range with the largest sorted response",
-    ...ofFullValues({ ...under("full/"), sort_target: 3, sort_order: 2 }),
+    ...ofLargestResponse((range) => ({ ...range, sort_target: 3, sort_order: 2 })),
   },
   {
     name: "KV/Range of small values, sorted",
     request: () => ({ ...under("small/"), sort_target: 3, sort_order: 2 }),
-    bytesMin: 10_000_000,
+    bytesMin: (size) => size.smallKeys * 100,
   },
   {
     name: "KV/Range of nested long keys",
@@ -196,6 +199,8 @@ const leaseOfLongKeys = (ID: bigint, count: number) =>
 const manyLeasesGranted = once(async (f) => {
   const { leases } = await f.call<{ leases: unknown[] }>("Lease/LeaseLeases");
   await f.repeat(manyLeases - leases.length, () => f.call("Lease/LeaseGrant", { TTL: 86_400n }));
+  // These cases are about the leases. The history of earlier cases would only make each call longer.
+  await f.compact();
 });
 
 /** These come last, because their leases and users stay in memory. */
@@ -231,12 +236,4 @@ const lists: Case[] = [
   { name: "Maintenance/Snapshot of 100,000 leases", request: manyLeasesGranted, bytesMin: 8 * manyLeases },
 ];
 
-export const cases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
-
-/** The stall that a case may cause instead of the usual one, in ms. performance.md has each. */
-export const longerStallsMs: ReadonlyMap<string, number> = new Map([
-  ["KV/Txn of the most puts with previous values", 500],
-  ["KV/Txn of the most range deletions with previous values", 1000],
-  ["KV/Txn that writes after the most overlapping range compares", 600],
-  ["KV/Txn that writes and filters a range", 1000],
-]);
+export const smallMemberCases: readonly Case[] = [...casesOfAllMethods, ...transactions, ...ranges, ...lists];
