@@ -9,21 +9,26 @@ import { checkEveryProtocol } from "./every-protocol.ts";
 import { compareHostDefaults } from "./host-defaults.ts";
 import { type Protocol, protocols } from "./protocols.ts";
 import { checkSmallMember } from "./small-member.ts";
+import { checkStateLimit } from "./state-limit.ts";
 
 const { options, binary, dir } = setUpSuite(
   "limits",
   {
     only: { type: "string" },
     protocols: { type: "string", default: "gRPC" },
+    limit: { type: "string", default: "128,64" },
   },
   `  --only REGEX    run only the checks whose names match. A name starts with its part:
                     defaults:   large ranges without a memory limit, compared with etcd
                     protocols:  every method's largest request on every protocol, with 1 GiB
                     small:      the most expensive requests, once and ten at once, with 128 MiB
-  --protocols NAME,...  for small: any of ${protocols.map(({ name }) => name).join()} (default: gRPC)`,
+                    state:      the limit on leases, users, roles and permissions
+  --protocols NAME,...  for small: any of ${protocols.map(({ name }) => name).join()} (default: gRPC)
+  --limit N,...   for state: the memory limits in MiB (default: 128,64)`,
 );
 
 const smallMemberProtocols = options.protocols.split(",").map(protocolNamed);
+const limitsMiB = options.limit.split(",").map(wholeNumber);
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const context = { report, binary, dir };
@@ -35,10 +40,16 @@ await report.check(
 );
 await checkEveryProtocol(context);
 for (const protocol of smallMemberProtocols) await checkSmallMember(context, protocol);
+for (const limitMiB of limitsMiB) await checkStateLimit(context, limitMiB);
 
 report.finish();
 process.exit();
 
 function protocolNamed(name: string): Protocol {
   return protocols.find((protocol) => protocol.name === name) ?? assert.fail(`unknown protocol ${name}`);
+}
+
+function wholeNumber(text: string): number {
+  assert.match(text, /^\d+$/, `expected a whole number, got ${text}`);
+  return Number(text);
 }
