@@ -89,6 +89,9 @@ describe("key history", () => {
       ];
       assert.match(out, new RegExp(`^${lines.map((line) => ` +${line}\n`).join("")}$`));
 
+      const limited = await as("root", "history", "a1", "--audit-log", path, "--limit", "4");
+      assert.equal(limited.out, out.slice(out.indexOf("\n") + 1));
+
       const latest = await as("root", "history", "a1", "--audit-log", path, "--limit", "1", "-w", "json");
       const { user, call } = JSON.parse(latest.out) as Record<string, unknown>;
       assert.deepEqual([user, call], ["root", "/etcdserverpb.KV/DeleteRange"]);

@@ -5,6 +5,7 @@ import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { errnoMessage } from "../../../lib/errno-message.ts";
 import { gzipped, listLogFiles } from "../../../runtime/logs/rotated-files.ts";
+import { LatestRecords } from "./latest-records.ts";
 import { type AuditRecord, currentRecords, parseRecord } from "./segments.ts";
 
 /** An audit record that describes a change. */
@@ -29,29 +30,80 @@ interface Change {
 }
 
 export interface KeyChange {
-  readonly line: AuditLine;
+  /** Without the changes, of which a transaction has many. */
+  readonly line: Omit<AuditLine, "changes">;
   /** "range" means that a range containing the key was deleted, whether or not the key existed. */
   readonly what: "put" | "delete" | "range";
+}
+
+/** The changes of `revisions`, and the latest `limit` others up to the revision `compacted`. */
+export interface Selection {
+  readonly revisions: ReadonlySet<bigint>;
+  readonly compacted: bigint;
+  readonly limit: number;
 }
 
 /**
  * Returns the key's changes that no restore has undone, by revision. Rejects if a file cannot be read.
  * @param paths One log per member. Rotated files in the same directory are included.
+ * @param selection Bounds the memory. The result has these changes, and may have a few others.
  */
 export async function changesOf(
   paths: readonly string[],
   key: Uint8Array,
+  selection?: Selection,
 ): Promise<ReadonlyMap<bigint, KeyChange>> {
-  const logs: KeyRecord[][] = [];
-  for (const path of paths) logs.push(await recordsOf(path, key));
+  const markers = selection === undefined ? [] : await markersIn(paths);
+  const newSegment = (): SegmentChanges =>
+    selection === undefined ? allChanges() : selectedChanges(selection, markers);
 
-  // `currentRecords` returns only records that have `changes`, and `recordsOf` has given each of those a
-  // `change`.
-  return new Map(currentRecords(logs).map(({ change }) => [BigInt(change!.line.revision), change!]));
+  const logs: KeyRecord[][] = [];
+  for (const path of paths) logs.push(await recordsOf(path, key, newSegment));
+
+  // `currentRecords` returns only records that have `changes`.
+  const changes = new Map<bigint, KeyChange>();
+  for (const record of currentRecords(logs)) changes.set(BigInt(record.revision!), record.changes!);
+  return changes;
 }
 
 interface KeyRecord extends AuditRecord {
-  readonly change?: KeyChange;
+  readonly changes?: KeyChange;
+}
+
+/** Collects the key's changes in one segment. */
+interface SegmentChanges {
+  add(record: KeyRecord): void;
+  records(): KeyRecord[];
+}
+
+function allChanges(): SegmentChanges {
+  const records: KeyRecord[] = [];
+  return { add: (record) => records.push(record), records: () => records };
+}
+
+function selectedChanges(selection: Selection, markers: readonly AuditRecord[]): SegmentChanges {
+  const listed: KeyRecord[] = [];
+  const latest = new LatestRecords<KeyRecord>(selection.limit, markers);
+  return {
+    add(record) {
+      const revision = BigInt(record.revision!);
+      if (selection.revisions.has(revision)) listed.push(record);
+      else if (revision <= selection.compacted) latest.add(record);
+    },
+    records: () => [...latest.records(), ...listed],
+  };
+}
+
+async function markersIn(paths: readonly string[]): Promise<AuditRecord[]> {
+  const files = await Promise.all(paths.map((path) => listLogFiles(path)));
+  const markers: AuditRecord[] = [];
+  for (const file of files.flat()) {
+    for await (const text of linesIn(file)) {
+      const record = text.includes('"start_revision"') ? parseRecord(text) : undefined;
+      if (record?.start_revision !== undefined) markers.push(record);
+    }
+  }
+  return markers;
 }
 
 /**
@@ -59,23 +111,34 @@ interface KeyRecord extends AuditRecord {
  * `currentRecords` must know how far each segment went, so a record with only the last revision precedes each
  * marker and ends the list.
  */
-async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
-  const records: KeyRecord[] = [];
+async function recordsOf(
+  path: string,
+  key: Uint8Array,
+  newSegment: () => SegmentChanges,
+): Promise<KeyRecord[]> {
+  const parts: KeyRecord[][] = [];
+  let segment = newSegment();
   let lastRevision = 0;
   for (const file of await listLogFiles(path)) {
     for await (const text of linesIn(file)) {
       const record = parseRecord(text);
       if (record?.start_revision !== undefined) {
-        records.push({ revision: lastRevision }, record);
+        parts.push(segment.records(), [{ revision: lastRevision }, record as KeyRecord]);
+        segment = newSegment();
         lastRevision = 0;
       }
       lastRevision = record?.revision ?? lastRevision;
 
       const change = changeIn(record, key);
-      if (change !== undefined) records.push({ ...record, change });
+      if (change !== undefined) segment.add(keyRecordOf(change));
     }
   }
-  return [...records, { revision: lastRevision }];
+  return [...parts, segment.records(), [{ revision: lastRevision }]].flat();
+}
+
+function keyRecordOf(change: KeyChange): KeyRecord {
+  const { time, revision } = change.line;
+  return { time, revision, changes: change };
 }
 
 async function* linesIn(file: string): AsyncGenerator<string> {
@@ -122,10 +185,13 @@ export async function queryChanges(
 
 function changeIn(record: AuditRecord | undefined, key: Uint8Array): KeyChange | undefined {
   if (record?.changes === undefined) return undefined;
-  const line = record as AuditLine;
+
   let what: KeyChange["what"] | undefined;
-  for (const change of line.changes) what = effectOn(key, change) ?? what;
-  return what && { line, what };
+  for (const change of (record as AuditLine).changes) what = effectOn(key, change) ?? what;
+  if (what === undefined) return undefined;
+
+  const { changes: _, ...line } = record as AuditLine;
+  return { line, what };
 }
 
 function effectOn(key: Uint8Array, change: Change): KeyChange["what"] | undefined {
