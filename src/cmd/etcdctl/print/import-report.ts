@@ -17,29 +17,31 @@ const marks = { create: "+", update: "~", delete: "-" } as const;
 export class ImportReport {
   readonly #io: CtlIo;
   readonly #import: Import;
-  /** Only for JSON. */
-  readonly #changes: unknown[] = [];
   readonly #keyCounts = { create: 0, update: 0, delete: 0 };
   #accountCount = 0;
+  #hasChanges = false;
 
+  /** Opens the JSON object. `end` or `endEarly` closes it, so the output of a killed command is no JSON. */
   constructor(io: CtlIo, details: Import) {
     this.#io = io;
     this.#import = details;
+    if (details.isJson) io.out('{"changes":[');
   }
 
+  /** `changes` must not be empty. */
   add(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.kind === "key") this.#keyCounts[change.action]++;
       else this.#accountCount++;
-
-      if (this.#import.isJson) this.#changes.push(jsonOf(change));
     }
-    if (!this.#import.isJson) this.#io.out(changes.map(lineOf).join(""));
+
+    if (this.#import.isJson) this.#addJson(changes);
+    else this.#io.out(changes.map(lineOf).join(""));
   }
 
   end(): void {
     const { keys, isJson, isDryRun } = this.#import;
-    if (isJson) this.#writeJson(true, []);
+    if (isJson) this.#endJson(true, []);
     else this.#io.out(this.#summary());
 
     const skipped = keys.leaseEnded.map((key) => `Skipped the key ${displayKey(key)}: its lease has ended.`);
@@ -49,7 +51,7 @@ export class ImportReport {
 
   /** The `uncertain` changes were sent, but got no response. */
   endEarly(uncertain: readonly Change[]): void {
-    if (this.#import.isJson) this.#writeJson(false, uncertain);
+    if (this.#import.isJson) this.#endJson(false, uncertain);
   }
 
   #summary(): string {
@@ -68,9 +70,15 @@ export class ImportReport {
     return `Keys: ${parts.join(", ")}.${this.#accountCount > 0 ? ` Roles and users: ${changes}.` : ""}\n`;
   }
 
-  #writeJson(isComplete: boolean, uncertain: readonly Change[]): void {
+  #addJson(changes: readonly Change[]): void {
+    const separator = this.#hasChanges ? "," : "";
+    this.#io.out(separator + withoutBrackets(changes.map(jsonOf)));
+    this.#hasChanges = true;
+  }
+
+  #endJson(isComplete: boolean, uncertain: readonly Change[]): void {
     const { keys, transactionCount, isDryRun } = this.#import;
-    const report = {
+    const outcome = {
       dryRun: isDryRun,
       complete: isComplete,
       transactions: transactionCount,
@@ -82,12 +90,14 @@ export class ImportReport {
         skipped: keys.leaseEnded.length,
         keptForLease: keys.sparedCount,
       },
-      changes: this.#changes,
       uncertain: uncertain.map(jsonOf),
     };
-    this.#io.out(`${printableJson(JSON.stringify(report))}\n`);
+    this.#io.out(`],${withoutBrackets(outcome)}}\n`);
   }
 }
+
+/** Returns the JSON of a list's items or of an object's members. */
+const withoutBrackets = (value: object): string => printableJson(JSON.stringify(value)).slice(1, -1);
 
 function lineOf({ action, kind, name, detail }: Change): string {
   const shown = kind === "key" ? displayKey(name) : printable(name);
