@@ -23,13 +23,16 @@ export function checkFileSize(name: string, bytes: number, bytesMax: number): vo
   }
 }
 
+export const encodingOf = (bytes: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" =>
+  getBOMEncoding(bytes) ?? "utf-8";
+
 /**
  * Follows a byte order mark, and otherwise decodes strictly as UTF-8. A NUL is no text: it shows UTF-16
  * without its mark, or a file that a power failure has zeroed.
  * @throws UnusableFileError
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
-  const encoding = getBOMEncoding(bytes) ?? "utf-8";
+  const encoding = encodingOf(bytes);
   const notText = (before: string): Error =>
     new UnusableFileError(name, `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8`);
 

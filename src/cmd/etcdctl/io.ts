@@ -2,9 +2,12 @@
 
 import { isatty } from "node:tty";
 import { errnoMessage } from "../../lib/errno-message.ts";
+import { UnusableFileError } from "../../lib/unusable-file-error.ts";
 import { withoutSecrets } from "../../lib/without-secrets.ts";
+import type { SizeCheck } from "../../runtime/files/read-user-file.ts";
 import { cleanUpAtEnd } from "../../runtime/process/fatal-signals.ts";
 import { readInput, writeAll } from "../../runtime/process/stdio.ts";
+import type { SpareMemory } from "../../runtime/spare-memory.ts";
 import { Exit, ExitCode } from "./exit.ts";
 import { bytesOf, wordOf } from "./words.ts";
 
@@ -17,10 +20,12 @@ export interface CtlIo {
    * EOF. It may consume input after the line, unless `isExact` leaves that to the next process.
    */
   readLine(options?: { readonly isExact: boolean }): Promise<InputLine | undefined>;
-  /** Reads the rest of stdin. It stops once it has more than `bytesMax` bytes. */
-  readAll(bytesMax?: number): Promise<Uint8Array>;
+  /** Reads the rest of stdin. It stops with the `UnusableFileError` that `check` throws. */
+  readAll(check?: SizeCheck): Promise<Uint8Array>;
   /** Prompts for input without echoing it. */
   promptSecret(prompt: string): Promise<string>;
+  /** The memory that is left for the command's job. */
+  spareMemory(): Promise<SpareMemory>;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Whether stderr is a terminal, in which case progress is shown. */
   readonly isTerminal: boolean;
@@ -50,8 +55,9 @@ export function processIo(): CtlIo {
     out: (data) => writeAll(1, typeof data === "string" ? bytesOf(data) : data),
     err: (text) => writeAll(2, bytesOf(withoutSecrets(text))),
     readLine: (options) => input.line(options?.isExact ? 1 : lineChunkBytes),
-    readAll: (bytesMax) => input.all(bytesMax),
+    readAll: (check) => input.all(check),
     promptSecret: (prompt) => promptSecret(prompt, input),
+    spareMemory: async () => (await import("../../runtime/spare-memory.ts")).spareMemory,
     env: process.env,
     isTerminal: isatty(2),
     screen: isatty(1) ? terminalScreen : undefined,
@@ -93,6 +99,7 @@ function enterRawMode(): () => void {
 const lineChunkBytes = 4096;
 
 function failToRead(error: Error): never {
+  if (error instanceof UnusableFileError) throw error;
   throw new Exit(ExitCode.invalidInput, `read /dev/stdin: ${errnoMessage(error)}`);
 }
 
@@ -117,11 +124,11 @@ class InputReader {
     return isComplete || line.length > 0 ? { text: wordOf(line), isComplete } : undefined;
   }
 
-  async all(bytesMax = Number.POSITIVE_INFINITY): Promise<Uint8Array> {
+  async all(check?: SizeCheck): Promise<Uint8Array> {
     if (this.#isOver) return this.#rest;
 
     const { readStandardInput } = await import("../../runtime/files/read-user-file.ts");
-    const unread = await readStandardInput(bytesMax).catch(failToRead);
+    const unread = await readStandardInput(check).catch(failToRead);
     this.#isOver = true;
     this.#rest = this.#rest.length === 0 ? unread : Buffer.concat([this.#rest, unread]);
     return this.#rest;

@@ -5,6 +5,7 @@ import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { KeyValue } from "../../codec/gen/plain.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
+import { describeShortage } from "../../runtime/spare-memory.ts";
 import type { FileKey } from "../file/key-list.ts";
 import { FileError } from "../file/node.ts";
 import type { ClusterConnection } from "./connection.ts";
@@ -34,19 +35,24 @@ export interface KeyPlan {
 /** Up to this many calls are in flight. Fewer keys are read one by one. */
 const callsMax = 16;
 
+/** The bytes of memory that a deletion takes, without its key. Measured on Bun. */
+const deletionCost = 225;
+
 /**
  * Reads the file's keys, and all keys below `prunePrefixes` (binary strings). `onProgress` receives the
  * number of the file's keys that have been found.
+ * @throws Error if the deletions need more than `spareBytes` of memory.
  */
 export async function planKeys(
   connection: ClusterConnection,
   keys: readonly FileKey[],
   prunePrefixes: readonly string[],
   onProgress: (count: number) => void,
+  spareBytes = Number.POSITIVE_INFINITY,
 ): Promise<KeyPlan> {
   const comparison = new Comparison(connection, keys, onProgress);
   const pruned = outermost(prunePrefixes);
-  for (const prefix of pruned) await comparison.readPruned(prefix);
+  for (const prefix of pruned) await comparison.readPruned(prefix, spareBytes);
 
   const isPruned = (key: string): boolean => pruned.some((prefix) => key.startsWith(prefix));
   const others = keys.map(({ key }) => key).filter((key) => !isPruned(key));
@@ -82,6 +88,7 @@ class Comparison {
   readonly #absent = new Map<string, FileKey>();
   readonly #updates: KeyChange[] = [];
   #foundCount = 0;
+  #deletionBytes = 0;
   /** 0 until the first read. */
   #revision = 0n;
 
@@ -92,10 +99,19 @@ class Comparison {
   }
 
   /** The values are read too, because etcd omits the leases from a read of only keys. */
-  readPruned(prefix: string): Promise<void> {
+  readPruned(prefix: string, spareBytes: number): Promise<void> {
     return this.#readRange(prefixRange(fromBinaryKey(prefix)), (key, { lease, mod_revision }) => {
-      if (lease !== 0n) this.sparedCount++;
-      else this.deletions.push({ key, wanted: undefined, modRevision: mod_revision, isLeased: false });
+      if (lease !== 0n) {
+        this.sparedCount++;
+        return;
+      }
+
+      this.deletions.push({ key, wanted: undefined, modRevision: mod_revision, isLeased: false });
+      this.#deletionBytes += deletionCost + key.length;
+      if (this.#deletionBytes > spareBytes) {
+        const remedy = "prune longer prefixes one after the other, or add memory";
+        throw new Error(`the list of keys to prune ${describeShortage(spareBytes)}: ${remedy}`);
+      }
     });
   }
 

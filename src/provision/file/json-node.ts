@@ -130,13 +130,9 @@ export class JsonNode implements FileNode {
   }
 
   #stringEnd(): number {
-    const json = this.#json;
-    for (let quote = json.indexOf('"', this.at + 1); quote >= 0; quote = json.indexOf('"', quote + 1)) {
-      let escapes = 0;
-      while (json.charCodeAt(quote - escapes - 1) === backslash) escapes++;
-      if (escapes % 2 === 0) return quote + 1;
-    }
-    throw this.#invalid(json.length, "a closing quote");
+    const end = stringEnd(this.#json, this.at);
+    if (end === undefined) throw this.#invalid(this.#json.length, "a closing quote");
+    return end;
   }
 
   #literalEnd(): number {
@@ -163,6 +159,16 @@ export class JsonNode implements FileNode {
     const cause = at >= this.#json.length ? ", but the file ends here: it may be truncated" : "";
     return new JsonSyntaxError({ source: this.source, at }, `invalid JSON: expected ${expected}${cause}`);
   }
+}
+
+/** Returns the offset after the string that opens at `at`, or undefined if it is not closed. */
+export function stringEnd(json: string, at: number): number | undefined {
+  for (let quote = json.indexOf('"', at + 1); quote >= 0; quote = json.indexOf('"', quote + 1)) {
+    let escapes = 0;
+    while (json.charCodeAt(quote - escapes - 1) === backslash) escapes++;
+    if (escapes % 2 === 0) return quote + 1;
+  }
+  return undefined;
 }
 
 function skipSpace(json: string, from: number): number {

@@ -5,31 +5,41 @@ import { expand } from "../../config/variables.ts";
 import { messageOf } from "../../lib/caught.ts";
 import { errnoMessage } from "../../lib/errno-message.ts";
 import { UnusableFileError } from "../../lib/unusable-file-error.ts";
-import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
-import { readBytes, readStandardInput } from "../../runtime/files/read-user-file.ts";
+import { checkFileSize, decodeText, encodingOf, fileBytesMax } from "../../lib/user-files.ts";
+import { readChecked, readStandardInput, type SizeCheck } from "../../runtime/files/read-user-file.ts";
+import { type SpareMemory, spareMemory } from "../../runtime/spare-memory.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 import { type Content, contentOf, type PasswordReader, parseJson } from "./content.ts";
+import { FileBudget } from "./file-budget.ts";
 import { JsonSyntaxError } from "./json-node.ts";
 import { merge } from "./merge.ts";
 import { FileError } from "./node.ts";
+import { tooLargeForYaml, yamlBytesMax } from "./yaml-limits.ts";
 
-/** Reads standard input to its end, or until it has more than `bytesMax` bytes. */
-type InputReader = (bytesMax: number) => Promise<Uint8Array>;
+type InputReader = (check: SizeCheck) => Promise<Uint8Array>;
 
 /**
  * Returns the merged content of the files. The path "-" is standard input.
- * @throws Error that names the file, and the line and column of a mistake in it.
+ * @throws Error that names the file, and the line and column of a mistake in it, or the memory that it needs.
  */
 export async function readFiles(
   paths: readonly string[],
   variables: Environment,
   readInput: InputReader = readStandardInput,
+  memory: SpareMemory = spareMemory,
 ): Promise<Content> {
   const contents: Content[] = [];
+  let keyCount = 0;
   for (const path of new Set(paths)) {
     const name = path === "-" ? "standard input" : path;
-    const text = await readText(name, path === "-" ? readInput : (bytesMax) => readBytes(path, bytesMax));
-    contents.push(await parse(name, text, passwordReader(variables)));
+    const read: InputReader = path === "-" ? readInput : (check) => readChecked(path, check);
+    const budget = new FileBudget(name, memory, keyCount);
+
+    const text = await readText(name, read, budget);
+    const content = await parse(name, text, passwordReader(variables), budget);
+    contents.push(content);
+    keyCount += content.keys.length;
+    budget.collectGarbage();
   }
   return merge(contents);
 }
@@ -41,10 +51,16 @@ export async function readFiles(
 export const readObject = (name: string, content: unknown, variables: Environment): Content =>
   parseJson({ name }, JSON.stringify(content) ?? "null", passwordReader(variables));
 
-async function readText(name: string, read: InputReader): Promise<string> {
+async function readText(name: string, read: InputReader, budget: FileBudget): Promise<string> {
+  const checkSize: SizeCheck = ({ bytes, head, isPipe }) => {
+    if (bytes > yamlBytesMax && startsAsYaml(head)) throw new UnusableFileError(name, tooLargeForYaml);
+    checkFileSize(name, bytes, fileBytesMax.keys);
+    budget.admitSize(bytes, isPipe);
+  };
+
   try {
-    const bytes = await read(fileBytesMax.keys);
-    checkFileSize(name, bytes.length, fileBytesMax.keys);
+    const bytes = await read(checkSize);
+    budget.admitBytes(bytes);
     return decodeText(bytes, name);
   } catch (error) {
     throw error instanceof UnusableFileError
@@ -53,9 +69,24 @@ async function readText(name: string, read: InputReader): Promise<string> {
   }
 }
 
-async function parse(name: string, text: string, readPassword: PasswordReader): Promise<Content> {
+/** False if `head` has only white space, after which JSON may follow. */
+function startsAsYaml(head: Uint8Array): boolean {
+  // With `stream`, half a character at the end is no character.
+  const text = new TextDecoder(encodingOf(head)).decode(head, { stream: true });
+  return text.trim() !== "" && !startsAsJson(text);
+}
+
+const startsAsJson = (text: string): boolean => /^\s*[[{]/.test(text);
+
+async function parse(
+  name: string,
+  text: string,
+  readPassword: PasswordReader,
+  budget: FileBudget,
+): Promise<Content> {
   let jsonError: JsonSyntaxError | undefined;
-  if (/^\s*[[{]/.test(text)) {
+  if (startsAsJson(text)) {
+    budget.admitJson(text);
     try {
       return parseJson({ name, text }, text, readPassword);
     } catch (error) {
@@ -65,8 +96,11 @@ async function parse(name: string, text: string, readPassword: PasswordReader): 
   }
 
   // The YAML parser is slow to load and to run.
-  const { fitsYaml, tooLargeForYaml, yamlRoot } = await import("./yaml-node.ts");
-  if (!fitsYaml(text)) throw jsonError ?? new UnusableFileError(name, tooLargeForYaml);
+  const { fitsYaml, yamlRoot } = await import("./yaml-node.ts");
+  if (!fitsYaml(text, budget.yamlTokensMax)) {
+    if (jsonError !== undefined) throw jsonError;
+    throw fitsYaml(text) ? budget.yamlError() : new UnusableFileError(name, tooLargeForYaml);
+  }
   return contentOf(yamlRoot(name, text), readPassword);
 }
 

@@ -4,15 +4,11 @@ import { checkFileSize, fileBytesMax } from "../../lib/user-files.ts";
 import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
 import { parseOneDocument } from "../../lib/yaml/one-document.ts";
 import { checkDepth, collectionJson, duplicateName, FileError, type FileNode, type Source } from "./node.ts";
+import { yamlCharactersMax, yamlTokensMax } from "./yaml-limits.ts";
 
-/** An entry of a list with a key and a value has 17 tokens. Parsing this many takes about 200 MiB. */
-const tokensMax = 600_000;
-const charactersMax = 16 * 1024 * 1024;
-
-export const tooLargeForYaml = "a file in YAML is limited to 16 MiB and about 35,000 keys: write it as JSON";
-
-export const fitsYaml = (text: string): boolean =>
-  text.length <= charactersMax && !hasMoreTokensThan(text, tokensMax);
+/** `tokensMax` can only lower the fixed limit. */
+export const fitsYaml = (text: string, tokensMax = yamlTokensMax): boolean =>
+  text.length <= yamlCharactersMax && !hasMoreTokensThan(text, Math.min(tokensMax, yamlTokensMax));
 
 /** @throws Error that starts with `NAME:LINE:COLUMN`. */
 export function yamlRoot(name: string, text: string): FileNode {

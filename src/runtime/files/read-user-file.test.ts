@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { fileBytesMax } from "../../lib/user-files.ts";
-import { readPem, readText } from "./read-user-file.ts";
+import { readChecked, readPem, readText } from "./read-user-file.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-user-file-"));
 after(() => rmSync(dir, { recursive: true }));
@@ -58,6 +58,19 @@ describe("a file that people write", () => {
     const [piped] = await Promise.all([readText(pipe), written]);
     assert.equal(piped, long);
     await assert.rejects(readText("/dev/zero"), /larger than the limit/);
+  });
+
+  it("is checked with its size and its first bytes, and then read from its start", async () => {
+    writeFileSync(path, text);
+    const sizes = [];
+    const bytes = await readChecked(path, (size) => sizes.push(size));
+    assert.deepEqual(sizes, [{ bytes: Buffer.byteLength(text), head: Buffer.from(text), isPipe: false }]);
+    assert.equal(bytes.toString(), text);
+  });
+
+  it("is checked as a pipe if it has no size", needsUnix, async () => {
+    const reading = readChecked("/dev/zero", ({ isPipe }) => assert.fail(`isPipe: ${isPipe}`));
+    await assert.rejects(reading, /isPipe: true/);
   });
 
   it("is named by a system error", async () => {

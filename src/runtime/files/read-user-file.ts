@@ -10,13 +10,31 @@ import { readInput } from "../process/stdio.ts";
 
 const chunkBytes = 64 * 1024;
 
+interface FileSize {
+  /** Of a pipe, what has been read so far. */
+  readonly bytes: number;
+  /** The first bytes. */
+  readonly head: Uint8Array;
+  /** The chunks of a pipe are joined at its end, so it is in memory twice. */
+  readonly isPipe: boolean;
+}
+
+/** Throws to reject a file before it is read. A pipe is checked after each chunk. */
+export type SizeCheck = (size: FileSize) => void;
+
 /** By default, for certificates and keys. */
-export async function readBytes(path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> {
+export const readBytes = (path: string, bytesMax: number = fileBytesMax.pem): Promise<Buffer> =>
+  readChecked(path, ({ bytes }) => checkFileSize(path, bytes, bytesMax));
+
+export async function readChecked(path: string, check: SizeCheck): Promise<Buffer> {
   const file = await open(path);
   try {
     const stats = await file.stat();
-    checkFileSize(path, stats.size, bytesMax);
-    return await (stats.isFile() ? file.readFile() : readStream(file, path, bytesMax));
+    if (!stats.isFile()) return await readChunks(() => readChunk(file, null), check);
+
+    // A read at a position leaves the file's offset at the start.
+    check({ bytes: stats.size, head: await readChunk(file, 0), isPipe: false });
+    return await file.readFile();
   } catch (error) {
     throw "syscall" in (error as Error) ? withPath(error, path) : error;
   } finally {
@@ -24,30 +42,26 @@ export async function readBytes(path: string, bytesMax: number = fileBytesMax.pe
   }
 }
 
-async function readStream(file: FileHandle, path: string, bytesMax: number): Promise<Buffer> {
-  const bytes = await readChunks(async () => {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(chunkBytes), 0, chunkBytes, null);
-    return buffer.subarray(0, bytesRead);
-  }, bytesMax);
-  checkFileSize(path, bytes.length, bytesMax);
-  return bytes;
+async function readChunk(file: FileHandle, position: number | null): Promise<Buffer> {
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(chunkBytes), 0, chunkBytes, position);
+  return buffer.subarray(0, bytesRead);
 }
 
-/** Reads to the end, or until it has more than `bytesMax` bytes. The caller checks the size. */
-export const readStandardInput = (bytesMax: number): Promise<Buffer> =>
-  readChunks(() => readInput(chunkBytes), bytesMax);
+export const readStandardInput = (check?: SizeCheck): Promise<Buffer> =>
+  readChunks(() => readInput(chunkBytes), check);
 
-async function readChunks(read: () => Promise<Buffer>, bytesMax: number): Promise<Buffer> {
+async function readChunks(read: () => Promise<Buffer>, check?: SizeCheck): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for (let total = 0; total <= bytesMax;) {
+  let total = 0;
+  for (;;) {
     const chunk = await read();
-    if (chunk.length === 0) break;
+    if (chunk.length === 0) return Buffer.concat(chunks);
 
-    total += chunk.length;
     // A short chunk would keep its entire buffer.
-    chunks.push(Buffer.from(chunk));
+    chunks.push(chunk.length < chunkBytes ? Buffer.from(chunk) : chunk);
+    total += chunk.length;
+    check?.({ bytes: total, head: chunks[0]!, isPipe: true });
   }
-  return Buffer.concat(chunks);
 }
 
 export async function readText(path: string, bytesMax: number = fileBytesMax.settings): Promise<string> {

@@ -35,6 +35,7 @@ async function ctl(showsExtensions: boolean, ...args: string[]): Promise<string>
     readLine: async () => undefined,
     readAll: async () => Buffer.alloc(0),
     promptSecret: async () => "",
+    spareMemory: async () => ({ bytes: () => 2 ** 40, makeRoom() {} }),
     env: {},
     isTerminal: false,
   };

@@ -27,6 +27,7 @@ it("a member with data starts despite ignored settings, and status lists them", 
       readLine: async () => undefined,
       readAll: async () => Buffer.alloc(0),
       promptSecret: async () => "",
+      spareMemory: async () => ({ bytes: () => 2 ** 40, makeRoom() {} }),
       env: {},
       isTerminal: false,
     };

@@ -68,6 +68,19 @@ describe("keys in a file", { timeout }, () => {
     await ctl.refuses(exported.slice(0, exported.lastIndexOf(",\n")), "--prune /p/", /standard input:3:/);
   });
 
+  it("are not written if the file or the deletions exceed the memory", async () => {
+    await ctl.import(entries("/m/", 100));
+    const start = await ctl.revision();
+    const tryImport = (count: number) =>
+      ctl.try("import - --prune /m/", { input: inputOf(entries("/m/", count, "new")), spareBytes: 10_000 });
+
+    const [file, deletions] = [await tryImport(100), await tryImport(1)];
+    assert.match(file.err, /^Error: standard input: the file needs more than .* of memory/);
+    assert.match(deletions.err, /^Error: the list of keys to prune needs more .*: prune longer prefixes/);
+    assert.deepEqual([file.status, deletions.status, await ctl.revision()], [3, 1, start]);
+    await ctl.run("del --prefix /m/");
+  });
+
   it("keep their leases in the cluster, and bring their own while those exist", async () => {
     const lease = await ctl.grantLease();
     await ctl.run(`put /l/a 1 --lease ${lease}`);

@@ -30,7 +30,9 @@ const messageBytesMax = 2 ** 31 - 1;
 
 /** Changes that are applied together or not at all. */
 interface Step {
-  readonly changes: readonly Change[];
+  readonly changeCount: number;
+  /** A function, so that the descriptions of all steps are never in memory together. */
+  describe(): readonly Change[];
   apply(): Promise<unknown>;
 }
 
@@ -51,7 +53,9 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
 
   const options = await call.clientOptions();
   call.checkFormatIsSimpleOrJson();
-  const content = await orExit(readFiles(args, io.env, io.readAll), ExitCode.invalidInput, printableMessage);
+  const memory = await io.spareMemory();
+  const reading = readFiles(args, io.env, io.readAll, memory);
+  const content = await orExit(reading, ExitCode.invalidInput, printableMessage);
   checkPrefixes(content, prefixes);
 
   ignoreBrokenPipes();
@@ -59,7 +63,7 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const bar = progressBar(io, "Importing:");
   try {
     const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));
-    const plan = await orExit(makePlan(connection, content, prefixes, options, bar));
+    const plan = await orExit(makePlan(connection, content, prefixes, options, bar, memory.bytes()));
     await carryOut(call, plan, bar, client.closed);
   } finally {
     bar.end();
@@ -82,16 +86,21 @@ async function makePlan(
   prefixes: readonly string[],
   options: ClientOptions,
   bar: ProgressBar,
+  spareBytes: number,
 ): Promise<Plan> {
   const accounts = await accountChanges(connection, content, options);
 
   const onProgress = (count: number): void => bar.at(count, content.keys.length, "comparing");
-  const keys = await planKeys(connection, content.keys, prefixes, onProgress);
+  const keys = await planKeys(connection, content.keys, prefixes, onProgress, spareBytes);
   const batches = await divide(connection, keys.changes);
 
   const steps = [
-    ...batches.map((batch) => ({ changes: batch.map(changeOf), apply: () => writeBatch(connection, batch) })),
-    ...accounts.map((change) => ({ changes: [change], apply: change.apply })),
+    ...batches.map((batch) => ({
+      changeCount: batch.length,
+      describe: () => batch.map(changeOf),
+      apply: () => writeBatch(connection, batch),
+    })),
+    ...accounts.map((change) => ({ changeCount: 1, describe: () => [change], apply: change.apply })),
   ];
   return {
     keys,
@@ -130,7 +139,7 @@ async function carryOut(call: CtlCall, plan: Plan, bar: ProgressBar, done: Abort
   if (denied && !isDryRun) throw new Exit(ExitCode.error, denied.message);
 
   const report = new ImportReport(call.io, { ...plan, isDryRun, isJson: call.format === "json" });
-  const total = steps.reduce((sum, { changes }) => sum + changes.length, 0);
+  const total = steps.reduce((sum, { changeCount }) => sum + changeCount, 0);
   let applied = 0;
   const stop = (status: number, cause: string, uncertain: readonly Change[] = []): never => {
     bar.end();
@@ -142,8 +151,10 @@ async function carryOut(call: CtlCall, plan: Plan, bar: ProgressBar, done: Abort
 
   // A step that has been sent is awaited, so that its outcome is known.
   const interrupted = untilSignal(done);
-  for (const { changes, apply } of steps) {
+  for (const { describe, apply } of steps) {
     if (interrupted.aborted) stop(ExitCode.interrupted, "interrupted");
+
+    const changes = describe();
     try {
       if (!isDryRun) await apply();
     } catch (error) {

@@ -13,6 +13,8 @@ export interface CtlRunOptions extends Pick<CtlOptions, "connectStore"> {
   readonly hasScreen?: boolean;
   /** Behave as if stderr were a terminal. */
   readonly isTerminal?: boolean;
+  /** The memory that is left for the command's job. By default, 1 TiB. */
+  readonly spareBytes?: number;
   /** Called after the first write to stdout. */
   readonly onOut?: () => void;
 }
@@ -38,6 +40,7 @@ export async function ctl(
     keepsWaitHints = false,
     hasScreen = false,
     isTerminal = false,
+    spareBytes = 2 ** 40,
     connectStore,
     onOut,
   }: CtlRunOptions = {},
@@ -56,6 +59,7 @@ export async function ctl(
       lines.length === 0 ? undefined : { text: lines.shift()!, isComplete: lines.length > 0 },
     readAll: async () => Buffer.from(input),
     promptSecret: async () => "secret",
+    spareMemory: async () => ({ bytes: () => spareBytes, makeRoom() {} }),
     env,
     isTerminal,
     screen: hasScreen ? { columns: 200, onKey: () => () => {} } : undefined,

@@ -1,0 +1,96 @@
+/**
+ * Rejects a file before a step of its import would exceed the memory. The costs are in bytes, and are
+ * measured on Bun from the largest files of each shape that a cgroup admits.
+ */
+import { isAscii } from "node:buffer";
+import { UnusableFileError } from "../../lib/unusable-file-error.ts";
+import { encodingOf } from "../../lib/user-files.ts";
+import { describeShortage, type SpareMemory } from "../../runtime/spare-memory.ts";
+import { surveyJson } from "./survey-json.ts";
+
+/** For each byte, while the bytes and their text exist together. */
+const decodingCost = 2;
+/** For each byte, once only the text is left. The runtime does not return all that it has freed. */
+const textCost = 1.5;
+/** For each character of an entry whose value cannot share the memory of the text. */
+const copiedCost = 0.9;
+/** The entry of a file, and its part of the plan. */
+const keyCost = 370;
+/** The part of `keyCost` that is allocated only after all files have been read. */
+const plannedKeyCost = 200;
+const yamlTokenCost = 190;
+
+const utf8MarkBytes = 3;
+const smallerFiles = "import smaller files one after the other, each with its own prefix, or add memory";
+
+/** The `admit` methods are called in their order here, and throw `UnusableFileError`. */
+export class FileBudget {
+  readonly #name: string;
+  readonly #memory: SpareMemory;
+  /** What was spare before the file was read. */
+  readonly #spareBytes: number;
+  #fileBytes = 0;
+  /** Further copies of the file, which add to the cost of every step. */
+  #copyCount = 0;
+  #admittedBytes = 0;
+
+  /** @param earlierKeyCount The number of keys in the files that have been read before this one. */
+  constructor(name: string, memory: SpareMemory, earlierKeyCount: number) {
+    this.#name = name;
+    this.#memory = memory;
+    this.#spareBytes = Math.max(0, memory.bytes() - earlierKeyCount * plannedKeyCost);
+  }
+
+  /** Before the file is read. */
+  admitSize(bytes: number, isPipe: boolean): void {
+    this.#fileBytes = bytes;
+    this.#copyCount = isPipe ? 1 : 0;
+    this.#admit(this.#costOfFile(decodingCost));
+  }
+
+  /** Before the file is decoded. */
+  admitBytes(bytes: Uint8Array): void {
+    // One character beyond ASCII can double the size of the whole text.
+    const isWidened = encodingOf(bytes) === "utf-8" && !isAscii(bytes.subarray(utf8MarkBytes));
+    if (isWidened) this.#copyCount++;
+
+    this.#fileBytes = bytes.length;
+    this.#admit(this.#costOfFile(decodingCost));
+    this.collectGarbage();
+  }
+
+  /** Before the text is parsed. */
+  admitJson(text: string): void {
+    const { entryCount, copiedLength } = surveyJson(text);
+    this.#admit(this.#costOfFile(textCost) + keyCost * entryCount + copiedCost * copiedLength);
+    this.collectGarbage();
+  }
+
+  /** The number of tokens that the YAML parser has memory for. */
+  get yamlTokensMax(): number {
+    return (this.#spareBytes - this.#costOfFile(textCost)) / yamlTokenCost;
+  }
+
+  /** The error for a file with more than `yamlTokensMax` tokens. */
+  yamlError(): Error {
+    const problem = `as YAML, the file ${describeShortage(this.#spareBytes)}`;
+    return new UnusableFileError(this.#name, `${problem}: write it as JSON, which needs less`);
+  }
+
+  /** The costs assume that the garbage of one step is gone before the next. */
+  collectGarbage(): void {
+    this.#memory.makeRoom(this.#admittedBytes);
+  }
+
+  #costOfFile(byteCost: number): number {
+    return (byteCost + this.#copyCount) * this.#fileBytes;
+  }
+
+  #admit(bytes: number): void {
+    if (bytes > this.#spareBytes) {
+      const problem = `the file ${describeShortage(this.#spareBytes)}`;
+      throw new UnusableFileError(this.#name, `${problem}: ${smallerFiles}`);
+    }
+    this.#admittedBytes = bytes;
+  }
+}

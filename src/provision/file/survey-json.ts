@@ -1,0 +1,50 @@
+/** Measures JSON before it is parsed. Unlike the parser, this takes no memory, and accepts any text. */
+import { stringEnd } from "./json-node.ts";
+
+export interface JsonSurvey {
+  /** The items of a list, or the entries of all sections of a map. */
+  readonly entryCount: number;
+  /** The total length of the entries whose value is no slice of the text. */
+  readonly copiedLength: number;
+}
+
+/** An escape, the base64 of an export or of a dump, or a map or a list as a value. */
+const copiedEntry = /\\|"base64"|"mod_revision"|^\s*"[^"]*"\s*:\s*[[{]/;
+
+export function surveyJson(json: string): JsonSurvey {
+  let entryCount = 0;
+  let copiedLength = 0;
+  for (const entry of entriesOf(json)) {
+    entryCount++;
+    if (copiedEntry.test(entry)) copiedLength += entry.length;
+  }
+  return { entryCount, copiedLength };
+}
+
+function* entriesOf(json: string): Generator<string> {
+  const entryDepth = /^\s*\[/.test(json) ? 1 : 2;
+  let depth = 0;
+  let entryStart = 0;
+
+  for (let at = nextPunctuation(json, 0); at < json.length; at = nextPunctuation(json, at + 1)) {
+    const opens = json[at] === "[" || json[at] === "{";
+    if (opens) depth++;
+
+    if (depth === entryDepth) {
+      if (!opens) yield json.slice(entryStart, at);
+      entryStart = at + 1;
+    }
+
+    const closes = !opens && json[at] !== ",";
+    if (closes) depth--;
+  }
+}
+
+/** Returns the offset of the next bracket or comma outside a string, or the length of the text. */
+function nextPunctuation(json: string, from: number): number {
+  let at = from;
+  while (at < json.length && !"[]{},".includes(json.charAt(at))) {
+    at = json[at] === '"' ? (stringEnd(json, at) ?? json.length) : at + 1;
+  }
+  return at;
+}
