@@ -68,6 +68,8 @@ export interface RequestOptions {
    * default, every stream fetches a new token, as in clientv3.
    */
   readonly keepsToken?: boolean;
+  /** Receives the encoded response of a unary call, and may throw instead of letting it be decoded. */
+  readonly checkResponse?: ((message: Uint8Array) => void) | undefined;
   /** A further request header. Only the client of an embedded store sends one. */
   readonly header?: readonly [name: string, value: string] | undefined;
 }
@@ -146,7 +148,10 @@ export class RpcClient {
       const metadata = hasToken ? this.#metadata : anonymous;
       const deadlineMs = this.#attemptDeadline(method, number, options);
       const result = await this.#attempt(method.path, message, callOptionsOf(options, metadata, deadlineMs));
-      if (!("isSent" in result)) return decodeResponse(method.response, result);
+      if (!("isSent" in result)) {
+        options.checkResponse?.(result);
+        return decodeResponse(method.response, result);
+      }
 
       const { error, isSent } = result;
       await this.#report(method.path, number, error);

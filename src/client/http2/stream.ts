@@ -7,7 +7,7 @@ import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/defram
 import type { FrameWriter } from "../../transport/http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
 import type { StreamListener } from "../call-channel.ts";
-import { StreamResetError } from "../client-error.ts";
+import { ReceiveLimitError, StreamResetError } from "../client-error.ts";
 
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamWindowUpdateBytes = 256 * 1024;
@@ -201,8 +201,8 @@ export class ClientStream {
     const deframer = this.#deframer;
     while (!this.#isDone && !this.#isPaused && deframer.hasPrefix) {
       if (deframer.messageLength > this.maxMessageBytes) {
-        const text = `grpc: received message larger than max (${deframer.messageLength} vs. ${this.maxMessageBytes})`;
-        this.#abandon(new EtcdError(GrpcCode.resourceExhausted, text));
+        const cause = new ReceiveLimitError(deframer.messageLength, this.maxMessageBytes);
+        this.#abandon(new EtcdError(GrpcCode.resourceExhausted, cause.message, { cause }));
         return;
       }
       if (!deframer.hasMessage) break;

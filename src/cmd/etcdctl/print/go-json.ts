@@ -21,7 +21,8 @@ export const goJson = (value: Json): string => escapeHtml(JSON.stringify(nativeO
 /** One line of an etclite extension's output, which cannot act on a terminal. */
 export const jsonLine = (value: Json): string => `${printableJson(goJson(value))}\n`;
 
-const sliceItems = 128;
+/** Each item may have a large value, of which a slice makes several copies. */
+const sliceItems = 16;
 
 /** Like `goJson`, in pieces, so that the text of a long list is never in memory as a whole. */
 export function* goJsonChunks(value: Json): Generator<string> {

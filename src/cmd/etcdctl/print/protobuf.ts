@@ -1,6 +1,6 @@
 /** `-w protobuf`: responses in their wire encoding. */
 
-import type { PlainMessages, ResponseHeader } from "../../../codec/gen/plain.ts";
+import type { PlainMessages, RangeResponse, ResponseHeader } from "../../../codec/gen/plain.ts";
 import { encode } from "../../../codec/messages.ts";
 import type { PlainInit, PlainName } from "../../../codec/services.ts";
 import { authResponses } from "./auth-responses.ts";
@@ -19,9 +19,16 @@ const wrapped =
 /** etcdctl prints only the header of these lease responses, and scripts rely on that. */
 const header = (of: ResponseHeader | undefined): Output => [encode("ResponseHeader", of ?? {})];
 
+/** A message is the concatenation of its fields, so a range needs no buffer of its whole size. */
+function* rangeChunks({ header, kvs, ...rest }: RangeResponse): Generator<Uint8Array> {
+  yield encode("RangeResponse", { header });
+  for (const kv of kvs) yield encode("RangeResponse", { kvs: [kv] });
+  yield encode("RangeResponse", rest);
+}
+
 export const protobufPrinter: Printer = {
   del: plain("DeleteRangeResponse"),
-  get: plain("RangeResponse"),
+  get: rangeChunks,
   put: plain("PutResponse"),
   txn: plain("TxnResponse"),
   watch: (r) => [
