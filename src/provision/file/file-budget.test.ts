@@ -85,6 +85,11 @@ describe("a file of keys with 1 MiB of spare memory", () => {
     }
   });
 
+  it("has fewer keys with nested values", async () => {
+    const keys = Object.fromEntries(entries(2_000).map(({ key }) => [key, []]));
+    await assert.rejects(read(JSON.stringify({ keys })), tooLarge);
+  });
+
   it("leaves memory for the plan of the earlier files", async () => {
     const paths = ["/a", "/b"].map((prefix, at) => fileOf(JSON.stringify(entries(2_000, prefix)), `${at}`));
     await assert.rejects(readFiles(paths, {}, undefined, oneMebibyte), tooLarge);

@@ -16,6 +16,8 @@ const textCost = 1.5;
 const copiedCost = 0.9;
 /** The entry of a file, and its part of the plan. */
 const keyCost = 370;
+/** In addition, for a value that is a map or a list. */
+const nestedCost = 240;
 /** The part of `keyCost` that is allocated only after all files have been read. */
 const plannedKeyCost = 200;
 const yamlTokenCost = 190;
@@ -61,8 +63,9 @@ export class FileBudget {
 
   /** Before the text is parsed. */
   admitJson(text: string): void {
-    const { entryCount, copiedLength } = surveyJson(text);
-    this.#admit(this.#costOfFile(textCost) + keyCost * entryCount + copiedCost * copiedLength);
+    const { entryCount, nestedCount, copiedLength } = surveyJson(text);
+    const entriesCost = keyCost * entryCount + nestedCost * nestedCount + copiedCost * copiedLength;
+    this.#admit(this.#costOfFile(textCost) + entriesCost);
     this.collectGarbage();
   }
 

@@ -4,21 +4,27 @@ import { stringEnd } from "./json-node.ts";
 export interface JsonSurvey {
   /** The items of a list, or the entries of all sections of a map. */
   readonly entryCount: number;
+  /** The entries whose value is a map or a list. */
+  readonly nestedCount: number;
   /** The total length of the entries whose value is no slice of the text. */
   readonly copiedLength: number;
 }
 
-/** An escape, the base64 of an export or of a dump, or a map or a list as a value. */
-const copiedEntry = /\\|"base64"|"mod_revision"|^\s*"[^"]*"\s*:\s*[[{]/;
+/** An escape, or the base64 of an export or of a dump. */
+const encodedEntry = /\\|"base64"|"mod_revision"/;
+const nestedEntry = /^\s*"[^"]*"\s*:\s*[[{]/;
 
 export function surveyJson(json: string): JsonSurvey {
   let entryCount = 0;
+  let nestedCount = 0;
   let copiedLength = 0;
   for (const entry of entriesOf(json)) {
+    const isNested = nestedEntry.test(entry);
     entryCount++;
-    if (copiedEntry.test(entry)) copiedLength += entry.length;
+    if (isNested) nestedCount++;
+    if (isNested || encodedEntry.test(entry)) copiedLength += entry.length;
   }
-  return { entryCount, copiedLength };
+  return { entryCount, nestedCount, copiedLength };
 }
 
 function* entriesOf(json: string): Generator<string> {
