@@ -47,6 +47,12 @@ describe("a file of keys with 1 MiB of spare memory", () => {
     await assert.rejects(readFiles(["-"], {}, unread, oneMebibyte), tooLarge);
   });
 
+  it("gives up its bytes once they are decoded", async () => {
+    const bytes = new TextEncoder().encode(oneKey("v".repeat(400_000)));
+    const { keys } = await readFiles(["-"], {}, async () => bytes, oneMebibyte);
+    assert.deepEqual([bytes.length, keys[0].value.length], [0, 400_000]);
+  });
+
   it("has a lower limit as a pipe", async () => {
     const bytes = Buffer.from(oneKey("v".repeat(400_000)));
     const pipe = async (check) => {

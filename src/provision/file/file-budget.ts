@@ -17,7 +17,7 @@ const copiedCost = 0.9;
 /** The entry of a file, and its part of the plan. */
 const keyCost = 370;
 /** In addition, for a value that is a map or a list. */
-const nestedCost = 240;
+const nestedCost = 400;
 /** The part of `keyCost` that is allocated only after all files have been read. */
 const plannedKeyCost = 200;
 const yamlTokenCost = 190;

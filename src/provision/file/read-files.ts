@@ -16,7 +16,11 @@ import { merge } from "./merge.ts";
 import { FileError } from "./node.ts";
 import { tooLargeForYaml, yamlBytesMax } from "./yaml-limits.ts";
 
+/** The caller owns the bytes. */
 type InputReader = (check: SizeCheck) => Promise<Uint8Array>;
+
+/** A smaller buffer may be the runtime's pool, which cannot be detached. */
+const releasedBytesMin = 256 * 1024;
 
 /**
  * Returns the merged content of the files. The path "-" is standard input.
@@ -61,12 +65,20 @@ async function readText(name: string, read: InputReader, budget: FileBudget): Pr
   try {
     const bytes = await read(checkSize);
     budget.admitBytes(bytes);
-    return decodeText(bytes, name);
+    const text = decodeText(bytes, name);
+    release(bytes);
+    return text;
   } catch (error) {
     throw error instanceof UnusableFileError
       ? error
       : new Error(`cannot read ${name}: ${errnoMessage(error)}`);
   }
+}
+
+/** Empties `bytes`. A collection would not free them, because a finished call may still refer to them. */
+function release({ buffer, length }: Uint8Array): void {
+  const isOwnBuffer = buffer instanceof ArrayBuffer && buffer.byteLength === length;
+  if (isOwnBuffer && length >= releasedBytesMin) buffer.transfer(0);
 }
 
 /** False if `head` has only white space, after which JSON may follow. */
