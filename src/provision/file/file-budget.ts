@@ -8,8 +8,8 @@ import { encodingOf } from "../../lib/user-files.ts";
 import { describeShortage, type SpareMemory } from "../../runtime/spare-memory.ts";
 import { surveyJson } from "./survey-json.ts";
 
-/** For each byte, while the bytes and their text exist together. */
-const decodingCost = 2;
+/** For each byte, while the bytes and their text exist together. The kernel needs a little for each too. */
+const decodingCost = 2.05;
 /** For each byte, once only the text is left. The runtime does not return all that it has freed. */
 const textCost = 1.5;
 /** For each character of an entry whose value cannot share the memory of the text. */
