@@ -17,6 +17,7 @@ import {
 import { assert } from "../../lib/assert.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { BinaryKey, MetaChange } from "../../storage/backend/backend.ts";
+import { roleFootprint, userFootprint } from "./footprint.ts";
 import { Grants } from "./grants.ts";
 import { SortedNames } from "./sorted-names.ts";
 import { TrustState } from "./trust-state.ts";
@@ -37,8 +38,9 @@ export class AuthState {
   /** Users and roles, keyed by name. */
   readonly #users = new Map<string, UserRow>();
   readonly #roles = new Map<string, RoleRow>();
-  /** The encoded sizes of the roles that have changed since `load`. */
+  /** The encoded sizes of the roles. */
   readonly #roleRowBytes = new Map<string, number>();
+  #footprint = 0;
   readonly #userNames = new SortedNames(rowKey);
   readonly #roleNames = new SortedNames(rowKey);
   readonly grants = new Grants(this.#roles);
@@ -57,14 +59,19 @@ export class AuthState {
     this.#users.clear();
     this.#roles.clear();
     this.#roleRowBytes.clear();
+    this.#footprint = 0;
     this.grants.noteRoleChange();
     for (const row of users.values()) {
       const user = decodeUserRow(row);
       this.#users.set(user.name, user);
+      this.#footprint += userFootprint(user);
     }
     for (const row of roles.values()) {
       const role = decodeRoleRow(row);
+      const rowBytes = roleRowSize(role);
       this.#roles.set(role.name, role);
+      this.#roleRowBytes.set(role.name, rowBytes);
+      this.#footprint += roleFootprint(role, rowBytes);
     }
     this.#userNames.reset(sortedByBytes([...this.#users.keys()]));
     this.#roleNames.reset(sortedByBytes([...this.#roles.keys()]));
@@ -81,6 +88,11 @@ export class AuthState {
 
   get revision(): number {
     return this.#revision;
+  }
+
+  /** The estimated memory of all users and roles, in bytes. */
+  get footprint(): number {
+    return this.#footprint;
   }
 
   user(name: string): UserRow | undefined {
@@ -115,11 +127,13 @@ export class AuthState {
 
   putUser(user: UserRow): MetaChange {
     if (!this.#users.has(user.name)) this.#userNames.add(user.name);
+    this.#footprint += userFootprint(user) - this.#footprintOfUser(user.name);
     this.#users.set(user.name, user);
     return { bucket: authBuckets.users, key: rowKey(user.name), value: encodeUserRow(user) };
   }
 
   deleteUser(name: string): MetaChange {
+    this.#footprint -= this.#footprintOfUser(name);
     this.#users.delete(name);
     this.#userNames.delete(name);
     return { bucket: authBuckets.users, key: rowKey(name), value: undefined };
@@ -133,6 +147,7 @@ export class AuthState {
     const bytesBefore = this.#roleRowBytes.get(role.name);
     const isKnown = bytesBefore !== undefined && addedBytes !== undefined;
     const valueBytes = isKnown ? bytesBefore + addedBytes : roleRowSize(role);
+    this.#footprint += roleFootprint(role, valueBytes) - this.#footprintOfRole(role.name);
     this.#roleRowBytes.set(role.name, valueBytes);
 
     if (!this.#roles.has(role.name)) this.#roleNames.add(role.name);
@@ -149,11 +164,22 @@ export class AuthState {
   }
 
   deleteRole(name: string): MetaChange {
+    this.#footprint -= this.#footprintOfRole(name);
     this.#roles.delete(name);
     this.#roleRowBytes.delete(name);
     this.#roleNames.delete(name);
     this.grants.noteRoleChange();
     return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
+  }
+
+  #footprintOfUser(name: string): number {
+    const user = this.#users.get(name);
+    return user === undefined ? 0 : userFootprint(user);
+  }
+
+  #footprintOfRole(name: string): number {
+    const role = this.#roles.get(name);
+    return role === undefined ? 0 : roleFootprint(role, this.#roleRowBytes.get(name)!);
   }
 
   /**

@@ -72,6 +72,13 @@ export function grantPermission(
   return state.commit(state.putRole(extended, permissionFieldSize(granted)));
 }
 
+/** Whether `grantPermission` would only change the type of a permission. */
+export function replacesPermission(state: AuthState, name: string, range: KeyRange): boolean {
+  const permissions = state.role(name)?.permissions ?? [];
+  const first = permissions[firstFrom(permissions, range.key)];
+  return first !== undefined && isSameRange(first, range);
+}
+
 export function revokePermission(
   state: AuthState,
   name: string,
