@@ -1,11 +1,13 @@
 /**
- * Measures an encoded TxnRequest. An operation or a compare takes as little as 2 bytes of the request, and up
- * to 1 KiB once it is decoded and applied.
+ * Measures an encoded TxnRequest. An operation or a compare takes as little as 2 bytes of the request, and about
+ * 1 KiB once it is decoded and applied.
  */
 
 import { Reader } from "./protowire-read.ts";
 
 export const bytesPerTxnOp = 1024;
+/** The part of that which the decoded operation takes. */
+export const bytesPerDecodedOp = 256;
 
 /** The operations of one transaction that a member with the smallest memory limit can apply. */
 export const txnOpsDefault = 16_384;

@@ -48,6 +48,7 @@ describe("memoryBudget", () => {
         mayCompile: _,
         // A threshold for an error, not a share.
         heldResponseBytes: _held,
+        stateBytes: _state,
         importKeysMax: _keys,
         ...budgets
       } = memoryBudget(configFromObject({}), limitMiB * MiB);

@@ -54,6 +54,8 @@ export interface MemoryBudget {
    * with etcd either.
    */
   readonly heldResponseBytes: number;
+  /** Leases, users, roles and permissions. At the limit, new ones are rejected. */
+  readonly stateBytes: number;
   /** Anonymous memory above which garbage is collected earlier than the runtime would. */
   readonly collectAboveBytes: number;
   /** Whether there is memory for the code of a JIT compiler, which takes 20 MiB or more under load. */
@@ -86,6 +88,7 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
     heldResponseBytes: Math.floor((usableBytes - etcdBaseBytes) / 2),
+    stateBytes: Math.floor(((usableBytes - etcdBaseBytes) * 3) / 8),
     collectAboveBytes: Math.floor((usableBytes * 5) / 8),
     mayCompile: limitBytes >= compileBytesMin,
   };

@@ -21,6 +21,7 @@ export class IterationBudget {
   /** Undefined until the budget is first checked in this iteration. */
   #endMs: number | undefined;
   #slowCalls = 0;
+  #onBatch: ((nowMs: number) => void) | undefined = undefined;
   #requestedPauseMs = 0;
   readonly #end = (): void => {
     this.#endMs = undefined;
@@ -58,6 +59,22 @@ export class IterationBudget {
   }
 
   /**
+   * Calls `listener` between the batches of all work, until the returned function is called. No timer can run
+   * that often. It replaces any earlier listener.
+   */
+  betweenBatches(listener: (nowMs: number) => void): () => void {
+    this.#onBatch = listener;
+    return () => {
+      this.#onBatch = undefined;
+    };
+  }
+
+  /** Ends a batch of work that continues without asking how much time is left. */
+  endBatch(nowMs: number): void {
+    this.#onBatch?.(nowMs);
+  }
+
+  /**
    * Whether work must yield until the next iteration. Call it between batches, not before the first, so that
    * work scheduled late in an iteration still makes progress and single-batch work has no overhead.
    */
@@ -70,6 +87,7 @@ export class IterationBudget {
    * starts the budget.
    */
   leftMs(nowMs = this.#clock.monotonicMs()): number {
+    this.endBatch(nowMs);
     if (this.#endMs === undefined) {
       this.#endMs = nowMs + budgetMs;
       this.#clock.nextIteration(this.#end);

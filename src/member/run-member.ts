@@ -7,7 +7,7 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { disableJit, enableJit } from "../runtime/memory/jit.ts";
-import { collectUnderPressure, processMemory } from "../runtime/memory/memory-pressure.ts";
+import { PressureCollector, processMemory } from "../runtime/memory/memory-pressure.ts";
 import { MemoryReclaimer } from "../runtime/memory/memory-reclaimer.ts";
 import { refreshSystemMemory } from "../runtime/memory/system-memory.ts";
 import { holdProcess } from "../runtime/process/lifetime.ts";
@@ -61,7 +61,13 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
   };
   const reclaimer = processMemory && new MemoryReclaimer(processMemory, systemClock, releaseMemory);
   const pressure =
-    processMemory && collectUnderPressure(readBudget, processMemory, systemClock, () => reclaimer?.poll());
+    processMemory &&
+    new PressureCollector({
+      readLimits: readBudget,
+      memory: processMemory,
+      clock: systemClock,
+      onTimer: () => reclaimer?.poll(),
+    });
 
   const releaseProcess = holdProcess();
   const running = superviseMember({

@@ -4,7 +4,10 @@ import type { Config } from "../config/config.ts";
 import { followMemoryBudget, type MemoryBudget } from "../config/memory-budget.ts";
 import { MiB } from "../lib/scales.ts";
 import { repairCommand } from "../recovery/commands.ts";
+import { memoryGauge } from "../runtime/memory/memory-pressure.ts";
 import { systemMemory } from "../runtime/memory/system-memory.ts";
+import { hasRoomNow, type MemorySettings } from "../server/memory/ceiling.ts";
+import { lightResponseBytesMax } from "../server/memory/heavy-work.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 import { leaseCheckpointMs } from "../state/lease/lessor.ts";
 
@@ -15,6 +18,11 @@ export function memoryBudgetOf(config: Config): () => MemoryBudget {
 
 export function settingsOf(config: Config): RaftServerSettings {
   const memory = memoryBudgetOf(config);
+  const memorySettings: MemorySettings = {
+    limitBytes: () => memory().limitBytes,
+    systemBytes: () => systemMemory().bytes,
+    gauge: memoryGauge(),
+  };
   return {
     name: config.name,
     repairCommand: repairCommand(config),
@@ -39,8 +47,13 @@ export function settingsOf(config: Config): RaftServerSettings {
     logBytesMax: 64 * MiB,
     cacheBytes: () => memory().hotCacheBytes,
     rowCacheBytes: () => memory().rowCacheBytes,
-    prevKvBytesMax: () => memory().responseBytes,
+    prevKvBytesMax() {
+      const { responseBytes } = memory();
+      return hasRoomNow(memorySettings, responseBytes) ? responseBytes : lightResponseBytesMax;
+    },
     heldResponseBytesMax: () => memory().heldResponseBytes,
+    stateBytesMax: () => memory().stateBytes,
+    memory: memorySettings,
     proposalBytesMax: () => memory().proposalBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,

@@ -20,7 +20,7 @@ import { rm } from "../runtime/disk/claimed-files.ts";
 import { nodeDisk } from "../runtime/disk/disk.ts";
 import { diskSpace } from "../runtime/disk/disk-space.ts";
 import { fileSystemOf } from "../runtime/disk/file-system.ts";
-import { anonymousBytes } from "../runtime/memory/memory-pressure.ts";
+import { anonymousBytes } from "../runtime/memory/anonymous-memory.ts";
 import { systemMemory } from "../runtime/memory/system-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";

@@ -1,5 +1,5 @@
 /** The memory that is left for a command's job. A process that takes more is killed, and reports nothing. */
-import { anonymousBytes } from "./memory/memory-pressure.ts";
+import { anonymousBytes } from "./memory/anonymous-memory.ts";
 import { collectNow } from "./memory/release-memory.ts";
 import { systemMemory } from "./memory/system-memory.ts";
 

@@ -49,17 +49,18 @@ import { MemberMaintenance } from "./members/member-maintenance.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { MemberStatus } from "./members/member-status.ts";
 import { publish } from "./members/publisher.ts";
+import { HeavyWork } from "./memory/heavy-work.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
 import { GuestWrites } from "./propose/guest-writes.ts";
 import { mayDeleteTooMuch, proposeDeletion } from "./propose/large-deletes.ts";
-import { largeWriteTurns, smallWriteBytesMax } from "./propose/large-writes.ts";
+import { isSmallWrite, LargeWrites } from "./propose/large-writes.ts";
 import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
+import { StateLimit } from "./propose/state-limit.ts";
+import type { Sender } from "./sender.ts";
 import { type EtcdServerOptions, type EtcdServerSettings, quotaBytes } from "./server-options.ts";
 import { TickTimers } from "./tick-timers.ts";
-import type { Sender, TurnRequest, Turns } from "./turns.ts";
-import { TxnAdmission } from "./txn-admission.ts";
 
 /** How long a shutdown waits for each step that needs a peer. */
 const stepDownMsMax = 1_000;
@@ -84,7 +85,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   /** `--audit-log`. */
   readonly audit: AuditLog | undefined;
   readonly quota: SpaceQuota;
-  readonly txnAdmission: TxnAdmission;
+  readonly heavyWork: HeavyWork;
+  readonly stateLimit: StateLimit;
   /** Set with `mayHaveGuests`. */
   readonly guestWrites: GuestWrites | undefined;
   /** Lease timing on the leader, used for keep-alives. */
@@ -112,7 +114,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   readonly #options: EtcdServerOptions;
   readonly #headerPrefix: Uint8Array;
   readonly #proposer: Proposer;
-  readonly #largeWrites: Turns;
+  readonly #largeWrites: LargeWrites;
   readonly #leaderCalls: LeaderCalls;
   readonly #clusterVersions: ClusterVersions;
   readonly #caughtUp = Promise.withResolvers<void>();
@@ -163,6 +165,14 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       const run = Number(BigInt.asUintN(48, options.random64()));
       this.guestWrites = new GuestWrites(run, state.store.revision, () => this.header());
     }
+    const hasPeers = () => cluster.size > 1 || this.log.dependency !== undefined;
+    const heavyWork = new HeavyWork(clock, settings.memory, {
+      unwrittenBytes: () => this.store.overlayBytes,
+      hasPeers,
+      exceedsStateLimit: () => this.stateLimit.isExceeded,
+      releaseCaches: () => this.#releaseForShortage(),
+    });
+    this.heavyWork = heavyWork;
     const machine = new StateMachine(options, this.#stateObserver());
     const log = createLog(machine, this.#logListener());
     this.machine = machine;
@@ -171,8 +181,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const leaderCalls = new LeaderCalls({ cluster, clock, log, timeoutMs: requestTimeoutMs(settings) });
     const shared = { ...options, cluster, lessor, machine, log, iterationClock, leaderCalls, server: this };
     this.#leaderCalls = leaderCalls;
-    this.#largeWrites = largeWriteTurns(clock, settings);
-    this.txnAdmission = new TxnAdmission(settings, clock, logger);
+    this.#largeWrites = new LargeWrites(clock, settings, heavyWork, (request, done) =>
+      this.propose(request, done),
+    );
+    this.stateLimit = new StateLimit(state, settings.stateBytesMax);
     this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
     this.quota = new SpaceQuota({
       quotaBytes: quotaBytes(settings),
@@ -195,14 +207,14 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       onPoll: () => void this.keyLeases?.revokeRetired(),
       onFatal: (error) => this.#failed(error),
     });
-    this.leaseCalls = new LeaseCalls({ ...shared, manager: this.leases });
+    this.leaseCalls = new LeaseCalls({ ...shared, heavyWork, manager: this.leases });
     if (settings.hasExpiryTimes) {
       this.keyLeases = new KeyLeases({
         lessor,
         store: () => this.store,
         scheduler: machine.scheduler,
         manager: this.leases,
-        hasPeers: () => cluster.members().length > 1 || log.dependency !== undefined,
+        hasPeers,
       });
     }
     this.#clusterVersions = new ClusterVersions(shared);
@@ -308,6 +320,14 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.machine.storage.releaseMemory();
   }
 
+  /** Also writes the memtable early, which frees its changes and their log entries. */
+  #releaseForShortage(): void {
+    if (this.isStopped) return;
+
+    this.releaseMemory();
+    this.machine.storage.writer.writeSoon();
+  }
+
   /**
    * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
    * store. With `stepsDown` false, it does not transfer leadership. With `closesStore` false, the caller must
@@ -370,18 +390,15 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     done: ProposalDone<Result> = () => {},
     sender?: Sender,
   ): void {
-    const bytes = request.bytes.length;
-    if (sender !== undefined && bytes > smallWriteBytesMax) {
-      const start: TurnRequest["start"] = (end) =>
-        this.propose(request, (error, result) => {
-          end(error === undefined);
-          done(error, result);
-        });
-      this.#largeWrites.add({ bytes, sender, start, fail: done });
+    if (sender !== undefined && !isSmallWrite(request)) {
+      this.#largeWrites.add(request, done, sender);
       return;
     }
 
-    if (this.keyLeases) done = this.keyLeases.proposing(request, done);
+    const admitted = this.stateLimit.admit(request, done);
+    if (admitted === undefined) return;
+
+    done = this.keyLeases?.proposing(request, admitted) ?? admitted;
 
     const { kind } = request;
     const addedBytes = kind.addedBytes(request.request);
@@ -553,7 +570,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     const { settings, metrics } = this.#options;
     metrics.loopDelaySeconds.observe(lateMs / 1000);
     this.#largeWrites.tick(requestTimeoutMs(settings));
-    this.txnAdmission.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
     this.availability.tick(nowMs);
     this.leases.tick();
@@ -608,6 +624,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       proposalCompleted: (proposal, error, result) => this.#proposalCompleted(proposal, error, result),
       onReplay: (requestId, proposed) => this.#replaying(requestId, proposed),
       onGuestWrite: (id) => this.guestWrites?.unapplied.delete(id),
+      withMemory: (bytes, steps) => this.heavyWork.applying(bytes, steps),
       onSeal: () => this.#sealed(),
       leaseClockMs: () => this.leases.nowMs(),
       leaseRevoked: (id) => {

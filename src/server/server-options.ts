@@ -9,6 +9,7 @@ import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
 import type { RepairEnvironment } from "./corruption/prospects.ts";
 import type { MemberReport } from "./members/member-report.ts";
+import type { MemorySettings } from "./memory/ceiling.ts";
 import type { PeerQueries } from "./peers.ts";
 import type { LargeWriteLimits } from "./propose/large-writes.ts";
 
@@ -20,6 +21,10 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
   readonly maxTxnOps: number;
   /** A read fails if it would have to keep more rows than this in memory. Default: no limit. */
   readonly heldResponseBytesMax?: ByteLimit;
+  /** The memory of all leases, users, roles and permissions. Default: no limit. */
+  readonly stateBytesMax?: ByteLimit;
+  /** Default: no limit. */
+  readonly memory?: MemorySettings;
   /** 0 selects etcd's default; a negative value disables the quota. */
   readonly quotaBackendBytes: number;
 

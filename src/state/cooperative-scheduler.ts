@@ -158,6 +158,7 @@ export class CooperativeScheduler {
       if (!job) return;
       if (!this.#runSlice(job, nowMs + sliceMs)) this.#add(job);
       nowMs = this.#clock.monotonicMs();
+      this.#clock.iterationBudget.endBatch(nowMs);
     } while (
       !isThrottled &&
       (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.iterationBudget.isOver(nowMs)))

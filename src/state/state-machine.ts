@@ -89,6 +89,7 @@ export interface StateObserver {
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
   readonly onReplay?: ApplyContext["onReplay"];
   readonly onGuestWrite?: ApplyContext["onGuestWrite"];
+  readonly withMemory?: ApplyContext["withMemory"];
   readonly onSeal?: PersistentStoreOptions["onSeal"];
   /** @see ApplyState.leaseClockMs */
   leaseClockMs?(): number;
@@ -209,6 +210,7 @@ export class StateMachine {
       rejections: observer.rejections,
       onReplay: observer.onReplay,
       onGuestWrite: observer.onGuestWrite,
+      withMemory: observer.withMemory,
       reportLargeEntry: (index, ops) => reportLargeEntry(logger, clock, index, ops),
       logger,
       leaseClockMs: () => observer.leaseClockMs?.() ?? 0,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../test/framework/test-server.ts";
+import { startTestServer, testMemory, testSettings } from "../../../test/framework/test-server.ts";
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { toBinary } from "../../codec/messages.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
@@ -11,7 +11,7 @@ const path = "/etclitepb.Explore/FindKeys";
 
 /** A server whose searches in values pause until `resume`. */
 async function setUp() {
-  const test = await startTestServer();
+  const test = await startTestServer({ settings: { ...testSettings, memory: testMemory(64) } });
   const { server } = test;
   await test.put("key", "value");
   const { handler } = exploreMethods.find((method) => method.path === path)!;
@@ -44,7 +44,7 @@ async function setUp() {
 }
 
 describe("concurrent searches in values", () => {
-  it("run two at a time, all complete, and do not delay a search in keys", async () => {
+  it("take turns on a small member, all complete, and do not delay a search in keys", async () => {
     const test = await setUp();
     const outcomes = Array.from({ length: 20 }, () => test.search("val", true).outcome);
     const inKeys = test.search("ke", false).outcome;
@@ -56,7 +56,7 @@ describe("concurrent searches in values", () => {
     assert.deepEqual(new Set(await Promise.all(outcomes)), new Set(["ok"]));
   });
 
-  it("free their slots when they are cancelled, running or waiting", async () => {
+  it("give up their turns when they are cancelled, running or waiting", async () => {
     const test = await setUp();
     const cancelled = Array.from({ length: 6 }, () => test.search("val", true));
     const last = test.search("val", true).outcome;
@@ -69,13 +69,5 @@ describe("concurrent searches in values", () => {
 
     await test.resume();
     assert.equal(await last, "ok");
-  });
-
-  it("are rejected once their queue is full", async () => {
-    const test = await setUp();
-    const outcomes = Array.from({ length: 1_027 }, () => test.search("val", true).outcome);
-    await test.run();
-    assert.equal(await outcomes.at(-1), "tooManyRequests");
-    await test.resume();
   });
 });

@@ -7,14 +7,13 @@ import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Size } from "../../lib/level-sizes.ts";
 import type { Steps } from "../../lib/steps.ts";
-import { WorkSlots } from "../../server/work-slots.ts";
 import { checkRange } from "../../state/auth/permission.ts";
 import type { LevelEntry, LevelRequest } from "../../state/mvcc/read/level.ts";
 import { spanOf } from "../../state/mvcc/read/read-view.ts";
 import { separatorBytesMax } from "../../state/mvcc/read/sizes.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "./caller.ts";
-import { linearized, responseHeader, stepped, steppedInSlot, unaryMessages } from "./handler.ts";
+import { linearized, responseHeader, stepped, unaryMessages } from "./handler.ts";
 import { encodeItems, type Meter, respondWithList, unaryList, unaryResponding } from "./lists.ts";
 import type { RpcMethod } from "./method.ts";
 import type { MaintenanceSource, ServerView } from "./server-view.ts";
@@ -102,8 +101,6 @@ const listSizesMethod: RpcMethod = {
 };
 
 function listSizesHandler(server: ServerView): SingleRequestHandler {
-  const slots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
-
   return unaryList(server, "ListSizesRequest", "ListSizesResponse", async (request, call) => {
     const { key, rangeEnd, separator, prefixLength, revision, resumeRevision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -123,7 +120,7 @@ function listSizesHandler(server: ServerView): SingleRequestHandler {
       isLate: () => server.clock.monotonicMs() >= endMs,
     };
     const start = () => server.store.measureLevel(query, Number(revision));
-    const level = await readPermitted(server, call, request, start, slots);
+    const level = await readPermitted(server, call, request, start);
     return {
       header: responseHeader(server, level.revision),
       entries: level.entries.map((entry) => ({
@@ -149,13 +146,6 @@ const sizeFields = ({ keys, bytes, versions, historyBytes }: Size) => ({
 const keysMax = 1_000;
 
 /**
- * A running search holds a value, a copy of it and its pattern's table, and a measurement holds the sizes of
- * the overlay's versions. No memory budget counts those.
- */
-const searchesRunningMax = 2;
-const searchesWaitingMax = 1_024;
-
-/**
  * Explore.FindKeys: searches keys and values by substring. Requires read permission on the range. The work
  * per call is bounded and scheduled together with other long reads.
  */
@@ -167,10 +157,6 @@ const findKeysMethod: RpcMethod = {
 };
 
 function findKeysHandler(server: ServerView): SingleRequestHandler {
-  // A search in keys does not wait for those in values, which take far longer.
-  const keySlots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
-  const valueSlots = new WorkSlots(searchesRunningMax, searchesWaitingMax);
-
   return unaryList(server, "FindKeysRequest", "FindKeysResponse", async (request, call) => {
     const { part, key, rangeEnd, limit, serializable, inValues, revision } = request;
     if (key.length === 0) throw errors.emptyKey();
@@ -188,7 +174,9 @@ function findKeysHandler(server: ServerView): SingleRequestHandler {
       };
       return server.store.findKeys(query, Number(revision));
     };
-    const found = await readPermitted(server, call, request, start, inValues ? valueSlots : keySlots);
+    // A search in keys does not wait for those in values, which take far longer.
+    const kind = inValues ? "search in values" : "search in keys";
+    const found = await readPermitted(server, call, request, start, kind);
     return {
       header: responseHeader(server, found.revision),
       keys: found.keys.map(fromBinaryKey),
@@ -238,7 +226,7 @@ function timesOfHandler(server: ServerView): SingleRequestHandler {
     }
     if (!serializable) await linearized(server);
     const query = revisions.map((revision) => Number(revision) as Revision);
-    const times = await stepped(server, call, server.machine.storage.times.of(query));
+    const times = await stepped(server, call, () => server.machine.storage.times.of(query));
     return {
       header: responseHeader(server, server.store.revision),
       times: times.map(({ revision, timeMs, isUncertain }) => ({
@@ -277,17 +265,17 @@ export const exploreMethods: readonly RpcMethod<MaintenanceSource>[] = [
   auditLinesMethod,
 ];
 
-/** Runs a read of a key range, if the caller may read all of it, once it has one of `slots`. */
+/** Runs a read of a key range, if the caller may read all of it. `kind` is as for `stepped`. */
 function readPermitted<T>(
   server: ServerView,
   call: GrpcCall,
   { key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
   start: () => Steps<T>,
-  slots: WorkSlots,
+  kind?: string,
 ): Promise<T> {
   return asCaller(server, call, async (caller) => {
     checkRange(server.auth.state, caller, key, rangeEnd);
-    const read = await steppedInSlot(server, call, slots, start);
+    const read = await stepped(server, call, start, kind);
     checkNotStale(server, caller);
     return read;
   });

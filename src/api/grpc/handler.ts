@@ -1,10 +1,10 @@
 /** Adapters from method implementations to transport handlers. */
 
-import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
+import type { EtcdError } from "../../codec/errors/etcd-error.ts";
+import { errors } from "../../codec/errors/table.ts";
 import type { MessageInit, MessageName, MessageOf } from "../../codec/messages.ts";
 import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
-import type { WorkSlots } from "../../server/work-slots.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import type { ClusterSource, ServerView } from "./server-view.ts";
@@ -106,33 +106,24 @@ export function linearized(server: ServerView): Promise<void> {
   });
 }
 
-/** Promise version of `server.runSteps`. The promise stays pending if the call is cancelled. */
+/**
+ * Runs a read whose response does not show what it holds, as heavy work. `start` is called when it has its turn.
+ * Rejects if the call is cancelled, or if memory stays short.
+ * @param kind Reads of one kind take turns. Default: the method.
+ */
 export function stepped<T>(
   server: ServerView,
-  call: Pick<GrpcCall, "cancelled">,
-  steps: DiskSteps<T>,
-): Promise<T> {
-  return new Promise((resolve, reject) => {
-    server.runSteps(steps, resolve, reject, () => call.cancelled);
-  });
-}
-
-/** Like `stepped`, once the call has one of `slots`. Rejects if it is cancelled, which frees the slot. */
-export function steppedInSlot<T>(
-  server: ServerView,
-  call: Pick<GrpcCall, "cancelled" | "onCancel">,
-  slots: WorkSlots,
+  call: GrpcCall,
   start: () => DiskSteps<T>,
+  kind = call.path,
 ): Promise<T> {
+  const { heavyWork } = server;
   const run = () =>
     new Promise<T>((resolve, reject) => {
-      const cancel = () => reject(new EtcdError(GrpcCode.canceled, "context canceled"));
-      if (call.cancelled) return cancel();
-
-      call.onCancel(cancel);
-      stepped(server, call, start()).then(resolve, reject);
+      call.onCancel(() => reject(errors.contextCanceled()));
+      server.runSteps(heavyWork.steps(call, start()), resolve, reject, () => call.cancelled);
     });
-  return slots.run(run);
+  return heavyWork.run(call, run, { kind });
 }
 
 /** Builds the response header for `unaryMessages` and the lists. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { before, describe, it } from "node:test";
-import { testSettings } from "../../../test/framework/test-server.ts";
+import { testMemory, testSettings } from "../../../test/framework/test-server.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
@@ -19,7 +19,13 @@ const noRequest = new Uint8Array(0);
 const storeLimits = { memtableBytes: 10_000_000, memtableDelayMs: 600_000, overlayBytesMax: 100_000_000 };
 
 async function startServer(heldResponseBytesMax: number) {
-  const settings = { ...testSettings, snapshotCount: 100_000, storeLimits, heldResponseBytesMax };
+  const settings = {
+    ...testSettings,
+    snapshotCount: 100_000,
+    storeLimits,
+    heldResponseBytesMax,
+    memory: testMemory(32),
+  };
   const test = await startHeldServer({ settings });
   await test.grant(1n, 3600);
   await Promise.all(indexes.map((index) => test.put(nameAt(index), "", 1n as LeaseId)));

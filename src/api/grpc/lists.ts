@@ -24,7 +24,6 @@ export function respondWithList(server: ServerView, call: GrpcCall, build: Build
   return new Promise((resolve, reject) => {
     runUnaryRead(server, {
       call,
-      isHeld: true,
       requestBytes: call.request?.length ?? 0,
       steps: (reservation) => build((bytes) => reservation.add(bytes)),
       done(parts) {

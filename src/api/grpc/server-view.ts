@@ -17,11 +17,11 @@ import type { Downgrades } from "../../server/members/downgrade.ts";
 import type { MemberMaintenance } from "../../server/members/member-maintenance.ts";
 import type { MemberStates } from "../../server/members/member-states.ts";
 import type { MemberStatus } from "../../server/members/member-status.ts";
+import type { HeavyWork } from "../../server/memory/heavy-work.ts";
 import type { ReadTimes } from "../../server/metrics/read-times.ts";
 import type { SlowTraces } from "../../server/metrics/slow-traces.ts";
+import type { Sender } from "../../server/sender.ts";
 import type { EtcdServerSettings } from "../../server/server-options.ts";
-import type { Sender } from "../../server/turns.ts";
-import type { TxnAdmission } from "../../server/txn-admission.ts";
 import type { Gate } from "../../state/cooperative-scheduler.ts";
 import type { Lessor } from "../../state/lease/lessor.ts";
 import type { Cluster } from "../../state/membership/cluster.ts";
@@ -47,7 +47,12 @@ export interface ServerView extends ClusterSource {
   readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
   readonly slowTraces: Pick<SlowTraces, "compaction">;
   readonly auth: Authentication;
-  readonly txnAdmission: Pick<TxnAdmission, "checkOps" | "add">;
+  readonly logger: Logger;
+  readonly heavyWork: Pick<
+    HeavyWork,
+    "start" | "run" | "steps" | "read" | "restartableRead" | "reserve" | "hold"
+  >;
+  readonly pendingProposals: number;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
   /** Only an embedded server has them. */
@@ -71,7 +76,10 @@ export interface ServerView extends ClusterSource {
    * Calls `ready` once this member has applied `revision`, or has briefly tried to catch up with its leader.
    */
   catchUpTo(revision: number, ready: () => void): void;
-  /** Runs a long read cooperatively, yielding to the event loop between time slices. */
+  /**
+   * Runs steps cooperatively, yielding to the event loop between time slices. They never wait for memory, so a
+   * read uses `stepped` or `runRead` instead.
+   */
   runSteps<T>(
     steps: DiskSteps<T>,
     done: (value: T) => void,
@@ -84,13 +92,13 @@ export interface ServerView extends ClusterSource {
 /** Additional dependencies of the Maintenance service. */
 export interface MaintenanceSource extends ServerView {
   readonly isLeader: boolean;
+  readonly lessor: Pick<Lessor, "size">;
   readonly status: MemberStatus;
   readonly memberStates: MemberStates;
   readonly maintenance: MemberMaintenance;
   readonly hashes: StoreHashes;
   readonly corruption: Pick<CorruptionPolicy, "disarm">;
   readonly downgrades: Downgrades;
-  readonly logger: Logger;
 }
 
 /** Additional dependencies of the Lease service. */

@@ -7,10 +7,17 @@ import type { Problems } from "../../lib/problems.ts";
 import type { RpcServer as TransportServer } from "../../transport/rpc-server.ts";
 import { services } from "./services.ts";
 
+/** What a member's server holds and rejects beyond its transport. */
+interface MemberAdmission {
+  readonly heavyWork: { readonly rejections: number };
+  readonly stateLimit: { readonly usedBytes: number };
+}
+
 export function registerTransportMetrics(
   metrics: Metrics,
   transport: TransportServer,
   problems?: Problems,
+  member?: MemberAdmission,
 ): void {
   const bytes = (direction: "received" | "sent", read: () => number) => {
     const name = `etcd_network_client_grpc_${direction}_bytes_total`;
@@ -32,15 +39,17 @@ export function registerTransportMetrics(
       state: memory.keptBytes,
       requests: requests.usedBytes + anonymous.usedBytes,
       responses: responses.usedBytes,
+      ...(member && { leases_and_users: member.stateLimit.usedBytes }),
     }),
   );
+  const rejectedCalls = () => rejections.call + (member?.heavyWork.rejections ?? 0);
   metrics.collected(
     "counter",
     "etclite_admission_rejections_total",
     "Calls and watchers rejected, and connections closed, at a limit.",
-    () => byKind(rejections),
+    () => byKind({ ...rejections, call: rejectedCalls() }),
   );
-  const rejected = () => rejections.call + rejections.watcher + rejections.connection;
+  const rejected = () => rejectedCalls() + rejections.watcher + rejections.connection;
   problems?.observeCount("memory", rejected, "rejects clients at its limits");
   countCalls(metrics, transport);
 }

@@ -18,6 +18,7 @@ import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
 import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
 import { createHostCheck } from "./host-whitelist.ts";
+import type { Conversions } from "./json/convert-request.ts";
 import { type App, createApp, handlerOf, routedPath } from "./routing.ts";
 import { addScrape } from "./scrape.ts";
 import { addServices } from "./services.ts";
@@ -26,6 +27,7 @@ import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts
 export interface HttpOptions {
   readonly services: readonly Service[];
   readonly routes: GrpcRoutes;
+  readonly heavyWork: Conversions;
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly logger: Logger;

@@ -1,4 +1,4 @@
-import type { Steps } from "../../lib/steps.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
 import { encodeUtf8 } from "../../lib/utf8.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 
@@ -51,11 +51,12 @@ export function runStep<T>(step: () => T): T | Promise<T> {
 }
 
 /** Runs `steps` to completion within the time budget of each event-loop iteration. */
-export async function runSteps<T>(steps: Steps<T>): Promise<T> {
+export async function runSteps<T>(steps: DiskSteps<T>): Promise<T> {
   for (;;) {
     await yieldIfOverBudget();
     const step = steps.next();
     if (step.done) return step.value;
+    if (step.value !== undefined) await step.value;
   }
 }
 
@@ -113,6 +114,9 @@ export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Arr
  * memory.
  */
 const heldJsonBytesMax = 1024 * 1024;
+/** The same applies while all running measurements together hold this much. They grow after their admission. */
+const measuringBytesMax = 2 * heldJsonBytesMax;
+let measuringBytes = 0;
 
 export interface Measured {
   readonly length: number;
@@ -125,12 +129,21 @@ export interface Measured {
  */
 export async function measure(generate: () => Iterable<Uint8Array>): Promise<Measured> {
   let held: Uint8Array[] | undefined = [];
+  let heldBytes = 0;
   let length = 0;
-  for (const part of generate()) {
-    if (length > 0 || part.length === 0) await yieldIfOverBudget();
-    length += part.length;
-    if (length > heldJsonBytesMax) held = undefined;
-    held?.push(part);
+  try {
+    for (const part of generate()) {
+      if (length > 0 || part.length === 0) await yieldIfOverBudget();
+      length += part.length;
+      if (length > heldJsonBytesMax || measuringBytes > measuringBytesMax) held = undefined;
+      held?.push(part);
+
+      const addedBytes = held === undefined ? -heldBytes : part.length;
+      heldBytes += addedBytes;
+      measuringBytes += addedBytes;
+    }
+  } finally {
+    measuringBytes -= heldBytes;
   }
   return { length, parts: held ?? generate() };
 }

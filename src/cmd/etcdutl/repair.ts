@@ -18,7 +18,7 @@ import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.t
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
 import type { RepairReport } from "../../recovery/report.ts";
 import { disableJit } from "../../runtime/memory/jit.ts";
-import { collectUnderPressure, processMemory } from "../../runtime/memory/memory-pressure.ts";
+import { PressureCollector, processMemory } from "../../runtime/memory/memory-pressure.ts";
 import { systemMemory } from "../../runtime/memory/system-memory.ts";
 import { holdProcess } from "../../runtime/process/lifetime.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
@@ -51,7 +51,9 @@ function keepWithinMemoryLimit(config: Config): () => void {
   const budget = memoryBudget(config, systemMemory().bytes);
   if (!budget.mayCompile) disableJit();
 
-  const pressure = processMemory && collectUnderPressure(() => budget, processMemory, systemClock);
+  const pressure =
+    processMemory &&
+    new PressureCollector({ readLimits: () => budget, memory: processMemory, clock: systemClock });
   return () => pressure?.stop();
 }
 

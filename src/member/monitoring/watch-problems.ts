@@ -120,6 +120,18 @@ function faultsOf(
     { kind: "disk-stalled", text: when(status.isWalStalled, "its writes are stalled") },
     { kind: "disk-full", text: fullDisk },
     { kind: "disk-low", text: fullDisk === undefined ? disks.lowSpace : undefined },
+    {
+      kind: "memory",
+      subject: "state",
+      text: server.heavyWork.problem(),
+      remedy: "raise --memory-limit or the limit of the cgroup; see docs/operations/memory.md",
+    },
+    {
+      kind: "memory",
+      subject: "leases and users",
+      text: server.stateLimit.problem(),
+      remedy: "revoke leases, delete users or roles, or raise --memory-limit on every member",
+    },
     { kind: "quota-exceeded", text: when(hasAlarm(AlarmType.NOSPACE), "raised the NOSPACE alarm") },
     {
       kind: "solo",

@@ -25,7 +25,7 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { requestTimeoutMs } from "../../replication/log.ts";
-import { anonymousBytes } from "../../runtime/memory/memory-pressure.ts";
+import { anonymousBytes } from "../../runtime/memory/anonymous-memory.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { quotaBytes } from "../../server/server-options.ts";
@@ -100,6 +100,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   const http = {
     services: [...services, ...extensionServices],
     routes,
+    heavyWork: server.heavyWork,
     records,
     isAuthEnabled: () => server.auth.enabled,
     metrics,

@@ -145,17 +145,15 @@ export async function openPorts(
 function admissionOf(config: Config): Admission {
   const files = openFilesMax();
   const memory = memoryBudgetOf(config);
-  const measure = memoryGauge();
+  const gauge = memoryGauge();
   return new Admission({
-    memory: { limitBytes: () => memory().limitBytes, measure },
+    memory: { limitBytes: () => memory().limitBytes, measure: gauge && (() => gauge.usedBytes()) },
     connectionsMax: connectionsMaxFor(files, peerConnectionsMaxFor(files)),
     requestBytes: () => memory().requestBytes,
     anonymousBytes: () => memory().anonymousBytes,
     send: {
       serverBytes: () => memory().responseBytes,
       connectionBytes: () => memory().connectionResponseBytes,
-      heldBytes: () => memory().heldResponseBytes + memory().responseBytes,
-      isMemoryExhausted: () => (measure?.() ?? 0) > (15 / 16) * memory().limitBytes,
     },
   });
 }

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { collectUnderPressure, makeRoomFor, noteGarbage } from "./memory-pressure.ts";
+import { noteGarbage, PressureCollector } from "./memory-pressure.ts";
 
 const MiB = 1024 * 1024;
 
 /**
  * Simulates 5 s of a process that allocates `garbageMiB` per 10 ms on top of `liveMiB`. A blocking collection
- * takes 100 ms, and each collection frees up to `freedMiB`.
+ * takes 100 ms.
  */
-async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.POSITIVE_INFINITY) {
+async function simulate(liveMiB: number, garbageMiB: number) {
   const clock = new FakeClock();
   const result = { concurrent: 0, blocking: 0, peakMiB: 0 };
   let usedMiB = liveMiB;
@@ -18,15 +18,15 @@ async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.P
     collectSoon: () => void result.concurrent++,
     collectNow: () => {
       result.blocking++;
-      usedMiB = Math.max(liveMiB, usedMiB - freedMiB);
+      usedMiB = liveMiB;
       clock.pause(100);
     },
   };
-  const running = collectUnderPressure(
-    () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
+  const running = new PressureCollector({
+    readLimits: () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
     memory,
     clock,
-  );
+  });
   while (clock.monotonicMs() < 5_000) {
     usedMiB += garbageMiB;
     result.peakMiB = Math.max(result.peakMiB, usedMiB);
@@ -37,27 +37,52 @@ async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.P
   return result;
 }
 
-describe("collectUnderPressure", () => {
+describe("PressureCollector", () => {
   it("does nothing below the threshold, and does not block just above it", async () => {
     assert.deepEqual(await simulate(79, 0), { concurrent: 0, blocking: 0, peakMiB: 79 });
     assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
   });
 
-  it("collects before an allocation that would pass the threshold", () => {
-    const seen = { usedMiB: 70, collections: 0 };
+  function start(usedMiB: number, liveMiB: number) {
+    const clock = new FakeClock();
+    const seen = { usedMiB, collections: 0 };
     const memory = {
       anonymousBytes: () => seen.usedMiB * MiB,
       collectSoon() {},
-      collectNow: () => void seen.collections++,
+      collectNow() {
+        seen.collections++;
+        seen.usedMiB = liveMiB;
+        clock.pause(10);
+      },
     };
-    const limits = { limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB };
-    const running = collectUnderPressure(() => limits, memory, new FakeClock());
+    const readLimits = () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB });
+    return { clock, seen, running: new PressureCollector({ readLimits, memory, clock }) };
+  }
 
-    makeRoomFor(20 * MiB);
-    assert.equal(seen.collections, 0);
-    makeRoomFor(30 * MiB);
-    assert.equal(seen.collections, 1);
+  it("collects between two batches of work, before any timer runs", () => {
+    const { clock, seen, running } = start(100, 50);
+    clock.iterationBudget.isOver();
     running.stop();
+    assert.equal(seen.usedMiB, 50);
+  });
+
+  it("repeats a requested collection only after a pause, or if the garbage since is all that is in the way", () => {
+    const { clock, seen, running } = start(70, 70);
+    const collectionsAfter = (pauseMs: number, grownMiB: number, wantedMiB = 70) => {
+      clock.pause(pauseMs);
+      seen.usedMiB += grownMiB;
+      running.collect(wantedMiB * MiB);
+      return seen.collections;
+    };
+    const counts = [
+      collectionsAfter(0, 0),
+      collectionsAfter(10, 1),
+      collectionsAfter(0, 2),
+      collectionsAfter(0, 2, 69),
+      collectionsAfter(40, 0),
+    ];
+    running.stop();
+    assert.deepEqual(counts, [1, 1, 2, 2, 3]);
   });
 
   it("follows the limit in both directions, also while load keeps its timer from firing", () => {
@@ -70,7 +95,7 @@ describe("collectUnderPressure", () => {
     };
     const collect = () => void seen.collections++;
     const memory = { anonymousBytes: () => 120 * MiB, collectSoon: collect, collectNow: collect };
-    const running = collectUnderPressure(readLimits, memory, clock);
+    const running = new PressureCollector({ readLimits, memory, clock });
 
     const results = [1024, 128].map((nextMiB) => {
       limitMiB = nextMiB;
@@ -89,9 +114,9 @@ describe("collectUnderPressure", () => {
     assert.deepEqual(await simulate(120, 0), { concurrent: 0, blocking: 1, peakMiB: 120 });
   });
 
-  it("blocks for at most half of the time if collections free little", async () => {
-    const { blocking } = await simulate(120, 5, 1);
-    assert.ok(blocking >= 20 && blocking <= 26, `${blocking} collections`);
+  it("blocks rarely once live data exceeds a limit that the kernel does not enforce", async () => {
+    const { blocking } = await simulate(400, 1);
+    assert.ok(blocking >= 5 && blocking <= 10, `${blocking} collections`);
   });
 
   it("collects a burst of garbage at once even if the last collection freed nothing", async () => {
@@ -105,11 +130,11 @@ describe("collectUnderPressure", () => {
         clock.pause(50);
       },
     };
-    const running = collectUnderPressure(
-      () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
+    const running = new PressureCollector({
+      readLimits: () => ({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }),
       memory,
       clock,
-    );
+    });
     await clock.advance(10);
     usedMiB += 10;
     noteGarbage(10 * MiB);

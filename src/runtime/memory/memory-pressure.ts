@@ -3,9 +3,9 @@
  * of the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does
  * nothing.
  */
-import type { Clock } from "../../lib/clock.ts";
-import { memoryUsage, residentBytes } from "../process/process-stats.ts";
-import { readOrEmpty } from "../process/reservation-limit.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
+import { memoryUsage } from "../process/process-stats.ts";
+import { anonymousBytes } from "./anonymous-memory.ts";
 import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
@@ -18,15 +18,12 @@ const limitsIntervalMsMin = 1_000;
  * Memory must grow by this fraction of the limit between collections, so that live data alone causes none.
  */
 const growthFraction = 1 / 64;
-/** A collection is effective if it frees this fraction of the limit. */
-const effectiveFraction = 1 / 16;
-/** Blocking collections that are not effective take at most this fraction of the time. */
-const blockingFractionMax = 1 / 2;
-/**
- * They may run ahead of that schedule by this much, because a burst of garbage can follow a collection that
- * found none.
- */
-const creditMs = 200;
+/** Above the limit, live data must grow by this fraction between blocking collections. */
+const overLimitGrowthFraction = 1 / 8;
+/** Between batches of work, memory is polled as if it grew at this rate. */
+const burstBytesPerMs = 4 * 1024 * 1024;
+/** Collections on request take at most this fraction of the time while they are not likely to help. */
+const repeatedFractionMax = 1 / 5;
 
 export interface PressureLimits {
   readonly limitBytes: number;
@@ -62,8 +59,21 @@ export const processMemory: ProcessMemory | undefined = canCollect
     }
   : undefined;
 
-/** The polls of the running `collectUnderPressure` calls. */
-const polls = new Set<(upcomingBytes?: number) => void>();
+/** The memory of a process that runs nothing but one member. Sizes are of anonymous memory. */
+export interface MemoryGauge {
+  /** The current use, after any collection that is due. */
+  usedBytes(): number;
+  /** The lowest use since the last collection. */
+  liveBytes(): number;
+  /**
+   * Collects garbage now. After a recent collection, it does so only if the growth since is all that keeps the
+   * use above `wantedBytes`.
+   */
+  collect(wantedBytes: number): void;
+}
+
+/** The running `PressureCollector`. */
+let running: PressureCollector | undefined;
 const bytesPerPoll = 2 * 1024 * 1024;
 let unpolledBytes = 0;
 
@@ -75,111 +85,128 @@ export function noteGarbage(bytes: number): void {
   unpolledBytes += bytes;
   if (unpolledBytes < bytesPerPoll) return;
   unpolledBytes = 0;
-  for (const poll of polls) poll();
+  running?.usedBytes();
 }
 
 /**
- * Collects now if that would be due after `bytes` more, which the caller allocates before any poll can run.
+ * Returns undefined unless a `PressureCollector` is running: the figures would include any amount of garbage,
+ * or an application that embeds the server. Also returns undefined if this host has no such measurement.
  */
-export function makeRoomFor(bytes: number): void {
-  for (const poll of polls) poll(bytes);
+export function memoryGauge(): MemoryGauge | undefined {
+  return running !== undefined && anonymousBytes() > 0 ? running : undefined;
 }
 
-/**
- * Returns a function that measures anonymous memory after any collection that is due. Returns undefined
- * unless `collectUnderPressure` is running: the figure would include any amount of garbage, or an application
- * that embeds the server. Also returns undefined if this host has no such measurement.
- */
-export function memoryGauge(): (() => number) | undefined {
-  if (polls.size === 0 || anonymousBytes() === 0) return undefined;
-  return () => {
-    for (const poll of polls) poll();
-    return anonymousBytes();
-  };
+export interface PressureOptions {
+  /** Called at the start, and then at most once per second, possibly in the middle of a request. */
+  readonly readLimits: () => PressureLimits;
+  readonly memory: Omit<ProcessMemory, "heapBytes" | "cpuMs">;
+  readonly clock: Pick<Clock, "after" | "monotonicMs" | "iterationBudget">;
+  /** Shares the collector's wake-ups, which are at most 10 s apart. */
+  readonly onTimer?: () => void;
 }
 
-/**
- * Collects garbage whenever anonymous memory approaches the limit, until `stop` is called.
- * @param readLimits Called at the start, and by a poll at most once per second. Polls also run within
- *   `noteGarbage` and the gauge.
- * @param onTimer Shares this function's wake-ups, which are at most 10 s apart.
- */
-export function collectUnderPressure(
-  readLimits: () => PressureLimits,
-  memory: Omit<ProcessMemory, "heapBytes" | "cpuMs">,
-  clock: Pick<Clock, "after" | "monotonicMs">,
-  onTimer?: () => void,
-): { stop(): void } {
-  let { limitBytes, collectAboveBytes } = readLimits();
-  let limitsReadMs = clock.monotonicMs();
-  const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
-  let blockAboveBytes = thresholdOver(collectAboveBytes);
-  let blockFromMs = Number.NEGATIVE_INFINITY;
-  /** The lowest use since the last collection. */
-  let lowestBytes = 0;
-  let timer = clock.after(pollIntervalMsMin, wake);
-  polls.add(poll);
-  function wake(): void {
-    poll();
-    onTimer?.();
+/** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
+export class PressureCollector implements MemoryGauge {
+  readonly #options: PressureOptions;
+  readonly #stopBatches: () => void;
+  #limits: PressureLimits;
+  #limitsReadMs: number;
+  #timer: Timer;
+  #liveBytes = 0;
+  /** The lowest use since the last collection, or since the last request for a concurrent one. */
+  #lowestBytes = 0;
+  #nextBatchPollMs = 0;
+  #repeatFromMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: PressureOptions) {
+    const { readLimits, clock } = options;
+    this.#options = options;
+    this.#limits = readLimits();
+    this.#limitsReadMs = clock.monotonicMs();
+    this.#timer = clock.after(pollIntervalMsMin, () => this.#wake());
+    this.#stopBatches = clock.iterationBudget.betweenBatches((nowMs) => {
+      if (nowMs >= this.#nextBatchPollMs) this.usedBytes();
+    });
+    running = this;
   }
-  function followLimits(): void {
-    if (clock.monotonicMs() - limitsReadMs < limitsIntervalMsMin) return;
-    limitsReadMs = clock.monotonicMs();
 
-    const limits = readLimits();
-    if (limits.limitBytes === limitBytes) return;
-
-    ({ limitBytes, collectAboveBytes } = limits);
-    blockAboveBytes = thresholdOver(collectAboveBytes);
+  stop(): void {
+    running = undefined;
+    this.#stopBatches();
+    this.#timer.cancel();
   }
-  function poll(upcomingBytes = 0): void {
-    // Not in `wake`: under load, each poll postpones the timer before it fires.
-    followLimits();
-    timer.cancel();
-    const usedBytes = memory.anonymousBytes();
-    const startMs = clock.monotonicMs();
-    lowestBytes = Math.min(lowestBytes, usedBytes);
-    blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
-    const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
-    if (hasGrown && usedBytes + upcomingBytes > blockAboveBytes && startMs >= blockFromMs) {
-      memory.collectNow();
-      lowestBytes = memory.anonymousBytes();
-      // Live data just above the threshold would otherwise block the event loop many times a second, for
-      // nothing.
-      blockAboveBytes = thresholdOver(Math.min(Math.max(collectAboveBytes, lowestBytes), limitBytes));
-      // After an effective collection, a delay would only let new garbage exceed the limit.
-      const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;
-      const costMs = (clock.monotonicMs() - startMs) / blockingFractionMax;
-      if (!isEffective) blockFromMs = Math.max(blockFromMs, startMs - creditMs) + costMs;
-    } else if (hasGrown && usedBytes > collectAboveBytes) {
-      lowestBytes = usedBytes;
+
+  usedBytes(): number {
+    const { memory, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#limitsReadMs >= limitsIntervalMsMin) {
+      this.#limitsReadMs = nowMs;
+      this.#limits = this.#options.readLimits();
+    }
+
+    let usedBytes = memory.anonymousBytes();
+    this.#liveBytes = Math.min(this.#liveBytes, usedBytes);
+    this.#lowestBytes = Math.min(this.#lowestBytes, usedBytes);
+    if (this.#hasGrown(this.#liveBytes, usedBytes) && usedBytes > this.#blockAboveBytes) {
+      usedBytes = this.#collectNow();
+    } else if (this.#hasGrown(this.#lowestBytes, usedBytes) && usedBytes > this.#limits.collectAboveBytes) {
+      this.#lowestBytes = usedBytes;
       memory.collectSoon();
     }
-    const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
-    timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), wake);
+
+    this.#nextBatchPollMs = nowMs + (this.#blockAboveBytes - usedBytes) / burstBytesPerMs;
+    return usedBytes;
   }
-  return {
-    stop() {
-      polls.delete(poll);
-      timer.cancel();
-    },
-  };
+
+  liveBytes(): number {
+    return this.#liveBytes;
+  }
+
+  collect(wantedBytes: number): void {
+    const { memory, clock } = this.#options;
+    const mayRepeat = clock.monotonicMs() >= this.#repeatFromMs;
+    const mayHelp =
+      this.#liveBytes <= wantedBytes && this.#hasGrown(this.#liveBytes, memory.anonymousBytes());
+    if (mayRepeat || mayHelp) this.#collectNow();
+  }
+
+  /**
+   * The threshold rises with the live data, which would otherwise block the event loop many times a second,
+   * for nothing. Live data above the limit shows that the kernel does not enforce it.
+   */
+  get #blockAboveBytes(): number {
+    const { limitBytes, collectAboveBytes } = this.#limits;
+    if (this.#liveBytes > limitBytes) return this.#liveBytes * (1 + overLimitGrowthFraction);
+
+    const fromBytes = Math.max(collectAboveBytes, this.#liveBytes);
+    return fromBytes + (limitBytes - fromBytes) / 3;
+  }
+
+  #hasGrown(fromBytes: number, toBytes: number): boolean {
+    return toBytes >= fromBytes + this.#limits.limitBytes * growthFraction;
+  }
+
+  /** Returns the use afterwards. */
+  #collectNow(): number {
+    const { memory, clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    memory.collectNow();
+    this.#repeatFromMs = startMs + (clock.monotonicMs() - startMs) / repeatedFractionMax;
+    this.#liveBytes = memory.anonymousBytes();
+    this.#lowestBytes = this.#liveBytes;
+    return this.#liveBytes;
+  }
+
+  #wake(): void {
+    const usedBytes = this.usedBytes();
+    const delayMs = (this.#limits.collectAboveBytes - usedBytes) / allocatedBytesPerMs;
+    const clampedMs = Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax);
+    this.#timer = this.#options.clock.after(clampedMs, () => this.#wake());
+    this.#options.onTimer?.();
+  }
 }
 
-let lastAnonymousBytes = 0;
 let lastHeapBytes = 0;
-
-/**
- * This process's `RssAnon`, or its resident set size on other systems than Linux. If the measurement fails,
- * returns the previous one, or 0.
- */
-export function anonymousBytes(): number {
-  const kibibytes = /^RssAnon:\s+(\d+)/m.exec(readOrEmpty("/proc/self/status"))?.[1];
-  const bytes = kibibytes === undefined ? residentBytes() : Number(kibibytes) * 1024;
-  lastAnonymousBytes = bytes ?? lastAnonymousBytes;
-  return lastAnonymousBytes;
-}
 
 function heapBytes(): number {
   lastHeapBytes = memoryUsage()?.heapUsed ?? lastHeapBytes;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { collectUnderPressure } from "./memory-pressure.ts";
+import { PressureCollector } from "./memory-pressure.ts";
 import { MemoryReclaimer } from "./memory-reclaimer.ts";
 
 const MiB = 1024 * 1024;
@@ -25,12 +25,7 @@ function start(liveMiB = 4) {
     state.buffersMiB = 0;
   });
   const limits = { limitBytes: 64 * 1024 * MiB, collectAboveBytes: 40 * 1024 * MiB };
-  collectUnderPressure(
-    () => limits,
-    memory,
-    clock,
-    () => reclaimer.poll(),
-  );
+  new PressureCollector({ readLimits: () => limits, memory, clock, onTimer: () => reclaimer.poll() });
 
   async function run(seconds: number, { cpuMs = 1, garbageMiB = 0 } = {}) {
     for (let second = 0; second < seconds; second++) {

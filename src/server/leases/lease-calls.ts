@@ -14,9 +14,10 @@ import type { ReplicatedLog } from "../../replication/log.ts";
 import { linearize } from "../../replication/log.ts";
 import type { Member } from "../../state/membership/member.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
+import type { HeavyWork } from "../memory/heavy-work.ts";
 import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
+import type { Sender } from "../sender.ts";
 import type { EtcdServerSettings } from "../server-options.ts";
-import { WorkSlots } from "../work-slots.ts";
 import { leaseKeysLimit } from "./lease-keys-limit.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
@@ -24,7 +25,6 @@ import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 const lingerMs = 10;
 /** The longest delay of a lease list. It covers an election, and is half of etcdctl's timeout. */
 const catchUpMsMax = 2500;
-const keyListsWaitingMax = 1024;
 /** The memory of a key in a list, besides its bytes. */
 const keyOverheadBytes = 128;
 
@@ -34,6 +34,7 @@ export interface LeaseCallsOptions {
   readonly peers: PeerQueries;
   readonly clock: Clock;
   readonly settings: Pick<EtcdServerSettings, "heldResponseBytesMax">;
+  readonly heavyWork: Pick<HeavyWork, "run" | "read">;
   readonly leaderCalls: LeaderCalls;
   readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere">;
 }
@@ -48,8 +49,6 @@ export class LeaseCalls {
    */
   #batch: Batch = new Map();
   #batchesInFlight = 0;
-  /** The send budget does not count the responses to peers. */
-  readonly #keySlots = new WorkSlots(1, keyListsWaitingMax);
 
   constructor(options: LeaseCallsOptions) {
     this.#options = options;
@@ -77,7 +76,7 @@ export class LeaseCalls {
     const { machine, log, manager } = this.#options;
     const { lessor } = machine;
     await linearize(log);
-    const keys = withKeys ? await this.#keySlots.run(() => this.#keysOf(id)) : [];
+    const keys = withKeys ? await this.#keysOf(id) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
@@ -86,14 +85,22 @@ export class LeaseCalls {
   }
 
   async #keysOf(id: LeaseId): Promise<Uint8Array[]> {
-    const { machine, settings } = this.#options;
+    const { machine, settings, heavyWork } = this.#options;
     const countTowardsLimit = leaseKeysLimit(settings);
     const keys: Uint8Array[] = [];
+    const held = { bytes: 0, neededBytes: 0 };
     const collect = (key: Uint8Array) => {
       countTowardsLimit(key.length + keyOverheadBytes);
+      held.bytes += key.length + keyOverheadBytes;
       keys.push(key);
     };
-    await machine.scheduler.toPromise(machine.storage.store.visitKeysOfLease(id, collect));
+
+    // The send budget gives no turns to the responses to peers.
+    const sender: Sender = { path: "keys of a lease", peer: {}, cancelled: false, onCancel() {} };
+    await heavyWork.run(sender, () => {
+      const steps = machine.storage.store.visitKeysOfLease(id, collect);
+      return machine.scheduler.toPromise(heavyWork.read(sender, steps, held));
+    });
     return keys;
   }
 

@@ -8,6 +8,7 @@ import { errors } from "../../codec/errors/table.ts";
 import { AlarmType } from "../../codec/gen/services.ts";
 import { decodeRaftRequest, type RequestHeader } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { bytesPerTxnOp, txnOpsDefault } from "../../codec/txn-ops.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
@@ -15,15 +16,14 @@ import type { Caller } from "../auth/caller.ts";
 import type { Alarms } from "../requests/alarm/alarms.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import { fromV2 } from "../requests/from-v2.ts";
-import {
-  type EntryPosition,
-  hasManyOps,
-  type Outcome,
-  type ProposedRequest,
-} from "../requests/request-kind.ts";
+import type { EntryPosition, Outcome, ProposedRequest } from "../requests/request-kind.ts";
 import { applyConfChange } from "./apply-conf-change.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { type Done, Proposal } from "./proposal.ts";
+
+/** An entry within both limits is applied without asking for its memory. */
+const lightOpsMax = 1024;
+const lightBytesMax = 1024 * 1024;
 
 /**
  * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
@@ -73,13 +73,26 @@ export class Applier {
     if (body.kind === "v2") return this.#applyV2(entry, body.v2);
     const { field, bytes } = body.kind === "request" ? body : noRequest;
     const kind = kindOf(field);
-    if (hasManyOps(kind, bytes)) return this.#applyLarge(entry, header, kind, bytes);
-    return this.#applyEncoded(entry, header, kind, bytes);
+    // An operation takes at least 2 bytes.
+    const ops = bytes.length > 2 * lightOpsMax ? (kind.countOps?.(bytes) ?? 0) : 0;
+    const isLight = ops <= lightOpsMax && bytes.length <= lightBytesMax;
+    if (isLight) return this.#applyEncoded(entry, header, kind, bytes);
+
+    const steps = this.#applyLarge(entry, header, kind, bytes, ops);
+    const isReserved = this.#context.proposals.find(header.id) !== undefined;
+    if (isReserved) return steps;
+    return this.#context.withMemory?.(ops * bytesPerTxnOp + bytes.length, steps) ?? steps;
   }
 
-  /** The entry was admitted by other limits than this member's, and the kernel may kill the member for it. */
-  *#applyLarge(entry: Entry, header: RequestHeader, kind: AnyKind, bytes: Uint8Array): DiskSteps<void> {
-    yield this.#context.reportLargeEntry(entry.index, kind.countOps!(bytes));
+  *#applyLarge(
+    entry: Entry,
+    header: RequestHeader,
+    kind: AnyKind,
+    bytes: Uint8Array,
+    ops: number,
+  ): DiskSteps<void> {
+    // It was admitted by other limits than this member's, and the kernel may kill the member for it.
+    if (ops > txnOpsDefault) yield this.#context.reportLargeEntry(entry.index, ops);
     yield* this.#applyEncoded(entry, header, kind, bytes) ?? [];
   }
 

@@ -4,6 +4,7 @@ import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
 import type { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import type { ApplyState, MembershipState } from "../requests/apply-state.ts";
@@ -55,6 +56,8 @@ export interface ApplyContext extends ApplyState, MembershipContext {
   readonly onReplay?: ((requestId: bigint, proposed: ProposedRequest) => Done | undefined) | undefined;
   /** Called before the entry of a proposal with a `guestWriteId` is applied. */
   readonly onGuestWrite?: ((id: number) => void) | undefined;
+  /** Wraps the steps of an entry that takes `bytes` of memory, which no local proposal has reserved. */
+  readonly withMemory?: ((bytes: number, steps: DiskSteps<void>) => DiskSteps<void>) | undefined;
   /** Logs an entry with very many operations. Resolves when it may be decoded, and never rejects. */
   readonly reportLargeEntry: (index: RaftIndex, ops: number) => Promise<void>;
   /** Reports each applied request and its outcome, for metrics. */

@@ -27,6 +27,9 @@ export interface Lease {
   isClearing: boolean;
 }
 
+/** The memory of a lease on the leader, with its entries in the map and in the heap of deadlines. */
+export const leaseFootprint = 234;
+
 export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds: number): Lease {
   return {
     id,

@@ -19,7 +19,6 @@ import type {
   TxnResponse,
 } from "../../codec/kv.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import { currentBytes } from "../../lib/byte-limit.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { type DiskSteps, finish, type Steps } from "../../lib/steps.ts";
 import type {
@@ -34,6 +33,7 @@ import { Layers } from "./overlay/layers.ts";
 import { keyBytesOf, type Memtable, toKeyValue } from "./overlay/memtable.ts";
 import { changesAfter } from "./read/changes.ts";
 import { type FindRequest, type FoundKeys, findKeys } from "./read/find-keys.ts";
+import { firstPairBytes } from "./read/first-pair.ts";
 import { hashAll, hashByRevision } from "./read/hash.ts";
 import type { HashSpans } from "./read/hash-spans.ts";
 import { KeyCount } from "./read/key-count.ts";
@@ -201,6 +201,17 @@ export class MvccStore {
   get(key: Uint8Array): KeyValue | undefined {
     const version = this.#layers.latest(toBinaryKey(key));
     return version === undefined || version.version === 0 ? undefined : toKeyValue(version, key);
+  }
+
+  /**
+   * Returns the size of the first pair of a range in key order, as a sample of its pairs. Takes one step, and
+   * returns 0 if that finds none, or if the revision cannot be read.
+   */
+  samplePairBytes(request: Pick<RangeRequest, "key" | "rangeEnd" | "revision">): number {
+    const layers = this.#layers;
+    const revision = request.revision > 0 ? (request.revision as Revision) : layers.revision;
+    if (revision < layers.compactRevision || revision > layers.revision) return 0;
+    return firstPairBytes(new ReadView(layers, revision), request);
   }
 
   /**
@@ -404,7 +415,7 @@ export class MvccStore {
   }
 
   applyDeleteRange(request: DeleteRangeRequest, index: RaftIndex, term: Term): Steps<DeleteRangeResponse> {
-    const limit = new PrevKvLimit(currentBytes(this.#layers.prevKvBytesMax));
+    const limit = new PrevKvLimit(this.#layers.prevKvBytesMax);
     return this.#write(index, term, () => writeDeleteRange(this.#layers, request, limit));
   }
 

@@ -51,6 +51,8 @@ export interface DatabaseSnapshot {
 export interface SnapshotReader extends LeaseTimesOption {
   /** True once the consumer no longer wants the snapshot. */
   isCancelled(): boolean;
+  /** Called when the leases, users and roles have been copied. The rest of a snapshot takes little memory. */
+  onCopied?(): void;
   /** Called if the snapshot is aborted. No further chunks follow. */
   onAborted(error: EtcdError): void;
 }
@@ -203,6 +205,7 @@ export class SnapshotFactory {
     } finally {
       releaseWrites();
     }
+    hold.reader.onCopied?.();
     const plan = await this.#run(planDatabase(buckets), hold);
     return {
       position,

@@ -8,10 +8,16 @@ import type { ConnectionSendBudget } from "./connection-send-budget.ts";
 import { ReadReservation } from "./read-reservation.ts";
 import { ServerSendBudget } from "./send-budget.ts";
 
+const heavyWork: StepRunner["heavyWork"] = {
+  read: (_call, steps) => steps,
+  restartableRead: (_call, start) => start(),
+};
+
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
   const jobs: (() => void)[] = [];
   const server: StepRunner = {
+    heavyWork,
     runSteps: (steps, done, _failed, _isCancelled, reservation) => {
       jobs.push(function run() {
         if (reservation?.canProceed() === false) return reservation.wait(() => jobs.push(run));
@@ -80,6 +86,7 @@ it("pauses a read at its threshold within its first time slice, and releases it 
   const call = callOn(budget, listeners);
   // On a fast enough host, the whole read fits into one slice.
   const server: StepRunner = {
+    heavyWork,
     runSteps: (steps, done, _failed, _isCancelled, reservation) => {
       while (reservation!.canProceed()) {
         const step = steps.next();
@@ -142,7 +149,7 @@ it("does not start a streaming read if the budget ran out after its call was adm
   const call = callOn(budget);
   const reservation = new ReadReservation(call, 1);
   const mayStart: boolean[] = [];
-  const server: StepRunner = { runSteps: () => void mayStart.push(reservation.canProceed()) };
+  const server: StepRunner = { heavyWork, runSteps: () => void mayStart.push(reservation.canProceed()) };
   runRead(server, { call, reservation, steps: oneStep(), done: assert.fail, failed: assert.fail });
   assert.deepEqual(mayStart, [false]);
 });

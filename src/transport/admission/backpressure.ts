@@ -175,6 +175,11 @@ export class AdmittedRequest {
 
 /** Runs reads in time slices, and pauses one while its reservation cannot proceed. */
 export interface StepRunner {
+  /** Pauses the steps of a read while it is large and the member's memory is short. */
+  readonly heavyWork: {
+    read<T>(call: GrpcCall, steps: DiskSteps<T>, reservation: ReadReservation): DiskSteps<T>;
+    restartableRead<T>(call: GrpcCall, start: () => DiskSteps<T>, reservation: ReadReservation): DiskSteps<T>;
+  };
   runSteps<T>(
     steps: DiskSteps<T>,
     done: (value: T) => void,
@@ -194,8 +199,19 @@ export interface Read<T> {
   readonly failed: (error: EtcdError) => void;
 }
 
-/** Runs a read, pausing it while the send budget is exhausted. */
+/** Runs a read, pausing it while the send budget is exhausted or memory is short. */
 export function runRead<T>(server: StepRunner, read: Read<T>): void {
+  runWithinSendBudget(server, {
+    ...read,
+    steps: server.heavyWork.read(read.call, read.steps, read.reservation),
+  });
+}
+
+/**
+ * Like `runRead`, but never waits for memory, and never fails for lack of it. For the encoding of a response
+ * that is already in memory, and whose request may have been applied.
+ */
+export function runWithinSendBudget<T>(server: StepRunner, read: Read<T>): void {
   const { call, reservation, steps, done, failed } = read;
   reservation.isIdle = false;
   // A stream writes its rows without reserving them, and the budget may have run out since its call was
@@ -225,8 +241,6 @@ export interface UnaryRead<T> extends Omit<Read<T>, "reservation" | "steps" | "d
   readonly requestBytes: number;
   /** Set if the read is known not to be small. */
   readonly isLarge?: boolean;
-  /** Set if the response is never sent in batches. */
-  readonly isHeld?: boolean;
   /** May be called more than once; each call restarts the read. */
   readonly steps: (reservation: ReadReservation) => Steps<T>;
   readonly done: (value: T, reservation: ReadReservation) => unknown;
@@ -246,10 +260,11 @@ export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
   }
 
   const run = () => {
-    const reservation = new ReadReservation(call, requestBytes, read.isHeld);
+    const reservation = new ReadReservation(call, requestBytes);
     if (sendBudget?.readMustWait === true) reservation.charge();
     const done = (value: T) => read.done(value, reservation);
-    runRead(server, { call, reservation, steps: read.steps(reservation), done, failed });
+    const steps = server.heavyWork.restartableRead(call, () => read.steps(reservation), reservation);
+    runWithinSendBudget(server, { call, reservation, steps, done, failed });
   };
 
   const hasReadsToOvertake = sendBudget?.readMustWait === true;

@@ -46,10 +46,7 @@ export interface SendingConnection {
 interface SharedBudget {
   readonly connectionBytes: number;
   readonly serverBytes: number;
-  readonly limits: {
-    readonly largeReadBytes: number;
-    readonly isMemoryExhausted: () => boolean;
-  };
+  readonly limits: { readonly largeReadBytes: number };
   readonly usedBytes: number;
   readonly isOverLimit: boolean;
   pendingBytes: number;
@@ -121,6 +118,11 @@ export class ConnectionSendBudget {
     return this.#server.serverBytes;
   }
 
+  /** Bytes that all connections have queued for sending. */
+  get serverPendingBytes(): number {
+    return this.#server.pendingBytes;
+  }
+
   get isServerOverLimit(): boolean {
     return this.#server.isOverLimit;
   }
@@ -154,16 +156,6 @@ export class ConnectionSendBudget {
       if (read.isPaused) return this.#isWithinOwnLimit("read", read) ? read : undefined;
     }
     return undefined;
-  }
-
-  /**
-   * Whether a read of `bytes` may still grow. The limit of a response assumes that little else is in memory.
-   * A read that is sent in batches stays far below twice the server limit, and so is never rejected.
-   */
-  hasMemoryFor(bytes: number, isHeld: boolean): boolean {
-    const { serverBytes, limits } = this.#server;
-    const mayBeBatch = !isHeld && bytes <= 2 * serverBytes;
-    return mayBeBatch || !limits.isMemoryExhausted();
   }
 
   /** Whether both limits let `producer` add bytes. `read` is its reservation, if it is a charged read. */

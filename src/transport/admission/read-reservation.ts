@@ -1,11 +1,7 @@
-import { errors } from "../../codec/errors/table.ts";
 import { noteGarbage } from "../../runtime/memory/memory-pressure.ts";
 
 /** A read up to this size is small. It is not charged if it ends in its first time slice. */
 export const smallReadBytes = 64 * 1024;
-
-/** Measuring the memory of the process reads a file. */
-const bytesPerMeasurement = 1024 * 1024;
 
 /** The part of a `ConnectionSendBudget` that a reservation uses. */
 export interface ReadBudget {
@@ -13,7 +9,6 @@ export interface ReadBudget {
   readonly callMustWait: boolean;
   readonly isServerOverLimit: boolean;
   allows(producer: "read", read: ReadReservation): boolean;
-  hasMemoryFor(bytes: number, isHeld: boolean): boolean;
   changeReserved(bytes: number): void;
   changePausedReads(count: number): void;
 }
@@ -34,23 +29,17 @@ export class ReadReservation {
   readonly budget: ReadBudget | undefined;
   /** Size of the request plus the data read so far. */
   bytes: number;
+  /** Set by a read that only measures: what its caller will reserve. The read waits until that fits. */
+  neededBytes = 0;
   isEnded = false;
   /** Set while a streaming read waits for its client, so that another read can have the turn. */
   isIdle = false;
-  /** For how long the read has had the turn, but no memory. */
-  memoryWaitMs = 0;
-  /** Set once it has waited too long for that. */
-  isRejected = false;
   readonly #call: ReadingCall;
-  readonly #isHeld: boolean;
   /** `budget`, while the bytes count against it. */
   #charged: ReadBudget | undefined;
   #resume: (() => void) | undefined;
-  #measureAtBytes = bytesPerMeasurement;
 
-  /** @param isHeld Whether the response is built whole, so that it may fail at any size. */
-  constructor(call: ReadingCall, requestBytes: number, isHeld = false) {
-    this.#isHeld = isHeld;
+  constructor(call: ReadingCall, requestBytes: number) {
     this.#call = call;
     this.budget = call.peer.sendBudget;
     this.bytes = requestBytes;
@@ -60,17 +49,10 @@ export class ReadReservation {
     return this.#resume !== undefined;
   }
 
-  /** @throws EtcdError `tooManyRequests` if the member has no memory for the read. */
   add(bytes: number): void {
-    if (this.isRejected && bytes > 0) throw errors.tooManyRequests();
-
     noteGarbage(bytes);
     this.bytes += bytes;
     this.#charged?.changeReserved(bytes);
-    if (this.bytes < this.#measureAtBytes) return;
-
-    this.#measureAtBytes = this.bytes + bytesPerMeasurement;
-    if (this.budget?.hasMemoryFor(this.bytes, this.#isHeld) === false) throw errors.tooManyRequests();
   }
 
   /** Starts counting against the budget, until `end` or the cancellation of the call. Idempotent. */

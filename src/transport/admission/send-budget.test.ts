@@ -10,8 +10,6 @@ const limits = {
   connectionBytes: 100,
   serverBytes: 1000,
   largeReadBytes: 20,
-  heldBytes: Number.POSITIVE_INFINITY,
-  isMemoryExhausted: (): boolean => false,
   turnTimeoutMs: 1000,
   stallTimeoutMs: 1000,
 };
@@ -352,63 +350,4 @@ it("does not disconnect clients whose messages wait for the server to convert th
     drain();
   }
   assert.deepEqual([...aborted], [3]);
-});
-
-describe("a large read beside a large response that its client does not read", () => {
-  async function start(readBytes: number) {
-    const { clock, memory: server, drain } = setUp({ heldBytes: 10_000 });
-    const response = large(server.open(noConnection), 8000);
-    const read = reserve(server.open(noConnection), readBytes);
-    const log: string[] = [];
-    proceed(read, log, "read");
-    const pass = async (ms: number) => {
-      for (let passedMs = 0; passedMs < ms; passedMs += 50) {
-        await clock.advance(50);
-        drain();
-      }
-    };
-    await pass(500);
-    return { response, read, log, pass };
-  }
-
-  it("proceeds if both fit into memory", async () => {
-    assert.deepEqual((await start(1500)).log, ["read"]);
-  });
-
-  it("waits until they do", async () => {
-    const { response, read, log, pass } = await start(3000);
-    assert.deepEqual(log, []);
-
-    response.send(2000);
-    await pass(100);
-    assert.deepEqual(log, ["read"]);
-    read.add(1);
-  });
-
-  it("fails if they do not in time", async () => {
-    const { read, log, pass } = await start(3000);
-    await pass(1000);
-    assert.deepEqual(log, ["read"]);
-    assert.throws(() => read.add(1), { reason: "tooManyRequests" });
-  });
-});
-
-it("rejects a read that grows beyond twice the server limit while memory is exhausted", () => {
-  const MiB = 1024 * 1024;
-  const { memory: server } = setUp({ serverBytes: 4 * MiB, isMemoryExhausted: () => true });
-  const read = reserve(server.open(noConnection), 0);
-  read.add(8 * MiB);
-  assert.throws(() => read.add(MiB), { reason: "tooManyRequests" });
-
-  read.end();
-  assert.equal(server.usedBytes, 0);
-});
-
-it("rejects a response that is built whole from its first MiB on while memory is exhausted", () => {
-  const MiB = 1024 * 1024;
-  const { memory: server } = setUp({ serverBytes: 4 * MiB, isMemoryExhausted: () => true });
-  const call = { peer: { sendBudget: server.open(noConnection) }, cancelled: false, onCancel: () => {} };
-  const read = new ReadReservation(call, 0, true);
-  read.add(MiB - 1);
-  assert.throws(() => read.add(1), { reason: "tooManyRequests" });
 });

@@ -7,7 +7,7 @@
  * 2. Above a *ceiling*, which is a multiple of the limit, producers of large messages wait whatever their
  *    share.
  * 3. One read at a time has the *turn*, and ignores both rules. Otherwise a range that exceeds the limit
- *    would never complete. It waits only if it does not fit into memory beside the responses being sent.
+ *    would never complete.
  * 4. Memory is taken back from clients that read slowly: see `#reclaim`.
  *
  * A *producer* is whatever adds bytes: a new "call", a "read" from the store, a small "message" on an open
@@ -43,13 +43,6 @@ export interface SendLimits {
    * response.
    */
   readonly largeReadBytes: number;
-  /**
-   * The read that has the turn waits while it and the pending responses exceed this. It fails after
-   * `turnTimeoutMs`.
-   */
-  readonly heldBytes: ByteLimit;
-  /** Measures whether the process is about to exceed its memory limit. */
-  readonly isMemoryExhausted: () => boolean;
   /** A read loses the turn once its client has been slow for this long. */
   readonly turnTimeoutMs: number;
   /**
@@ -64,8 +57,6 @@ const defaultLimits: SendLimits = {
   connectionBytes: 16 * MiB,
   serverBytes: 256 * MiB,
   largeReadBytes: largeResponseBytes,
-  heldBytes: Number.POSITIVE_INFINITY,
-  isMemoryExhausted: () => false,
   turnTimeoutMs: 5_000,
   stallTimeoutMs: 5_000,
 };
@@ -182,14 +173,7 @@ export class ServerSendBudget {
 
   /** Rule 3. */
   hasTurn(read: ReadReservation): boolean {
-    return read === this.#turn?.read && (read.isRejected || !this.#lacksMemory(read));
-  }
-
-  /** A read has a limit of its own, so only a large backlog beside it is a reason to wait. */
-  #lacksMemory({ bytes }: ReadReservation): boolean {
-    const { serverBytes, pendingBytes } = this;
-    const areBothLarge = bytes > serverBytes && pendingBytes > serverBytes;
-    return areBothLarge && bytes + pendingBytes > currentBytes(this.limits.heldBytes);
+    return read === this.#turn?.read;
   }
 
   // ---- waking producers ----
@@ -326,21 +310,11 @@ export class ServerSendBudget {
         this.#progress.get(budget)!.check(budget);
       }
       this.#reclaim();
-      this.#expireTurn();
       this.#checkLater();
     } else {
       this.#progress.clear();
     }
     this.#serveLater(this.#waiting);
-  }
-
-  /** Rejects a read that has waited too long for memory, because all other large reads wait behind it. */
-  #expireTurn(): void {
-    const read = this.#turn?.read;
-    if (read === undefined || !read.isPaused || !this.#lacksMemory(read)) return;
-
-    read.memoryWaitMs += checkIntervalMs;
-    if (read.memoryWaitMs >= this.limits.turnTimeoutMs) read.isRejected = true;
   }
 
   /**

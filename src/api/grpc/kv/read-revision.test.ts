@@ -10,7 +10,9 @@ import {
 } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { headerPrefix } from "../../../codec/header.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
+import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { OpenStreams } from "../../../server/auth/open-streams.ts";
+import { HeavyWork } from "../../../server/memory/heavy-work.ts";
 import { AuthState } from "../../../state/auth/auth-state.ts";
 import { addRole, grantPermission, revokePermission } from "../../../state/auth/roles.ts";
 import { enableAuth } from "../../../state/auth/switch.ts";
@@ -49,6 +51,7 @@ function delayedReadResponse(
     store,
     auth,
     settings: {},
+    heavyWork: new HeavyWork(new FakeClock()),
     readTimes: { now: () => 0, range: () => {}, rangeStream: () => {} },
     linearizable: (ready: () => void) => ready(),
     header: () => headerAt(store.revision),

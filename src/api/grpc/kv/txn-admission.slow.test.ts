@@ -4,6 +4,7 @@ import {
   driveServer,
   recordingWal,
   startTestServer,
+  testMemory,
   testServerOptions,
   testSettings,
 } from "../../../../test/framework/test-server.ts";
@@ -14,10 +15,10 @@ import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";
 import { loadRaftServer } from "../../../server/raft-server.ts";
-import { TxnAdmission } from "../../../server/txn-admission.ts";
 import { txn } from "../../../state/requests/kv/txn.ts";
 import { isLocalRequest } from "../redirect/needs.ts";
 import { startHeldServer, stateOf } from "../testing/held-server.ts";
+import { estimatePrevious } from "./response-size.ts";
 
 const path = "/etcdserverpb.KV/Txn";
 const MiB = 1024 * 1024;
@@ -104,8 +105,36 @@ describe("the limit on a transaction's tree", () => {
   });
 });
 
+it("a large entry without a local proposal frees garbage before it is applied", async () => {
+  const { openWal } = recordingWal();
+  const bytes = ofSize(16_000);
+  await (await startTestServer({ openWal })).propose(txn, bytes, txn.decode(bytes));
+
+  const events: string[] = [];
+  const usedBytes = () => (events.length === 0 ? 50 * MiB : 30 * MiB);
+  const collect = () => void events.push(`collected, with the key ${restarted.get("key")}`);
+  const memory = { ...testMemory(64), gauge: { usedBytes, liveBytes: usedBytes, collect } };
+  const clock = new FakeClock();
+  const options = {
+    ...testServerOptions(clock, []),
+    settings: { ...testSettings, memory },
+    openWal,
+    hasWal: true,
+  };
+  const restarted = driveServer(await (await loadRaftServer(options)).create({}), clock, []);
+  void restarted.server.start();
+
+  await restarted.pass(200);
+  assert.deepEqual([events, restarted.get("key")], [["collected, with the key undefined"], ""]);
+});
+
 describe("transactions that are not small", () => {
-  const start = () => startHeldServer({ settings: { ...testSettings, heldResponseBytesMax: 16 * MiB } });
+  const memory = {
+    ...testMemory(64),
+    gauge: { usedBytes: () => 40 * MiB, liveBytes: () => 40 * MiB, collect() {} },
+  };
+  const start = () =>
+    startHeldServer({ settings: { ...testSettings, heldResponseBytesMax: 16 * MiB, memory } });
 
   it("take turns, all succeed, and do not delay smaller ones", async () => {
     const test = await start();
@@ -133,7 +162,7 @@ describe("transactions that are not small", () => {
     assert.equal(test.get("b0"), undefined);
   });
 
-  it("keep their turn while the log holds them, and are not applied if cancelled before it", async () => {
+  it("give up their turn when they are cancelled, and are not applied if that was before it", async () => {
     const test = await start();
     test.stallLog();
     const [proposed, waiting, last] = ["a", "b", "c"].map((prefix) => test.start(path, puts(1100, prefix)));
@@ -141,7 +170,7 @@ describe("transactions that are not small", () => {
     waiting!.call.cancel();
     proposed!.call.cancel();
     await test.pass(200);
-    assert.equal(test.server.pendingProposals, 1);
+    assert.equal(test.server.pendingProposals, 2);
 
     await test.resumeLog();
     assert.equal(stateOf(last!), "ok");
@@ -169,21 +198,69 @@ describe("transactions that are not small", () => {
     assert.equal(states[7], "ok");
   });
 
-  it("of one connection leave turns for the others, up to a limit for all", () => {
-    const limits = { maxTxnOps: 128, heldResponseBytesMax: 16 * MiB };
-    const admission = new TxnAdmission(limits, { monotonicMs: () => 0 }, recordingLogger());
-    const add = (account: { waitingRequests: number }) => {
-      let isStarted = false;
-      const sender = { peer: { account }, onCancel() {} };
-      admission.add(128, { sender, start: () => (isStarted = true), fail: assert.ifError });
-      return isStarted;
-    };
-
-    const stuck = { waitingRequests: 0 };
-    for (let count = 0; count < 100; count++) add(stuck);
-    assert.equal(add({ waitingRequests: 0 }), true);
-
-    for (let count = 0; count < 100; count++) add({ waitingRequests: 0 });
-    assert.equal(add({ waitingRequests: 0 }), false);
+  it("keep their reservations when they are cancelled, because the log may still commit them", async () => {
+    const test = await start();
+    test.stallLog();
+    for (const prefix of "abcdefgh") {
+      const { call } = test.start(path, puts(8000, prefix));
+      await test.pass(200);
+      call.cancel();
+    }
+    assert.equal(test.server.pendingProposals, 2);
   });
+});
+
+describe("small writes that return large values", () => {
+  const key = encodeUtf8("large");
+  const messages = {
+    put: ["/etcdserverpb.KV/Put", encode("PutRequest", { key, prev_kv: true, ignore_value: true })],
+    transaction: [path, encode("TxnRequest", { success: [put("key"), { request_range: { key } }] })],
+    "transaction with a range": [
+      path,
+      encode("TxnRequest", {
+        success: [put("key"), { request_range: { key, range_end: Uint8Array.of(0), limit: 1n } }],
+      }),
+    ],
+  } as const;
+
+  it("make the member read nothing for a connection without an identity", async (context) => {
+    const test = await startHeldServer({ settings: { ...testSettings, memory: testMemory(64) } });
+    const get = context.mock.method(test.server.store, "get");
+    const readsFor = (isAnonymous: boolean) => {
+      const server = Object.create(test.server, {
+        auth: { value: { enabled: true } },
+        pendingProposals: { value: 100 },
+        store: { value: test.server.store },
+      });
+      estimatePrevious(server, { peer: { account: { isAnonymous } } }, key);
+      return get.mock.callCount();
+    };
+    assert.deepEqual([readsFor(true), readsFor(false)], [0, 1]);
+  });
+
+  it("do not include the transactions of a lock, whose ranges have small values", async () => {
+    const test = await startHeldServer({ settings: { ...testSettings, memory: testMemory(64) } });
+    await test.put("large", "small");
+    test.stallLog();
+    for (let count = 0; count < 60; count++) test.start(...messages["transaction with a range"]);
+    await test.pass(200);
+    assert.equal(test.server.pendingProposals, 60);
+  });
+
+  for (const [name, [method, message]] of Object.entries(messages)) {
+    it(`are proposed only as far as their responses fit: ${name}`, async () => {
+      const test = await startHeldServer({ settings: { ...testSettings, memory: testMemory(64) } });
+      await test.put("large", "v".repeat(1_500_000));
+      test.stallLog();
+      const calls = Array.from({ length: 60 }, () => test.start(method, message));
+      const small = test.start("/etcdserverpb.KV/Put", encode("PutRequest", { key: encodeUtf8("small") }));
+      await test.pass(200);
+      const proposedBytes = (test.server.pendingProposals - 1) * 1_500_000;
+      assert.ok(proposedBytes > 0 && proposedBytes < 48 * MiB, `${proposedBytes} bytes`);
+
+      await test.resumeLog();
+      await test.pass(500);
+      assert.deepEqual(new Set([small, ...calls].map(stateOf)), new Set(["ok"]));
+    });
+  }
 });

@@ -1,10 +1,10 @@
 /** KV.Txn. A read-only transaction is served like a Range; all others are proposed to Raft. */
 
 import type { ResponseChunk } from "../../../codec/delete-range.ts";
-import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
+import { type EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
-import type { RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
-import { bytesPerTxnOp, countTxnOps } from "../../../codec/txn-ops.ts";
+import type { RangeRequest, RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
+import { bytesPerDecodedOp, bytesPerTxnOp, countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
   encodeTxnResponse,
@@ -13,16 +13,18 @@ import {
   isSmallTxnResponse,
 } from "../../../codec/txn-response.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import { makeRoomFor } from "../../../runtime/memory/memory-pressure.ts";
+import { requestTimeoutMs } from "../../../replication/log.ts";
+import type { EndJob } from "../../../server/memory/heavy-work.ts";
+import { reservedBytesOf } from "../../../server/propose/large-writes.ts";
 import { heldResponseBytesMax } from "../../../server/server-options.ts";
-import { mediumTxnOpsMax, smallTxnOpsMax } from "../../../server/txn-admission.ts";
+import { checkTxnOps } from "../../../server/txn-limit.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../../state/auth/permission.ts";
 import { checkTxnInSteps } from "../../../state/mvcc/check/check-txn.ts";
 import { ResponseTooLargeError } from "../../../state/mvcc/read/range.ts";
-import { mayExceedResponseLimit, type TxnReadOptions } from "../../../state/mvcc/read/txn-reads.ts";
+import { mayExceedResponseLimit, readsOf, type TxnReadOptions } from "../../../state/mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../../state/requests/kv/txn.ts";
-import { runRead, runUnaryRead } from "../../../transport/admission/backpressure.ts";
+import { runUnaryRead, runWithinSendBudget } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../../transport/grpc.ts";
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
@@ -30,49 +32,66 @@ import { respondInSteps, statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { ServerView } from "../server-view.ts";
 import { respondWithOmittedRows, withoutOmittedRows } from "./omitted-rows.ts";
-import { TxnTurn } from "./txn-turn.ts";
+import { estimateResponse } from "./response-size.ts";
+
+/** A transaction up to this size is no heavy work. The request budget covers it. */
+const smallTxnOpsMax = 16;
+/** What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a range. */
+const appliedBytes = { op: 512, key: 320, range: 832 };
+/** What the encoding of an operation's response takes. */
+const encodedOpBytes = 256;
+/** The codes of a wait that the log has not completed. */
+const stalledCodes: readonly GrpcCode[] = [
+  GrpcCode.unavailable,
+  GrpcCode.deadlineExceeded,
+  GrpcCode.canceled,
+];
+
+/** The job of a transaction that is not small. It lasts while the decoded form is in memory. */
+interface TxnJob {
+  readonly ops: number;
+  readonly end: EndJob;
+}
 
 export const txnMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Txn",
   // Transactions that write are authorized at apply time.
   access: "in the handler",
   learnerServes: "none",
-  checkElements: (server, count) => server.txnAdmission.checkOps(count),
+  checkElements: (server, count) => checkTxnOps(count, server.settings, server.logger),
   handler: txnHandler,
 };
 
 function txnHandler(server: ServerView): SingleRequestHandler {
-  const { txnAdmission } = server;
+  const timeoutMs = requestTimeoutMs(server.settings);
   return unary((call, message) => {
     const ops = countTxnOps(message);
     if (ops <= smallTxnOpsMax) return startTxn(server, call, message, undefined);
 
-    txnAdmission.checkOps(ops);
-    txnAdmission.add(ops, {
-      sender: call,
-      start(end) {
-        try {
-          if (ops > mediumTxnOpsMax) makeRoomFor(ops * bytesPerTxnOp);
-          startTxn(server, call, message, new TxnTurn(server.clock, call, end));
-        } catch (error) {
-          call.fail(statusOf(error));
-        }
-      },
-      fail: (error) => call.fail(error),
-    });
+    checkTxnOps(ops, server.settings, server.logger);
+    const start = (end: EndJob): void => {
+      try {
+        startTxn(server, call, message, { ops, end });
+      } catch (error) {
+        failTxn(call, { ops, end }, statusOf(error));
+      }
+    };
+    server.heavyWork.start(call, { bytes: ops * bytesPerTxnOp, timeoutMs }, start, (error) =>
+      call.fail(error),
+    );
   });
 }
 
-function startTxn(server: ServerView, call: GrpcCall, message: Uint8Array, turn: TxnTurn | undefined): void {
+function startTxn(server: ServerView, call: GrpcCall, message: Uint8Array, job: TxnJob | undefined): void {
   const request = decodeTxnRequest(message, server.settings.maxTxnOps);
   const check = checkTxnInSteps(request, server.settings.maxTxnOps);
-  const execute = () => executeTxn(server, call, request, message, turn);
+  const execute = () => executeTxn(server, call, request, message, job);
   if (check.next().done) execute();
   else
     server.runSteps(
       check,
       execute,
-      (error) => call.fail(error),
+      (error) => failTxn(call, job, error),
       () => call.cancelled,
     );
 }
@@ -82,13 +101,13 @@ function executeTxn(
   call: GrpcCall,
   request: TxnRequest,
   message: Uint8Array,
-  turn: TxnTurn | undefined,
+  job: TxnJob | undefined,
 ): void {
   if (everyOp(request, isRead)) {
     const startMs = server.readTimes.now();
     const failed = (error: EtcdError) => {
       server.readTimes.txn(request, startMs, error);
-      call.fail(error);
+      failTxn(call, job, error);
     };
     const readFor = (caller: Caller | undefined, onDenied: typeof failed) =>
       readTxn(server, call, {
@@ -97,49 +116,67 @@ function executeTxn(
         caller,
         startMs,
         failed: onDenied,
-        turn,
+        job,
       });
     const read = () => withCaller(server, call, readFor, failed);
     if (isSerializable(request)) server.catchUpTo(highestRevision(request), read);
-    else linearize(server, turn, read, failed);
+    else linearize(server, call, job, { ready: read, failed });
     return;
   }
-  const propose = (reservation?: ReadReservation) =>
-    proposeTxn(server, call, { request, bytes: message, reservation, turn });
-  const { maxRequestBytes } = server.settings;
-  if (mayExceedResponseLimit(request, maxRequestBytes, heldResponseBytesMax(server.settings))) {
-    checkResponseSize(server, call, { request, bytes: message, turn }, propose);
-  } else propose();
+
+  const reads = readsOf(request);
+  const opBytes = job === undefined ? 0 : appliedBytesOf(server, job.ops, reads);
+  const write = { request, bytes: message, job, applyBytes: opBytes };
+
+  const { settings } = server;
+  const mayBeTooLarge = mayExceedResponseLimit(
+    request,
+    settings.maxRequestBytes,
+    heldResponseBytesMax(settings),
+  );
+  const responseBytes = mayBeTooLarge ? undefined : estimateResponse(server, call, reads);
+  if (responseBytes === undefined) checkResponseSize(server, call, write);
+  else proposeTxn(server, call, { ...write, applyBytes: opBytes + responseBytes });
 }
 
+function appliedBytesOf({ log, cluster }: ServerView, ops: number, reads: readonly RangeRequest[]): number {
+  // A follower decodes the entry again when the leader has sent it back.
+  const opBytes = appliedBytes.op + (log.leader === cluster.localId ? 0 : bytesPerDecodedOp);
+  const bytesOf = ({ rangeEnd }: RangeRequest) =>
+    rangeEnd.length === 0 ? appliedBytes.key : appliedBytes.range;
+  return reads.reduce((bytes, read) => bytes + bytesOf(read), ops * opBytes);
+}
+
+/** The transactions that wait behind one which the log has not completed must expire together. */
+function failTxn(call: GrpcCall, job: TxnJob | undefined, error: EtcdError): void {
+  job?.end(!stalledCodes.includes(error.code));
+  call.fail(error);
+}
+
+/** The log keeps its callbacks until its own timeout, and must not keep a large cancelled request with them. */
 function linearize(
   server: ServerView,
-  turn: TxnTurn | undefined,
-  ready: () => void,
-  failed: (error: EtcdError) => void,
+  call: GrpcCall,
+  job: TxnJob | undefined,
+  waiter: { readonly ready: () => void; readonly failed: (error: EtcdError) => void } | undefined,
 ): void {
-  if (turn === undefined) {
-    server.linearizable(ready, failed);
-    return;
+  if (job !== undefined) {
+    call.onCancel(() => {
+      waiter = undefined;
+    });
   }
-
-  turn.startWait();
   server.linearizable(
-    () => {
-      turn.endWait();
-      ready();
-    },
-    (error) => {
-      turn.endWait(error);
-      failed(error);
-    },
+    () => waiter?.ready(),
+    (error) => waiter?.failed(error),
   );
 }
 
 interface TxnWrite {
-  readonly turn: TxnTurn | undefined;
+  readonly job: TxnJob | undefined;
   readonly request: TxnRequest;
   readonly bytes: Uint8Array;
+  /** @see ProposedRequest.applyBytes */
+  readonly applyBytes: number;
   /** Holds the send budget that the size check reserved, until the response is queued. */
   readonly reservation?: ReadReservation | undefined;
 }
@@ -147,20 +184,22 @@ interface TxnWrite {
 function proposeTxn(
   server: ServerView,
   call: GrpcCall,
-  { request, bytes, reservation, turn }: TxnWrite,
+  { request, bytes, applyBytes, reservation, job }: TxnWrite,
 ): void {
-  turn?.startWait();
-  proposeFor(server, call, { kind: txn, request, bytes, origin: call }, (error, response) => {
-    turn?.endWait(error);
-    if (error || isSmallTxnResponse(response!)) {
-      turn?.end();
+  proposeFor(server, call, { kind: txn, request, bytes, applyBytes, origin: call }, (error, response) => {
+    if (error) {
       reservation?.end();
-      if (error) call.fail(error);
-      else call.respond(encodeTxnResponse(server.header(), response!));
+      failTxn(call, job, error);
+      return;
+    }
+    if (isSmallTxnResponse(response!)) {
+      job?.end();
+      reservation?.end();
+      call.respond(encodeTxnResponse(server.header(), response!));
       return;
     }
 
-    const chunks = encodeInTurn(server.header(), response!, turn);
+    const chunks = encodeInJob(server, server.header(), response!, job);
     if (hasOmittedRows(response!)) {
       reservation?.end();
       respondWithOmittedRows(server, call, chunks);
@@ -169,8 +208,9 @@ function proposeTxn(
 
     const steps = withoutOmittedRows(chunks);
     const done = (parts: Uint8Array[]) => call.respondParts(parts);
+    const failed = (failure: EtcdError) => call.fail(failure);
     if (reservation === undefined) respondInSteps(server, call, steps);
-    else runRead(server, { call, reservation, steps, done, failed: (failure) => call.fail(failure) });
+    else runWithinSendBudget(server, { call, reservation, steps, done, failed });
   });
 }
 
@@ -179,12 +219,10 @@ function proposeTxn(
  * and apply stays the same as in etcd. Every other error is left to apply, which reports them in etcd's
  * order.
  */
-function checkResponseSize(
-  server: ServerView,
-  call: GrpcCall,
-  { request, bytes, turn }: TxnWrite,
-  propose: (reservation?: ReadReservation) => void,
-): void {
+function checkResponseSize(server: ServerView, call: GrpcCall, write: TxnWrite): void {
+  const { request, bytes, job } = write;
+  const propose = () => proposeTxn(server, call, write);
+  const withResponse = (reservation: ReadReservation) => write.applyBytes + reservation.bytes - bytes.length;
   const check = (caller: Caller | undefined) => {
     try {
       checkTxnPermission(server.auth.state, caller, request);
@@ -193,44 +231,46 @@ function checkResponseSize(
       return;
     }
     runUnaryRead(server, {
-      isHeld: true,
       call,
       requestBytes: bytes.length,
-      steps: (reservation) => server.store.checkTxnResponseSize(request, readOptions(server, reservation)),
+      *steps(reservation) {
+        yield* server.store.checkTxnResponseSize(request, readOptions(server, reservation));
+
+        // A read can give up its turn if the work behind it has the memory, which a reservation cannot.
+        reservation.neededBytes = reservedBytesOf(bytes, withResponse(reservation));
+        yield;
+      },
       done: (_, reservation) => {
-        propose(reservation);
+        proposeTxn(server, call, { ...write, applyBytes: withResponse(reservation), reservation });
         return true;
       },
       failed(error) {
         const lacksMemory = error instanceof ResponseTooLargeError || error.reason === "tooManyRequests";
-        if (lacksMemory) call.fail(error);
+        if (lacksMemory) failTxn(call, job, error);
         else propose();
       },
     });
   };
-  linearize(
-    server,
-    turn,
-    () => withCaller(server, call, check),
-    (error) => call.fail(error),
-  );
+  linearize(server, call, job, {
+    ready: () => withCaller(server, call, check),
+    failed: (error) => failTxn(call, job, error),
+  });
 }
 
 /** A read-only transaction. */
 interface TxnRead {
   readonly request: TxnRequest;
   readonly requestBytes: number;
-  readonly turn: TxnTurn | undefined;
+  readonly job: TxnJob | undefined;
   readonly caller: Caller | undefined;
   readonly startMs: number;
   readonly failed: (error: EtcdError) => void;
 }
 
 function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
-  const { request, caller, startMs, failed, turn } = read;
+  const { request, caller, startMs, failed, job } = read;
   checkTxnPermission(server.auth.state, caller, request);
   runUnaryRead(server, {
-    isHeld: true,
     call,
     requestBytes: read.requestBytes,
     steps: (reservation) => readAllowed(server, request, caller, reservation),
@@ -238,26 +278,33 @@ function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
       server.readTimes.txn(request, startMs, response);
       const header = server.headerAt(response.revision);
       if (isSmallTxnResponse(response)) {
-        turn?.end();
+        job?.end();
         return call.respond(encodeTxnResponse(header, response));
       }
 
-      const steps = withoutOmittedRows(encodeInTurn(header, response, turn));
+      const steps = withoutOmittedRows(encodeInJob(server, header, response, job));
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
-      runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
+      runWithinSendBudget(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;
     },
     failed,
   });
 }
 
-function encodeInTurn(
+/** The encoding cannot wait for memory, so other work must leave it some. */
+function* encodeInJob(
+  server: ServerView,
   header: HeaderFields,
   response: TxnResponse,
-  turn: TxnTurn | undefined,
+  job: TxnJob | undefined,
 ): Steps<ResponseChunk[]> {
-  const encoding = encodeTxnResponseChunks(header, response);
-  return turn === undefined ? encoding : turn.endAfter(encoding);
+  const release = server.heavyWork.hold((job?.ops ?? 0) * encodedOpBytes);
+  try {
+    return yield* encodeTxnResponseChunks(header, response);
+  } finally {
+    release();
+    job?.end();
+  }
 }
 
 function* readAllowed(

@@ -9,7 +9,6 @@ import type { Steps } from "../../../lib/steps.ts";
 import type { Caller } from "../../../state/auth/caller.ts";
 import { checkRange, checkUser, checkWrite, isAdmin } from "../../../state/auth/permission.ts";
 import { asCaller, type CallerCall } from "../caller.ts";
-import { stepped } from "../handler.ts";
 import type { LeaseSource, ServerView } from "../server-view.ts";
 
 const oneKey = new Uint8Array(0);
@@ -29,7 +28,10 @@ export function checkLeases(
     checkUser(state, caller);
     if (caller === undefined || isAdmin(state, caller)) return caller;
     const { revision } = state;
-    await stepped(server, call, check(caller));
+    // The check keeps no keys, and a renewal must not wait for heavy work.
+    await new Promise<void>((resolve, reject) => {
+      server.runSteps(check(caller), resolve, reject, () => call.cancelled);
+    });
     // Some keys were checked against outdated permissions.
     if (state.revision !== revision) throw errors.authOldRevision();
     return caller;

@@ -1,12 +1,8 @@
 /** Maintenance.Hash and Maintenance.HashKV. */
-import { WorkSlots } from "../../../server/work-slots.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
-import { responseHeader, steppedInSlot, unaryMessages } from "../handler.ts";
+import { responseHeader, stepped, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../server-view.ts";
-
-/** A hash holds the changed keys and a page of rows. No memory budget counts those. */
-const newSlots = () => new WorkSlots(1, 1_024);
 
 /** Maintenance.Hash. */
 export const hashMethod: RpcMethod<MaintenanceSource> = {
@@ -17,9 +13,8 @@ export const hashMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function hashHandler(server: MaintenanceSource): SingleRequestHandler {
-  const slots = newSlots();
   return unaryMessages("HashRequest", "HashResponse", async (_request, call) => {
-    const { hash, revision } = await steppedInSlot(server, call, slots, () => server.hashes.all());
+    const { hash, revision } = await stepped(server, call, () => server.hashes.all());
     return { header: responseHeader(server, revision), hash };
   });
 }
@@ -33,11 +28,10 @@ export const hashKvMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
-  const slots = newSlots();
   return unaryMessages("HashKVRequest", "HashKVResponse", async (request, call) => {
     const revision = Number(request.revision);
     await new Promise<void>((resolve) => server.catchUpTo(revision, resolve));
-    const result = await steppedInSlot(server, call, slots, () => server.hashes.keys(revision));
+    const result = await stepped(server, call, () => server.hashes.keys(revision));
     return {
       header: responseHeader(server, result.revision),
       hash: result.hash,

@@ -2,14 +2,16 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
+import { testMemory } from "../../../../test/framework/test-server.ts";
 import type { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { type SnapshotResponse, SnapshotResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
-import { FakeClock } from "../../../lib/testing/fake-clock.ts";
+import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { OpenStreams } from "../../../server/auth/open-streams.ts";
+import { HeavyWork } from "../../../server/memory/heavy-work.ts";
 import { AuthState } from "../../../state/auth/auth-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../../state/snapshot/database-snapshot.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
@@ -22,13 +24,14 @@ const noDependencies = {} as ServiceDependencies;
 /** A call that accepts `capacity` messages before it must be drained. */
 class TestCall {
   readonly messages: SnapshotResponse[] = [];
-  readonly peer = { address: "", secure: false };
+  readonly path = snapshotMethod.path;
+  readonly peer = { address: "", secure: false, account: {} };
   cancelled = false;
   ended = false;
   error: EtcdError | undefined;
   capacity: number;
   #onDrain = () => {};
-  #onCancel = () => {};
+  readonly #onCancel: (() => void)[] = [];
 
   constructor(capacity = Number.POSITIVE_INFINITY) {
     this.capacity = capacity;
@@ -52,7 +55,7 @@ class TestCall {
   }
 
   onCancel(callback: () => void): void {
-    this.#onCancel = callback;
+    this.#onCancel.push(callback);
   }
 
   drain(capacity: number): void {
@@ -62,7 +65,7 @@ class TestCall {
 
   cancel(): void {
     this.cancelled = true;
-    this.#onCancel();
+    for (const callback of this.#onCancel) callback();
   }
 }
 
@@ -94,12 +97,14 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
       test.closed++;
     },
   };
+  const clock = new FakeClock();
   test.source = {
     status: { versions: { server: "3.7.4", storage: "3.7.0" } },
     logger: silentLogger,
-    settings: { heldResponseBytesMax: 112 * 1024 * 1024 },
+    heavyWork: new HeavyWork(clock, testMemory(96)),
+    lessor: { size: 1 },
     auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
-    clock: new FakeClock(),
+    clock,
     maintenance: {
       openSnapshot: async (reader: SnapshotReader) => {
         test.reader = reader;
@@ -121,8 +126,7 @@ async function start(test: TestSource, call: TestCall): Promise<void> {
   snapshotMethod
     .handler(test.source, noDependencies)
     .onRequest(call as unknown as GrpcCall, new Uint8Array(0));
-  await Promise.resolve();
-  await Promise.resolve();
+  await settle();
 }
 
 describe("Maintenance.Snapshot", () => {
@@ -172,10 +176,13 @@ describe("Maintenance.Snapshot", () => {
   });
 
   it("sends as many at once as fit into memory, and the next when one has ended", async () => {
-    const handler = snapshotMethod.handler(sourceOf(1000).source, noDependencies);
+    const { source } = sourceOf(1000);
+    const handler = snapshotMethod.handler(source, noDependencies);
     const calls = Array.from({ length: 6 }, () => new TestCall(1));
     const started = async () => {
-      await new Promise((resolve) => setImmediate(resolve));
+      await settle();
+      (source.clock as FakeClock).runIteration();
+      await settle();
       return calls.map(({ messages }) => messages.length > 0);
     };
 
@@ -202,8 +209,8 @@ describe("Maintenance.Snapshot", () => {
       return calls[3]!.messages.length > 0;
     };
 
-    assert.equal(await lastHasStartedAfter(29_000), false);
-    assert.equal(await lastHasStartedAfter(31_000), true);
+    assert.equal(await lastHasStartedAfter(4_900), false);
+    assert.equal(await lastHasStartedAfter(200), true);
   });
 
   it("fails when reading the snapshot fails", async () => {

@@ -5,14 +5,11 @@
 
 import { createHash } from "node:crypto";
 import { encodeSnapshotResponse } from "../../../codec/snapshot.ts";
-import type { Clock, Timer } from "../../../lib/clock.ts";
 import { formatGoDuration } from "../../../lib/go-duration.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../../lib/steps.ts";
 import { encodeUtf8 } from "../../../lib/utf8.ts";
-import { heldResponseBytesMax } from "../../../server/server-options.ts";
-import { WorkSlots } from "../../../server/work-slots.ts";
 import { checkAdmin } from "../../../state/auth/permission.ts";
 import type { DatabaseSnapshot } from "../../../state/snapshot/database-snapshot.ts";
 import { runRead } from "../../../transport/admission/backpressure.ts";
@@ -31,54 +28,43 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
   handler: snapshotHandler,
 };
 
-/** A snapshot holds a few pages of history, and a copy of all leases, users and roles. */
-const bytesPerSnapshot = 32 * 1024 * 1024;
-const snapshotsWaitingMax = 1_024;
-const stallMs = 30_000;
-
-/** A client that has stopped reading, such as a suspended one, must not keep every later backup waiting. */
-function untilOverOrStalled(clock: Clock, over: Promise<void>, sending: SnapshotCall): Promise<void> {
-  return new Promise((resolve) => {
-    const checkLater = (sentBytes: number): Timer =>
-      clock.after(stallMs, () => {
-        if (sending.sentBytes === sentBytes && sending.waitsForClient) resolve();
-        else timer = checkLater(sending.sentBytes);
-      });
-
-    let timer = checkLater(sending.sentBytes);
-    void over.then(() => {
-      timer.cancel();
-      resolve();
-    });
-  });
-}
+/** What a snapshot's copy of a lease takes. */
+const copiedLeaseBytes = 40;
 
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
-  const fitting = Math.floor(heldResponseBytesMax(server.settings) / bytesPerSnapshot);
-  const slots = new WorkSlots(Math.max(1, fitting), snapshotsWaitingMax);
-
   return serverStreaming((call, message) => {
     parse("SnapshotRequest", message);
-    const reader = {
-      isCancelled: () => call.cancelled,
-      onAborted: (error: Error) => call.fail(statusOf(error)),
-    };
     const { state } = server.auth;
     withCaller(server, call, (caller) => {
       checkAdmin(state, caller);
       const release = keepAuthorized(server, call, caller, (current) => checkAdmin(state, current));
       const send = async () => {
-        if (call.cancelled) return;
-
-        const snapshot = await server.maintenance.openSnapshot(reader);
-        const over = Promise.withResolvers<void>();
-        const sending = new SnapshotCall(server, call, snapshot, over.resolve);
-        sending.start();
-        await untilOverOrStalled(server.clock, over.promise.then(release), sending);
+        const snapshot = await openSnapshot(server, call);
+        await new Promise<void>((resolve) => new SnapshotCall(server, call, snapshot, resolve).start());
+        release();
       };
-      slots.run(send).catch((error: unknown) => call.fail(statusOf(error)));
+      server.heavyWork.run(call, send).catch((error: unknown) => call.fail(statusOf(error)));
     });
   });
+}
+
+/** The copy of the leases, users and roles blocks the store's writes, so it cannot pause for memory. */
+async function openSnapshot(server: MaintenanceSource, call: GrpcCall): Promise<DatabaseSnapshot> {
+  // The footprint counts each name and key twice.
+  const copyBytes = copiedLeaseBytes * server.lessor.size + server.auth.state.footprint / 2;
+  const release = await new Promise<() => void>((resolve, reject) => {
+    server.heavyWork.reserve(call, copyBytes, resolve, reject);
+  });
+
+  try {
+    return await server.maintenance.openSnapshot({
+      isCancelled: () => call.cancelled,
+      onCopied: release,
+      onAborted: (error) => call.fail(statusOf(error)),
+    });
+  } finally {
+    release();
+  }
 }
 
 class SnapshotCall {
@@ -103,15 +89,6 @@ class SnapshotCall {
     this.#snapshot = snapshot;
     this.#version = encodeUtf8(server.status.versions.storage);
     this.#startMs = server.clock.monotonicMs();
-  }
-
-  get sentBytes(): number {
-    return this.#sentBytes;
-  }
-
-  /** On a slow host, reading the store can also take long between two chunks. */
-  get waitsForClient(): boolean {
-    return !this.#running || this.#reservation.isPaused;
   }
 
   start(): void {

@@ -4,7 +4,7 @@ import { fromBinary } from "../../../codec/messages.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
 import { countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
-import { type TxnLimitSettings, txnOpsMax } from "../../../server/txn-admission.ts";
+import { type TxnLimitSettings, txnOpsMax } from "../../../server/txn-limit.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import { isSerializable } from "../kv/txn.ts";
 

@@ -12,7 +12,7 @@ import {
 } from "../../../replication/log.ts";
 import type { TokenProvider } from "../../../server/auth/token-provider.ts";
 import { type Availability, redirectError } from "../../../server/availability.ts";
-import type { TxnLimitSettings } from "../../../server/txn-admission.ts";
+import type { TxnLimitSettings } from "../../../server/txn-limit.ts";
 import type { Authenticator } from "../../../transport/admission/account.ts";
 import { type Credentials, followsRedirects } from "../../../transport/admission/credentials.ts";
 import type { GrpcCall } from "../../../transport/grpc.ts";

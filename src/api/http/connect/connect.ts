@@ -20,7 +20,7 @@ import {
 } from "../../../transport/http.ts";
 import { BatchedMessage } from "../../../transport/local/batched-message.ts";
 import { LocalCall, type ResponseMessage, sizeOf } from "../../../transport/local/local-call.ts";
-import { RequestConverter } from "../json/convert-request.ts";
+import { type Conversions, RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { isSingleStep, messageJson, writeMessage } from "../json/responses.ts";
 import { streamJson, unsharedBytesMax } from "../json/stream-json.ts";
@@ -43,6 +43,7 @@ import { EnvelopeReader, singleMessageReader } from "./request-framing.ts";
 
 export interface ConnectOptions {
   readonly routes: GrpcRoutes;
+  readonly heavyWork: Conversions;
   readonly records?: CallRecords | undefined;
   /** Maximum size of a request message, as protobuf. */
   readonly maxReceiveBytes: number;
@@ -202,7 +203,7 @@ function createDecoder(
   const { call, method, protocol, options } = exchange;
   if (!protocol.isJson) return (message) => message;
 
-  const converter = new RequestConverter(request, call);
+  const converter = new RequestConverter(request, call, options.heavyWork);
   const checkElements = elementCheckOf(options.routes, method.path);
   return async (json) => {
     const steps = parseDocument(schemaOf(method.input), json, requestBytesMax(exchange), { checkElements });

@@ -1,39 +1,40 @@
 /** Schedules the conversion of JSON requests, which takes much longer than receiving them. */
-import { errors } from "../../../codec/errors/table.ts";
-import { FairQueue } from "../../../lib/fair-queue.ts";
 import type { Steps } from "../../../lib/steps.ts";
+import type { HeavyWork } from "../../../server/memory/heavy-work.ts";
+import type { Sender } from "../../../server/sender.ts";
 import type { HttpRequest } from "../../../transport/http.ts";
 import type { BodyOptions } from "../request-body.ts";
 import { runSteps } from "../text-stream.ts";
 import { isSmall } from "./requests.ts";
 
-/**
- * The waiting conversions of each size class in which one is running. They run one at a time, because parsed
- * JSON takes many times the memory of its text. Connections take turns, and the text of a waiting request
- * stays charged to its connection.
- */
-const queues = new Map<number, FairQueue<() => void>>();
+/** A conversion holds this multiple of its text: the string, the parsed values and the message. */
+const parsedFactor = 4;
+
+export type Conversions = Pick<HeavyWork, "run" | "steps">;
 
 /** Converts the messages of one request, one after the other. */
 export class RequestConverter {
   /** Whether `convert` has failed because the caller has no identity. */
   isDenied = false;
   readonly #call: BodyOptions["call"];
+  readonly #heavyWork: Conversions;
   #isAborted = false;
-  #leaveQueue: (() => void) | undefined;
+  /** The listeners of the current conversion. A stream can have any number of conversions. */
+  #onAbort: (() => void)[] = [];
 
-  constructor(request: HttpRequest, call: BodyOptions["call"]) {
+  constructor(request: HttpRequest, call: BodyOptions["call"], heavyWork: Conversions) {
     this.#call = call;
+    this.#heavyWork = heavyWork;
     request.onAbort(() => {
       this.#isAborted = true;
-      this.#leaveQueue?.();
+      for (const listener of this.#onAbort) listener();
     });
   }
 
   /**
-   * Runs the `steps` that convert `json`.
-   * @throws EtcdError if `json` is not small and the caller has no identity, or if the request is aborted
-   * while it waits.
+   * Runs the `steps` that convert `json`. While they wait, the text stays charged to its connection.
+   * @throws EtcdError if `json` is not small and the caller has no identity, if the request is aborted, or if
+   * memory stays short.
    */
   async convert(json: Uint8Array, steps: Steps<Uint8Array>): Promise<Uint8Array> {
     if (isSmall(json)) return runSteps(steps);
@@ -41,30 +42,22 @@ export class RequestConverter {
     const denial = await this.#call.peer.account?.require(this.#call);
     this.isDenied = denial !== undefined;
     if (denial !== undefined) throw denial;
-    if (this.#isAborted) throw errors.contextCanceled();
 
-    // Each class spans a factor of four, so that a conversion does not wait for a much longer one.
-    const sizeClass = Math.clz32(json.length) >> 1;
-    const queue = queues.get(sizeClass);
-    if (queue === undefined) queues.set(sizeClass, new FairQueue());
-    else await this.#wait(queue);
-
-    try {
-      return await runSteps(steps);
-    } finally {
-      const next = queues.get(sizeClass)!.take();
-      if (next === undefined) queues.delete(sizeClass);
-      else next();
-    }
+    const sender = this.#newSender();
+    const convert = () => runSteps(this.#heavyWork.steps(sender, steps));
+    return this.#heavyWork.run(sender, convert, { kind: "JSON", bytes: parsedFactor * json.length });
   }
 
-  #wait(waiting: FairQueue<() => void>): Promise<void> {
-    const path = [this.#call.peer.address];
-    return new Promise((resolve, reject) => {
-      waiting.put(path, resolve);
-      this.#leaveQueue = () => {
-        if (waiting.remove(path, resolve)) reject(errors.contextCanceled());
-      };
-    });
+  #newSender(): Sender {
+    const isAborted = () => this.#isAborted;
+    this.#onAbort = [];
+    return {
+      path: this.#call.path,
+      peer: this.#call.peer,
+      get cancelled() {
+        return isAborted();
+      },
+      onCancel: (listener) => (isAborted() ? listener() : void this.#onAbort.push(listener)),
+    };
   }
 }

@@ -4,6 +4,7 @@ import { startTestServer } from "../../../../test/framework/test-server.ts";
 import { Metrics } from "../../../lib/metrics.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { systemClock } from "../../../runtime/system-clock.ts";
+import { HeavyWork } from "../../../server/memory/heavy-work.ts";
 import type { GrpcRoutes } from "../../../transport/grpc.ts";
 import { TestServer } from "../../../transport/testing/test-server.ts";
 import { createAuthenticator } from "../../grpc/caller.ts";
@@ -24,6 +25,7 @@ export function testHttpOptions(routes: GrpcRoutes): HttpOptions {
   return {
     services,
     routes,
+    heavyWork: new HeavyWork(systemClock),
     metrics: new Metrics(),
     logger: silentLogger,
     health: {

@@ -169,9 +169,26 @@ function pairsOfOp(op: RequestOp): number {
   if (op.kind === "txn") return pairsMax(op.txn);
 
   const read = readOf(op);
-  if (read === undefined) return 0;
-  if (read.rangeEnd.length === 0) return 1;
-  return read.limit > 0 ? read.limit : Number.POSITIVE_INFINITY;
+  return read === undefined ? 0 : pairsOfRead(read);
+}
+
+/** The most pairs that a read can return. */
+export function pairsOfRead({ rangeEnd, limit }: Pick<RangeRequest, "rangeEnd" | "limit">): number {
+  if (rangeEnd.length === 0) return 1;
+  return limit > 0 ? limit : Number.POSITIVE_INFINITY;
+}
+
+/** Returns the ranges whose pairs a transaction may return, in both branches. */
+export function readsOf({ success, failure }: TxnRequest, reads: RangeRequest[] = []): RangeRequest[] {
+  for (const op of success) addReads(op, reads);
+  for (const op of failure) addReads(op, reads);
+  return reads;
+}
+
+function addReads(op: RequestOp, reads: RangeRequest[]): void {
+  const read = readOf(op);
+  if (read !== undefined) reads.push(read);
+  else if (op.kind === "txn") readsOf(op.txn, reads);
 }
 
 /** The range whose pairs an operation returns, if it returns any. */

@@ -16,7 +16,6 @@ import type {
   TxnResponse,
 } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
-import { currentBytes } from "../../../lib/byte-limit.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Layers } from "../overlay/layers.ts";
@@ -143,7 +142,7 @@ export function* runPlan(
   plan: TxnPlan,
   skipReads: boolean,
   reads = TxnReads.truncating(layers.compactRevision),
-  prevKvLimit = new PrevKvLimit(currentBytes(layers.prevKvBytesMax), () => opsOf(plan)),
+  prevKvLimit = new PrevKvLimit(layers.prevKvBytesMax, () => opsOf(plan)),
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let child = 0;

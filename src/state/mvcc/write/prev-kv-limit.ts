@@ -6,6 +6,7 @@
 import type { PrevKvCollector } from "../../../codec/delete-range.ts";
 import type { DeleteRangeRequest, RequestOp } from "../../../codec/kv.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
+import { type ByteLimit, currentBytes } from "../../../lib/byte-limit.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { Version } from "../../../storage/backend/backend.ts";
 import { keyBytesOf, toKeyValue } from "../overlay/memtable.ts";
@@ -15,7 +16,9 @@ import { spanOf } from "../read/read-view.ts";
 const opsPerStep = 256;
 
 export class PrevKvLimit {
-  #remainingBytes: number;
+  readonly #bytesMax: ByteLimit;
+  /** Undefined until the first deletion, because the limit may take a measurement. */
+  #remainingBytes: number | undefined;
   readonly #ops: () => Iterator<RequestOp>;
   /** The operations after the latest deletion that has exceeded the limit, and the writes up to it. */
   #position: { readonly rest: Iterator<RequestOp>; readonly writes: EarlierWrites } | undefined;
@@ -23,8 +26,8 @@ export class PrevKvLimit {
   #decided: DeleteRangeRequest | undefined;
 
   /** `ops` lists the operations of the transaction in order, if the request is one. */
-  constructor(bytesMax: number, ops: () => Iterator<RequestOp> = () => [].values()) {
-    this.#remainingBytes = bytesMax;
+  constructor(bytesMax: ByteLimit, ops: () => Iterator<RequestOp> = () => [].values()) {
+    this.#bytesMax = bytesMax;
     this.#ops = ops;
   }
 
@@ -37,6 +40,7 @@ export class PrevKvLimit {
     yield* collector.add(rows.map((row) => toKeyValue(row, keyBytesOf(row))));
 
     const addedBytes = collector.encodedBytes - bytesBefore;
+    this.#remainingBytes ??= currentBytes(this.#bytesMax);
     this.#remainingBytes -= addedBytes;
     const exceedsLimit = addedBytes > 0 && this.#remainingBytes < 0;
     if (!exceedsLimit || request === this.#decided) return;

@@ -43,6 +43,8 @@ export function authRead<Name extends MessageName, Result>({
 }
 
 interface AuthChange<Name extends MessageName> extends KindDefinition<Name> {
+  /** @see RequestKind.addedMemory */
+  addedMemory?(request: MessageOf<Name>, auth: AuthState): number;
   /**
    * Returns the rows to write; none if the state already matches.
    * @throws EtcdError if the request is rejected.

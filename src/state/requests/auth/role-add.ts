@@ -1,3 +1,4 @@
+import { nameFootprint } from "../../auth/footprint.ts";
 import { addRole } from "../../auth/roles.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
@@ -7,6 +8,7 @@ export const authRoleAdd = authChange({
   name: "authRoleAdd",
   schema: "AuthRoleAddRequest",
   authorize: rootOnly,
+  addedMemory: ({ name }, auth) => (auth.role(name) ? 0 : nameFootprint(name)),
   change: (state, { name }) => addRole(state, name),
   logMessage: "created a role",
   fields: ({ name }) => ({ "role-name": name }),

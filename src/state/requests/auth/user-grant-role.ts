@@ -1,3 +1,4 @@
+import { grantedRoleFootprint } from "../../auth/footprint.ts";
 import { grantRole } from "../../auth/users.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
@@ -7,6 +8,8 @@ export const authUserGrantRole = authChange({
   name: "authUserGrantRole",
   schema: "AuthUserGrantRoleRequest",
   authorize: rootOnly,
+  addedMemory: ({ user, role }, auth) =>
+    auth.user(user)?.roles.includes(role) ? 0 : grantedRoleFootprint(role),
   change: (state, { user, role }) => grantRole(state, user, role),
   logMessage: "granted a role to a user",
   fields: ({ user, role }) => ({ "user-name": user, "role-name": role }),

@@ -1,5 +1,6 @@
 import { errors } from "../../../codec/errors/table.ts";
 import { decodeLeaseGrantRequest, type LeaseGrantRequest } from "../../../codec/lease.ts";
+import { leaseFootprint } from "../../lease/lease.ts";
 import { preauthorized } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import type { RequestKind } from "../request-kind.ts";
@@ -16,6 +17,7 @@ export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   touchesData: true,
   audit: auditsRequest,
   addedBytes: () => leaseBytes,
+  addedMemory: () => leaseFootprint,
   authorize: preauthorized,
   apply({ store, lessor, hasSpaceFor, leaseClockMs }, request, { index, term }) {
     const hasSpace = hasSpaceFor(leaseBytes);
