@@ -119,6 +119,24 @@ const listAll: Step = async (client, keys) => {
   assert.equal(kvs.length, keys);
 };
 
+/** Together, these responses and transactions take far more than 128 MiB. */
+const sortAndWriteAtOnce: Step = async (client, keys) => {
+  const sorts = Array.from({ length: 10 }, async () => {
+    const { kvs } = await client.call(KV.method.range, { ...all, sortOrder: 2, sortTarget: 3 });
+    assert.equal(kvs.length, keys);
+  });
+
+  const putOf = (index: number) => ({
+    request: { case: "requestPut" as const, value: { key: bytesOf(`/written/${index}`) } },
+  });
+  const success = Array.from({ length: 60 }, (_, group) => {
+    const puts = Array.from({ length: 60 }, (_, at) => putOf(60 * group + at));
+    return { request: { case: "requestTxn" as const, value: { success: puts } } };
+  });
+  const writes = Array.from({ length: 10 }, () => client.call(KV.method.txn, { success }));
+  await Promise.all([...sorts, ...writes]);
+};
+
 const saveSnapshot: Step = async (client, keys) => {
   let bytes = 0;
   const call = client.stream(Maintenance.method.snapshot, [{}], ({ blob }) => {
@@ -151,6 +169,7 @@ const operations: Readonly<Record<string, Operation>> = {
   "resumed-watchers": { keys: 200_000, load: fill, run: resumeWatchers },
   "old-list": { keys: 20_000, load: repeated(8, fill), run: listOldRevisions },
   "list-in-128MiB": { keys: 200_000, memoryLimit: "128MiB", load: fill, run: listAll },
+  "heavy-in-128MiB": { keys: 50_000, memoryLimit: "128MiB", load: fill, run: sortAndWriteAtOnce },
   hashkv: { keys: 200_000, load: fill, run: repeated(5, (client) => client.hashKv(0)) },
   "hashkv-5kB": {
     keys: 30_000,
