@@ -6,8 +6,6 @@
 import { Reader } from "./protowire-read.ts";
 
 export const bytesPerTxnOp = 1024;
-/** The part of that which the decoded operation takes. */
-export const bytesPerDecodedOp = 256;
 
 /** The operations of one transaction that a member with the smallest memory limit can apply. */
 export const txnOpsDefault = 16_384;

@@ -10,6 +10,7 @@ import { decodeRaftRequest, type RequestHeader } from "../../codec/raft-internal
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { bytesPerTxnOp, txnOpsDefault } from "../../codec/txn-ops.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
+import { sameBytes } from "../../lib/bytes.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import { BackendCorruptError } from "../../storage/backend/errors.ts";
 import type { Caller } from "../auth/caller.ts";
@@ -78,9 +79,15 @@ export class Applier {
     const isLight = ops <= lightOpsMax && bytes.length <= lightBytesMax;
     if (isLight) return this.#applyEncoded(entry, header, kind, bytes);
 
+    // A local proposal has reserved its memory, which does not cover a second decoded request.
+    const proposal = this.#context.proposals.find(header.id);
+    const local = proposal?.request;
+    if (local?.kind === kind && sameBytes(local.bytes, bytes)) {
+      const proposed = { kind, request: local.request, bytes, caller: callerOf(header) };
+      return this.#applyRequest({ entry, proposed, proposal });
+    }
+
     const steps = this.#applyLarge(entry, header, kind, bytes, ops);
-    const isReserved = this.#context.proposals.find(header.id) !== undefined;
-    if (isReserved) return steps;
     return this.#context.withMemory?.(ops * bytesPerTxnOp + bytes.length, steps) ?? steps;
   }
 

@@ -4,7 +4,7 @@ import type { ResponseChunk } from "../../../codec/delete-range.ts";
 import { type EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
 import type { RangeRequest, RequestOp, TxnRequest, TxnResponse } from "../../../codec/kv.ts";
-import { bytesPerDecodedOp, bytesPerTxnOp, countTxnOps } from "../../../codec/txn-ops.ts";
+import { bytesPerTxnOp, countTxnOps } from "../../../codec/txn-ops.ts";
 import { decodeTxnRequest } from "../../../codec/txn-request.ts";
 import {
   encodeTxnResponse,
@@ -125,7 +125,7 @@ function executeTxn(
   }
 
   const reads = readsOf(request);
-  const opBytes = job === undefined ? 0 : appliedBytesOf(server, job.ops, reads);
+  const opBytes = job === undefined ? 0 : appliedBytesOf(job.ops, reads);
   const write = { request, bytes: message, job, applyBytes: opBytes };
 
   const { settings } = server;
@@ -139,12 +139,10 @@ function executeTxn(
   else proposeTxn(server, call, { ...write, applyBytes: opBytes + responseBytes });
 }
 
-function appliedBytesOf({ log, cluster }: ServerView, ops: number, reads: readonly RangeRequest[]): number {
-  // A follower decodes the entry again when the leader has sent it back.
-  const opBytes = appliedBytes.op + (log.leader === cluster.localId ? 0 : bytesPerDecodedOp);
+function appliedBytesOf(ops: number, reads: readonly RangeRequest[]): number {
   const bytesOf = ({ rangeEnd }: RangeRequest) =>
     rangeEnd.length === 0 ? appliedBytes.key : appliedBytes.range;
-  return reads.reduce((bytes, read) => bytes + bytesOf(read), ops * opBytes);
+  return reads.reduce((bytes, read) => bytes + bytesOf(read), ops * appliedBytes.op);
 }
 
 /** The transactions that wait behind one which the log has not completed must expire together. */
