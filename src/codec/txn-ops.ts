@@ -1,6 +1,6 @@
 /**
- * Measures an encoded TxnRequest. An operation or a compare takes as little as 2 bytes of the request, and about
- * 1 KiB once it is decoded and applied.
+ * Measures an encoded TxnRequest. An operation or a compare takes as little as 2 bytes of the request, and
+ * about 1 KiB once it is decoded and applied.
  */
 
 import { Reader } from "./protowire-read.ts";

@@ -165,7 +165,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       const run = Number(BigInt.asUintN(48, options.random64()));
       this.guestWrites = new GuestWrites(run, state.store.revision, () => this.header());
     }
-    const hasPeers = () => cluster.size > 1 || this.log.dependency !== undefined;
+    const hasPeers = () => cluster.members().length > 1 || this.log.dependency !== undefined;
     const heavyWork = new HeavyWork(clock, settings.memory, {
       unwrittenBytes: () => this.store.overlayBytes,
       hasPeers,

@@ -13,8 +13,8 @@ export interface Sender {
 }
 
 /**
- * Counts a request that starts or stops waiting for the server. Meanwhile, its connection's messages keep their
- * reservations, so flow control blocks further senders. The wait must have a time limit.
+ * Counts a request that starts or stops waiting for the server. Meanwhile, its connection's messages keep
+ * their reservations, so flow control blocks further senders. The wait must have a time limit.
  */
 export function countWaiting({ peer: { account } }: Pick<Sender, "peer">, change: 1 | -1): void {
   if (account !== undefined) account.waitingRequests += change;

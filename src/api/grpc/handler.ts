@@ -107,8 +107,8 @@ export function linearized(server: ServerView): Promise<void> {
 }
 
 /**
- * Runs a read whose response does not show what it holds, as heavy work. `start` is called when it has its turn.
- * Rejects if the call is cancelled, or if memory stays short.
+ * Runs a read whose response does not show what it holds, as heavy work. `start` is called when it has its
+ * turn. Rejects if the call is cancelled, or if memory stays short.
  * @param kind Reads of one kind take turns. Default: the method.
  */
 export function stepped<T>(

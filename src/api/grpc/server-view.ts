@@ -77,8 +77,8 @@ export interface ServerView extends ClusterSource {
    */
   catchUpTo(revision: number, ready: () => void): void;
   /**
-   * Runs steps cooperatively, yielding to the event loop between time slices. They never wait for memory, so a
-   * read uses `stepped` or `runRead` instead.
+   * Runs steps cooperatively, yielding to the event loop between time slices. They never wait for memory, so
+   * a read uses `stepped` or `runRead` instead.
    */
   runSteps<T>(
     steps: DiskSteps<T>,

@@ -114,7 +114,9 @@ export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Arr
  * memory.
  */
 const heldJsonBytesMax = 1024 * 1024;
-/** The same applies while all running measurements together hold this much. They grow after their admission. */
+/**
+ * The same applies while all running measurements together hold this much. They grow after their admission.
+ */
 const measuringBytesMax = 2 * heldJsonBytesMax;
 let measuringBytes = 0;
 

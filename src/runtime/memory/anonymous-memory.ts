@@ -17,8 +17,8 @@ export function anonymousBytes(): number {
 }
 
 /**
- * Reading this file through an open descriptor takes 1 µs, against 20 for /proc/self/status, and needs no free
- * descriptor. Returns undefined without /proc.
+ * Reading this file through an open descriptor takes 1 µs, against 20 for /proc/self/status, and needs no
+ * free descriptor. Returns undefined without /proc.
  * @see proc_pid_statm(5)
  */
 function openStatm(): (() => number) | undefined {

@@ -66,8 +66,8 @@ export interface MemoryGauge {
   /** The lowest use since the last collection. */
   liveBytes(): number;
   /**
-   * Collects garbage now. After a recent collection, it does so only if the growth since is all that keeps the
-   * use above `wantedBytes`.
+   * Collects garbage now. After a recent collection, it does so only if the growth since is all that keeps
+   * the use above `wantedBytes`.
    */
   collect(wantedBytes: number): void;
 }

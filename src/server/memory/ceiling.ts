@@ -18,7 +18,9 @@ const aloneBytesMax = 4 * MiB;
 
 /** The rest is for garbage, small requests and the kernel. */
 const ceilingFraction = 7 / 8;
-/** Small growth may pass the ceiling by this much, so that a large read that has stopped there blocks none. */
+/**
+ * Small growth may pass the ceiling by this much, so that a large read that has stopped there blocks none.
+ */
 const smallMarginFraction = 1 / 32;
 /** This far above the ceiling, waiting work must give its memory back. */
 const criticalMarginFraction = 1 / 16;
@@ -108,8 +110,8 @@ export class MemoryCeiling {
   }
 
   /**
-   * Waiting frees no state, so much state raises the ceiling. It never takes more than half of what the system
-   * has left, and exceeds the limit only if the member is overfull.
+   * Waiting frees no state, so much state raises the ceiling. It never takes more than half of what the
+   * system has left, and exceeds the limit only if the member is overfull.
    */
   #ceilingBytes(hasPeers = this.#owner.hasPeers()): number {
     const { limitBytes } = this;
@@ -126,8 +128,8 @@ export class MemoryCeiling {
   }
 
   /**
-   * Call while all large work waits, and holds `heldBytes`. With `mayHaveGarbage`, some has run since the last
-   * call.
+   * Call while all large work waits, and holds `heldBytes`. With `mayHaveGarbage`, some has run since the
+   * last call.
    */
   measureState(heldBytes: number, mayHaveGarbage: boolean): void {
     const { gauge } = this.#settings;
@@ -216,8 +218,8 @@ export class MemoryCeiling {
   }
 
   /**
-   * The limits of single requests bound work that runs alone. The estimate of a job includes what it allocates
-   * later.
+   * The limits of single requests bound work that runs alone. The estimate of a job includes what it
+   * allocates later.
    */
   #fitsByEstimate({ bytes, ownBytes, othersBytes }: Growth): boolean {
     const besideBytes = othersBytes + this.reservedBytes;

@@ -12,7 +12,9 @@ import { HeavyWork } from "./heavy-work.ts";
 const MiB = 1024 * 1024;
 const stepBytes = 1.5 * MiB;
 
-/** Runs ten large reads within the send budget and the ceiling of a member of 128 MiB, of which 60 are state. */
+/**
+ * Runs ten large reads within the send budget and the ceiling of a member of 128 MiB, of which 60 are state.
+ */
 async function readAtOnce(random: Prng) {
   const clock = new FakeClock();
   const budget = new ServerSendBudget(clock, { connectionBytes: 2 * MiB, serverBytes: 4 * MiB });

@@ -1,6 +1,6 @@
 /**
- * Keeps the requests that hold much more memory than their messages within the memory limit. Work that may fail
- * asks between its steps, and work that must complete reserves first. See DESIGN.md.
+ * Keeps the requests that hold much more memory than their messages within the memory limit. Work that may
+ * fail asks between its steps, and work that must complete reserves first. See DESIGN.md.
  */
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -8,6 +8,7 @@ import { errors } from "../../codec/errors/table.ts";
 import { formatMebibytes } from "../../config/memory-budget.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { KiB, MiB } from "../../lib/scales.ts";
+import { sleep } from "../../lib/sleep.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { smallReadBytes } from "../../transport/admission/read-reservation.ts";
 import type { Sender } from "../sender.ts";
@@ -170,8 +171,8 @@ export class HeavyWork {
   }
 
   /**
-   * For work that can neither wait nor fail once it has begun. Calls `run`, possibly at once, when `bytes` fit,
-   * and keeps them free of all other heavy work until it calls `release`. Otherwise calls `failed`.
+   * For work that can neither wait nor fail once it has begun. Calls `run`, possibly at once, when `bytes`
+   * fit, and keeps them free of all other heavy work until it calls `release`. Otherwise calls `failed`.
    */
   reserve(sender: Sender, bytes: number, run: (release: () => void) => void, failed: Failed): void {
     const resume = () => run(this.hold(bytes));
@@ -181,8 +182,8 @@ export class HeavyWork {
   }
 
   /**
-   * Runs the `steps` that apply a committed entry of another member, and allocate `bytes`. Local reads pause, or
-   * start again, to make room for them. They wait only briefly for that.
+   * Runs the `steps` that apply a committed entry of another member, and allocate `bytes`. Local reads pause,
+   * or start again, to make room for them. They wait only briefly for that.
    */
   *applying(bytes: number, steps: DiskSteps<void>): DiskSteps<void> {
     const release = this.hold(bytes);
@@ -190,7 +191,7 @@ export class HeavyWork {
       // Only a large read, or its response, frees much memory without apply.
       const endMs = Math.min(this.#clock.monotonicMs(), this.#largeReadMs) + applyWaitMsMax;
       while (this.#ceiling.staysCritical() && this.#clock.monotonicMs() < endMs) {
-        yield new Promise((resolve) => this.#clock.after(retryMs, resolve));
+        yield sleep(this.#clock, retryMs);
       }
       yield* steps;
     } finally {

@@ -1,6 +1,6 @@
 /**
- * The order in which heavy jobs start when memory is not spare. A measurement cannot tell what a job will need
- * later, so jobs that all started on the same free memory would stop each other halfway. See DESIGN.md.
+ * The order in which heavy jobs start when memory is not spare. A measurement cannot tell what a job will
+ * need later, so jobs that all started on the same free memory would stop each other halfway. See DESIGN.md.
  */
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -9,13 +9,17 @@ import type { Clock } from "../../lib/clock.ts";
 import { countWaiting, type Sender } from "../sender.ts";
 import type { MemoryCeiling } from "./ceiling.ts";
 
-/** A large job keeps the next one of its lane waiting for this long, and longer if they do not fit together. */
+/**
+ * A large job keeps the next one of its lane waiting for this long, and longer if they do not fit together.
+ */
 const turnMs = 5_000;
 /** Its client may have stopped reading, so after this long the next one asks for memory in any case. */
 const turnMsMax = 60_000;
 /** On an overfull member, it also keeps those of other lanes waiting, for at most this long. */
 const sharedTurnMs = 1_000;
-/** A client that does not read its responses keeps its jobs, so it gets only this part of the limit per lane. */
+/**
+ * A client that does not read its responses keeps its jobs, so it gets only this part of the limit per lane.
+ */
 const connectionFraction = 1 / 64;
 const checkIntervalMs = 100;
 
@@ -44,7 +48,7 @@ export interface Turn {
 /** The jobs of one method, either the small or the large ones. */
 class Lane {
   /** In the order in which they get a turn. */
-  readonly connections = new Map<object | undefined, Connection>();
+  readonly connections = new Map<object | undefined, ConnectionJobs>();
   /** The large job whose turn came last, until it ends. */
   latest: Holder | undefined = undefined;
   startedBytes = 0;
@@ -56,7 +60,7 @@ class Lane {
 }
 
 /** The jobs of one connection in one lane. */
-class Connection {
+class ConnectionJobs {
   /** In arrival order, with the time of arrival. */
   readonly waiting = new Map<Job, number>();
   /** Of the jobs whose turn has come. */
@@ -92,7 +96,7 @@ export class JobQueue {
     const name = job.isSmall ? `small ${kind}` : kind;
     const lane = this.#lanes.get(name) ?? new Lane();
     this.#lanes.set(name, lane);
-    const connection = lane.connections.get(sender.peer.account) ?? new Connection();
+    const connection = lane.connections.get(sender.peer.account) ?? new ConnectionJobs();
     lane.connections.set(sender.peer.account, connection);
 
     const mayOvertake = job.isSmall ? connection.waiting.size === 0 : !this.#hasWaiting(lane);
@@ -115,7 +119,7 @@ export class JobQueue {
     return this.#isServeScheduled && [...lane.connections.values()].some(({ waiting }) => waiting.size > 0);
   }
 
-  #hasTurn(lane: Lane, connection: Connection, job: Job): boolean {
+  #hasTurn(lane: Lane, connection: ConnectionJobs, job: Job): boolean {
     const isWithinShare = connection.bytes < this.#ceiling.limitBytes * connectionFraction;
     if (isWithinShare && (job.isSmall || !this.#isTaken(lane, job))) return true;
     return this.#ceiling.isSpare(this.startedBytes + job.bytes);
@@ -136,7 +140,7 @@ export class JobQueue {
     );
   }
 
-  #grant(lane: Lane, connection: Connection, job: Job): void {
+  #grant(lane: Lane, connection: ConnectionJobs, job: Job): void {
     const holder: Holder = { startedMs: Number.POSITIVE_INFINITY };
     if (!job.isSmall) lane.latest = holder;
     connection.bytes += job.bytes;
@@ -177,7 +181,7 @@ export class JobQueue {
     if (timeoutMs !== undefined) countWaiting(sender, change);
   }
 
-  #remove(connection: Connection, job: Job): boolean {
+  #remove(connection: ConnectionJobs, job: Job): boolean {
     const wasWaiting = connection.waiting.delete(job);
     if (wasWaiting) this.#countWaiting(job, -1);
     return wasWaiting;
@@ -218,7 +222,7 @@ export class JobQueue {
   }
 
   /** Returns whether any job has got its turn. */
-  #serveConnection(lane: Lane, connection: Connection): boolean {
+  #serveConnection(lane: Lane, connection: ConnectionJobs): boolean {
     let hasStarted = false;
     for (const [job, sinceMs] of connection.waiting) {
       if (this.#hasExpired(lane, connection, job, sinceMs)) {
@@ -236,7 +240,7 @@ export class JobQueue {
   }
 
   /** Waiting helps neither behind a log that completes nothing, nor behind a client that reads nothing. */
-  #hasExpired(lane: Lane, connection: Connection, { sender, timeoutMs }: Job, sinceMs: number): boolean {
+  #hasExpired(lane: Lane, connection: ConnectionJobs, { sender, timeoutMs }: Job, sinceMs: number): boolean {
     if (timeoutMs === undefined) return false;
 
     const beforeMs = this.#clock.monotonicMs() - timeoutMs;

@@ -68,9 +68,9 @@ export class LargeWrites {
   }
 
   /**
-   * Apply can neither wait nor fail, so the write first reserves its memory. It keeps that even if its call is
-   * cancelled, because the log may still commit it. A write that waits for memory has no turn, and so blocks no
-   * smaller one.
+   * Apply can neither wait nor fail, so the write first reserves its memory. It keeps that even if its call
+   * is cancelled, because the log may still commit it. A write that waits for memory has no turn, and so
+   * blocks no smaller one.
    */
   add<Request, Result>(
     request: ProposedRequest<Request, Result>,

@@ -1,6 +1,7 @@
 /**
  * The limit on leases, users, roles and permissions, which every member holds in memory. Only the member that
- * receives a request checks it, before it is proposed, so members with different limits apply the same entries.
+ * receives a request checks it, before it is proposed, so members with different limits apply the same
+ * entries.
  */
 
 import { EtcdError, GrpcCode, NotAppliedError } from "../../codec/errors/etcd-error.ts";

@@ -148,11 +148,6 @@ export class Cluster {
     return [...this.#members.values()].sort((a, b) => compareIds(a.id, b.id));
   }
 
-  /** The number of members. */
-  get size(): number {
-    return this.#members.size;
-  }
-
   /** The members that vote, sorted by ID. */
   voters(): Member[] {
     return this.members().filter(({ isLearner }) => !isLearner);

@@ -1,6 +1,6 @@
 /**
- * Estimates the pairs that a write returns. Its request can be tiny, and apply reads them whatever the memory, so
- * a burst of such writes must reserve it first.
+ * Estimates the pairs that a write returns. Its request can be tiny, and apply reads them whatever the
+ * memory, so a burst of such writes must reserve it first.
  */
 
 import type { RangeRequest } from "../../../codec/kv.ts";
@@ -14,14 +14,19 @@ import { type ReadReservation, smallReadBytes } from "../../../transport/admissi
 import type { GrpcCall } from "../../../transport/grpc.ts";
 import type { ServerView } from "../server-view.ts";
 
-/** Nothing is read while the responses of all pending writes could take at most this fraction of the limit. */
+/**
+ * Nothing is read while the responses of all pending writes could take at most this fraction of the limit.
+ */
 const uncheckedFraction = 1 / 16;
 /** A short response is held as pairs, as a message, and as JSON or in the socket's buffer. */
 const copiesPerResponse = 3;
 
 type Read = Pick<RangeRequest, "key" | "rangeEnd" | "limit" | "revision">;
 
-/** Returns the bytes to reserve for the pairs of `reads`, or undefined if they must wait for the send budget, like a large read. */
+/**
+ * Returns the bytes to reserve for the pairs of `reads`, or undefined if they must wait for the send budget,
+ * like a large read.
+ */
 export function estimateResponse(
   server: ServerView,
   call: GrpcCall,
@@ -51,8 +56,8 @@ export function estimatePrevious(server: ServerView, call: GrpcCall, key: Uint8A
 }
 
 /**
- * Calls `ready` once the send budget and the memory have room for the previous value of `key`. The caller must end
- * the reservation.
+ * Calls `ready` once the send budget and the memory have room for the previous value of `key`. The caller
+ * must end the reservation.
  */
 export function reservePrevious(
   server: ServerView,

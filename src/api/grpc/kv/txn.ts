@@ -36,8 +36,11 @@ import { estimateResponse } from "./response-size.ts";
 
 /** A transaction up to this size is no heavy work. The request budget covers it. */
 const smallTxnOpsMax = 16;
-/** What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a range. */
-const appliedBytes = { op: 512, key: 320, range: 832 };
+/**
+ * What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a
+ * range.
+ */
+const appliedBytes = { op: 512, key: 192, range: 832 };
 /** What the encoding of an operation's response takes. */
 const encodedOpBytes = 256;
 /** The codes of a wait that the log has not completed. */
@@ -151,7 +154,9 @@ function failTxn(call: GrpcCall, job: TxnJob | undefined, error: EtcdError): voi
   call.fail(error);
 }
 
-/** The log keeps its callbacks until its own timeout, and must not keep a large cancelled request with them. */
+/**
+ * The log keeps its callbacks until its own timeout, and must not keep a large cancelled request with them.
+ */
 function linearize(
   server: ServerView,
   call: GrpcCall,

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../../codec/messages.ts";
+import { Base64Decoder } from "../base64-body.ts";
 import { abortClosingFetch } from "../testing/abort-closing-fetch.ts";
 import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app.ts";
-import { Base64Decoder } from "./base64-body.ts";
 import { envelopePrefix } from "./protocols.ts";
 
 const base64 = (bytes: Uint8Array | string) => Buffer.from(bytes).toString("base64");

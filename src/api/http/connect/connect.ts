@@ -20,6 +20,7 @@ import {
 } from "../../../transport/http.ts";
 import { BatchedMessage } from "../../../transport/local/batched-message.ts";
 import { LocalCall, type ResponseMessage, sizeOf } from "../../../transport/local/local-call.ts";
+import { encodeBase64, encodeBase64Chunks } from "../base64-body.ts";
 import { type Conversions, RequestConverter } from "../json/convert-request.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { isSingleStep, messageJson, writeMessage } from "../json/responses.ts";
@@ -37,7 +38,6 @@ import {
   unbufferedHeaders,
   yieldIfOverBudget,
 } from "../text-stream.ts";
-import { encodeBase64, encodeBase64Chunks } from "./base64-body.ts";
 import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
 import { EnvelopeReader, singleMessageReader } from "./request-framing.ts";
 

@@ -1,8 +1,8 @@
 /** Finds the messages in the body of a Connect or gRPC-web request, as its chunks arrive. */
 import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { Deframer } from "../../../transport/grpc-server/deframer.ts";
+import { Base64Decoder } from "../base64-body.ts";
 import { messageTooLarge } from "../status.ts";
-import { Base64Decoder } from "./base64-body.ts";
 import type { Protocol } from "./protocols.ts";
 
 /** Reads a body in which each message has an envelope: a byte of flags and the message's length. */

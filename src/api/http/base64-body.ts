@@ -2,7 +2,7 @@
  * The bodies of `application/grpc-web-text`. Both sides pad whenever they flush, so a body is a concatenation
  * of base64 strings, and the network may split it anywhere.
  */
-import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../codec/errors/etcd-error.ts";
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const padding = 64;
