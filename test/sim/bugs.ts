@@ -234,7 +234,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "vote twice",
     found: /election safety|state machine safety/,
-    firstSeed: 8,
+    firstSeed: 94,
     faults: ["partition", "kill", "one way"],
     nodeClass: VotesTwice,
   },
