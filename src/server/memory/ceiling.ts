@@ -176,6 +176,11 @@ export class MemoryCeiling {
     return usedBytes !== undefined && usedBytes + bytes <= this.#usedBytesMax + marginBytes;
   }
 
+  /** Whether the state leaves less than `bytes`, so that the end of other work cannot help. */
+  exceedsRoom(bytes: number): boolean {
+    return this.#stateBytes + bytes > this.#ceilingBytes(false) + aloneBytesMax;
+  }
+
   /** Whether not even small growth fits. */
   get blocksSmall(): boolean {
     return this.#exceedsCeilingBy(smallMarginFraction);

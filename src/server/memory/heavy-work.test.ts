@@ -313,6 +313,14 @@ describe("a reservation", () => {
     assert.equal(call.state, "running");
   });
 
+  it("that cannot fit beside the state fails after four seconds, although other work continues", async () => {
+    const test = setUp({ state: 100 });
+    test.heavyWork.problem();
+    const calls = [test.reserve(2), test.reserve(20)];
+    await test.pass(4100);
+    assert.deepEqual(statesOf(...calls), ["running", "tooManyRequests"]);
+  });
+
   it("leaves 10 MiB of the smallest limit", () => {
     const test = setUp({ state: 30, limit: 64 });
     assert.deepEqual(statesOf(test.reserve(25), test.reserve(24)), ["waiting", "running"]);

@@ -46,6 +46,8 @@ export class MemoryWaits {
   readonly #waits = new Map<Wait, number>();
   #progressMs = Number.NEGATIVE_INFINITY;
   #stateMeasuredMs = Number.NEGATIVE_INFINITY;
+  /** What counted as state may be a response that its client reads slowly. */
+  #stateFellMs = Number.NEGATIVE_INFINITY;
   /** The lowest measurement since the latest wait began. */
   #lowestBytes = 0;
   #isRetryScheduled = false;
@@ -99,6 +101,7 @@ export class MemoryWaits {
     const usedBytes = this.#ceiling.measure() ?? 0;
     const hasFallen = usedBytes <= this.#lowestBytes - fallBytesMin;
     if (hasFallen) this.#lowestBytes = usedBytes;
+    if (hasFallen && usedBytes <= this.#ceiling.stateBytes) this.#stateFellMs = this.#clock.monotonicMs();
     if (hasFallen || this.largeReservations > 0) this.progressed();
     this.measureState();
 
@@ -148,9 +151,10 @@ export class MemoryWaits {
   }
 
   /** Whether a wait has lasted `quietMs` without progress, or too long despite it. */
-  #isOverdue({ ownBytes }: Growth, sinceMs: number, quietMs: number): boolean {
+  #isOverdue({ bytes, ownBytes }: Growth, sinceMs: number, quietMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const isQuiet = nowMs - Math.max(sinceMs, this.#progressMs) >= quietMs;
+    const progressMs = this.#ceiling.exceedsRoom(bytes) ? this.#stateFellMs : this.#progressMs;
+    const isQuiet = nowMs - Math.max(sinceMs, progressMs) >= quietMs;
     return isQuiet || nowMs - sinceMs >= (ownBytes > 0 ? waitMsMax.holding : waitMsMax.empty);
   }
 
