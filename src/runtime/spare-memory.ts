@@ -1,4 +1,5 @@
 /** The memory that is left for a command's job. A process that takes more is killed, and reports nothing. */
+import { MiB } from "../lib/scales.ts";
 import { anonymousBytes } from "./memory/anonymous-memory.ts";
 import { collectNow } from "./memory/release-memory.ts";
 import { systemMemory } from "./memory/system-memory.ts";
@@ -10,10 +11,8 @@ export interface SpareMemory {
   makeRoom(neededBytes: number): void;
 }
 
-const mebibyte = 1024 * 1024;
-
 /** Page tables, socket buffers and the code that is running count against a limit too. */
-const reservedBytes = 4 * mebibyte;
+const reservedBytes = 4 * MiB;
 
 const measure = (): number => Math.max(0, systemMemory().bytes - anonymousBytes() - reservedBytes);
 
@@ -26,4 +25,4 @@ export const spareMemory: SpareMemory = {
 
 /** Completes a sentence about the job that does not fit. */
 export const describeShortage = (spareBytes: number): string =>
-  `needs more than the ${Math.floor(spareBytes / mebibyte)} MiB of memory that are available`;
+  `needs more than the ${Math.floor(spareBytes / MiB)} MiB of memory that are available`;

@@ -13,7 +13,7 @@ import type { Sender } from "../sender.ts";
 import { type TurnRequest, Turns } from "../turns.ts";
 
 /** Requests up to this size take no turn. */
-export const smallWriteBytesMax = 16 * 1024;
+const smallWriteBytesMax = 16 * 1024;
 /** What a proposal adds to its request: the entry, the WAL's frame, the overlay's copy and the flush. */
 const copiesPerWrite = 4;
 
