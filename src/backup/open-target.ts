@@ -2,6 +2,7 @@
 import { DirectoryTarget } from "./directory-target.ts";
 import { EncryptedTarget } from "./encrypted-target.ts";
 import { readKeys } from "./keys.ts";
+import { parseS3Location } from "./s3-location.ts";
 import type { BackupTarget, S3Options } from "./target.ts";
 
 /**
@@ -23,6 +24,11 @@ async function openLocation(location: string, s3: S3Options): Promise<BackupTarg
   if (targetKindOf(location) === "directory") return new DirectoryTarget(location);
   const { openS3Target } = await import("./s3/open-s3-target.ts");
   return openS3Target(location, s3);
+}
+
+/** @throws Error for a `location` that `openTarget` rejects on every host. */
+export function checkLocation(location: string): void {
+  if (targetKindOf(location) === "s3") parseS3Location(location);
 }
 
 /** @throws Error if `location` is neither kind, or contains credentials. */

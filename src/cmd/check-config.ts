@@ -3,12 +3,13 @@
  * server.
  */
 
-import { targetKindOf } from "../backup/open-target.ts";
-import { type Config, entries, type Notice } from "../config/config.ts";
+import { checkFirstStart } from "../config/bootstrap.ts";
+import { type Config, entries, type Notice, withLocation } from "../config/config.ts";
 import { hostSources } from "../config/host-sources.ts";
 import { type ConfigSources, loadConfig } from "../config/load.ts";
 import { messageOf } from "../lib/caught.ts";
-import { literalSecretOf, variableIn } from "../server/auth/preshared-token.ts";
+import { type Logger, silentLogger } from "../lib/logger.ts";
+import { checkStart } from "../member/start-checks.ts";
 import type { CommandOutput } from "./flags/command.ts";
 
 const help = `Check a server configuration without starting a server.
@@ -17,7 +18,8 @@ Usage:
   etclite check-config --config-file FILE
   etclite check-config [server flags]
 
-Reads ETCD_* variables as the server does. Exits with status 1 if a setting is invalid, unknown or removed.
+Reads ETCD_* variables as the server does. Exits with status 1 if a setting is invalid, unknown, removed or
+ignored. Warns about what prevents only a member's first start.
 Does not open the files, directories or ports that the settings name.
 `;
 
@@ -40,11 +42,18 @@ export async function checkConfig(
     return 2;
   }
 
-  const problems = new Set(loaded.kind === "config" ? problemsAtStart(loaded.config, env) : []);
+  const problems = new Set(loaded.kind === "config" ? await problemsAtStart(loaded.config, env) : []);
   for (const notice of loaded.notices) {
     const problem = problemOf(notice);
     if (problem !== undefined) problems.add(problem);
     else if (notice.level === "warn") err(`Warning: ${textOf(notice)}\n`);
+  }
+
+  if (loaded.kind === "config") {
+    const { config } = loaded;
+    await checkFirstStart(config).catch((error: unknown) =>
+      err(`Warning: a member without data does not start: ${describe(error, config)}\n`),
+    );
   }
 
   for (const problem of problems) err(`Error: ${problem}\n`);
@@ -54,25 +63,20 @@ export async function checkConfig(
   return 0;
 }
 
-/** Repeats the checks of a start that open nothing, and that the loader leaves to the user of a setting. */
-function problemsAtStart({ authToken, backupTo }: Config, env: ConfigSources["env"]): string[] {
-  const variable = variableIn(authToken);
-  const isLiteral = !/^$|^(simple|jwt)(,|$)|^file:./.test(authToken);
-  const isKnown = variable === undefined || Boolean(env[variable]);
-  const checks = [
-    () => isLiteral && isKnown && literalSecretOf(authToken, env),
-    () => backupTo !== "" && targetKindOf(backupTo),
-  ];
+/** Returns why no member could start. The cause of some errors is only in the lines that a start logs. */
+async function problemsAtStart(config: Config, env: ConfigSources["env"]): Promise<string[]> {
+  const problems: string[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    at: () => logger,
+    error: (message, fields = {}) => problems.push(`${message} (${Object.values(fields).join(", ")})`),
+  };
 
-  return checks.flatMap((check) => {
-    try {
-      check();
-      return [];
-    } catch (error) {
-      return [messageOf(error)];
-    }
-  });
+  await checkStart(config, env, logger).catch((error: unknown) => problems.push(describe(error, config)));
+  return problems;
 }
+
+const describe = (error: unknown, { locations }: Config): string => messageOf(withLocation(error, locations));
 
 /** Returns the text of a notice about an ignored or invalid setting. */
 function problemOf(notice: Notice): string | undefined {

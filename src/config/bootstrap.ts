@@ -2,6 +2,7 @@
  * Validates the initial cluster configuration of a member that has no data yet. As in etcd, a member with
  * data skips these checks and ignores `--initial-cluster`.
  */
+import { isIP } from "node:net";
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import type { HostNames } from "../lib/host-names.ts";
@@ -13,6 +14,8 @@ export type InitialCluster = ReadonlyMap<string, readonly EtcdUrl[]>;
 
 /** The settings that these checks need. */
 export type ClusterSettings = Pick<Config, "name" | "initialCluster" | "initialAdvertisePeerUrls">;
+
+type UrlComparer = Pick<HostNames, "difference">;
 
 const configError = (message: string): ConfigError =>
   new ConfigError(message, { settings: ["initialCluster"] });
@@ -65,7 +68,7 @@ export function formatInitialCluster(cluster: InitialCluster): string {
  * @throws ConfigError if `--initial-cluster` is malformed, lacks this member, has a duplicate URL or does not
  *   match the advertised peer URLs.
  */
-export async function checkNewCluster(config: ClusterSettings, names: HostNames): Promise<InitialCluster> {
+export async function checkNewCluster(config: ClusterSettings, names: UrlComparer): Promise<InitialCluster> {
   const cluster = parseInitialCluster(config.initialCluster);
   const own = ownUrls(config, cluster);
   await checkAdvertised(config, own, names);
@@ -90,6 +93,44 @@ export function checkExistingCluster(
   return cluster;
 }
 
+/** @throws ConfigError if a member without data could not use its discovery service. */
+export function checkDiscoveryState({ discoveryEndpoints, initialClusterState }: Settings): void {
+  if (discoveryEndpoints.length === 0 || initialClusterState !== "auto") return;
+
+  throw new ConfigError(
+    "--initial-cluster-state auto does not work with a discovery service, whose token can be used only once",
+    { settings: ["initialClusterState"] },
+  );
+}
+
+/**
+ * Runs the checks of a first start as far as they need no discovery and no name lookup.
+ * @throws ConfigError
+ */
+export async function checkFirstStart(settings: Settings): Promise<void> {
+  if (settings.sharedLog !== "") return;
+  checkDiscoveryState(settings);
+
+  const discovers = settings.discoverySrv !== "" || settings.discoveryEndpoints.length > 0;
+  if (discovers) return;
+
+  if (settings.initialClusterState === "existing") checkExistingCluster(settings);
+  else await checkNewCluster(settings, withoutLookups);
+}
+
+/** Reports only a difference that no host name could explain. */
+const withoutLookups: UrlComparer = {
+  async difference(a, b) {
+    const hasPartners = a.length === b.length && a.every((url) => b.some((other) => mayBeEqual(url, other)));
+    return hasPartners ? undefined : "the URLs differ";
+  },
+};
+
+function mayBeEqual(a: EtcdUrl, b: EtcdUrl): boolean {
+  if (a.scheme !== b.scheme || a.port !== b.port) return false;
+  return a.hostname === b.hostname || isIP(a.hostname) !== 4 || isIP(b.hostname) !== 4;
+}
+
 function ownUrls(config: ClusterSettings, cluster: InitialCluster): readonly EtcdUrl[] {
   const urls = cluster.get(config.name);
   if (urls) return urls;
@@ -109,7 +150,7 @@ function checkDuplicates(cluster: InitialCluster): void {
 async function checkAdvertised(
   config: ClusterSettings,
   own: readonly EtcdUrl[],
-  names: HostNames,
+  names: UrlComparer,
 ): Promise<void> {
   const advertised = config.initialAdvertisePeerUrls;
   const why = await names.difference(advertised, own);

@@ -2,6 +2,7 @@
 import { homedir } from "node:os";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import { parseS3Location } from "../s3-location.ts";
 import type { S3Options } from "../target.ts";
 import { RotatingCredentials } from "./credentials.ts";
 import { outlastOutages, redacting } from "./outlast-outages.ts";
@@ -19,10 +20,7 @@ type Profile = Readonly<Record<string, string | undefined>>;
  */
 export async function openS3Target(url: string, options: S3Options = {}): Promise<S3Target> {
   const { wait, requiresResponse = false, onVersioned, isUnreferenced } = options;
-  const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
-  if (bucket === undefined) {
-    throw new Error(`invalid backup target "${url}": expected s3://bucket or s3://bucket/prefix`);
-  }
+  const { bucket, prefix } = parseS3Location(url);
 
   const secrets = new Secrets();
   const client = await createClient(secrets, {}, isUnreferenced);
@@ -31,7 +29,7 @@ export async function openS3Target(url: string, options: S3Options = {}): Promis
     client,
     secrets,
     bucket,
-    prefix: prefix ? `${prefix.replace(/\/+$/, "")}/` : "",
+    prefix,
     location: url.replace(/\/+$/, ""),
     onVersioned,
   });

@@ -6,6 +6,7 @@
 import { hash } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { type Config, ConfigError } from "../../config/config.ts";
+import type { Environment } from "../../config/environment.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { readBytes } from "../../runtime/files/read-user-file.ts";
 import { watchFiles } from "../../runtime/files/watch-files.ts";
@@ -13,7 +14,7 @@ import { startPasswordThread } from "../../runtime/passwords/password-thread.ts"
 import { randomU32 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { AuthenticationOptions } from "../../server/auth/authentication.ts";
-import { type OpenTokensOptions, openTokens } from "../../server/auth/open-tokens.ts";
+import { checkTokenOptions, type OpenTokensOptions, openTokens } from "../../server/auth/open-tokens.ts";
 import { PasswordQueue } from "../../server/auth/password-queue.ts";
 import { TokenOptionsError } from "../../server/auth/token-options.ts";
 import type { MemberTrust } from "../../server/trust/member-trust.ts";
@@ -41,11 +42,7 @@ export async function openAuthentication(
     files: { read: readBytes, watch: watchFiles },
     environment: process.env,
     ...(trust && derivesTokens(config) && derivedTokens(trust)),
-  }).catch((cause) => {
-    throw cause instanceof TokenOptionsError
-      ? new ConfigError(cause.message, { settings: ["authToken"] })
-      : cause;
-  });
+  }).catch(rethrowAsConfigError);
   const hasher = new PasswordQueue({
     startThread: startPasswordThread,
     threadsMax,
@@ -65,6 +62,25 @@ export async function openAuthentication(
     onEnabled,
     close: () => hasher.close(),
   };
+}
+
+/** @throws ConfigError if `--auth-token` is invalid, whatever its files contain. */
+export async function checkAuthToken(
+  config: Config,
+  environment: Environment,
+  logger: Logger,
+): Promise<void> {
+  if (derivesTokens(config)) return;
+
+  const { authToken, authTokenPersistent } = config;
+  const options = { authToken, authTokenPersistent, environment, logger: logger.at("auth") };
+  await checkTokenOptions(options).catch(rethrowAsConfigError);
+}
+
+function rethrowAsConfigError(cause: unknown): never {
+  throw cause instanceof TokenOptionsError
+    ? new ConfigError(cause.message, { settings: ["authToken"] })
+    : cause;
 }
 
 const trustsCertificates = (config: Config): boolean =>

@@ -11,6 +11,7 @@ import { checkRuntime, hasUnsupportedKeyUsage } from "../../transport/tls/check-
 import { keyUsageMessage } from "../../transport/tls/client-error.ts";
 import { issueFromSecret } from "../../transport/tls/cluster-secret.ts";
 import type { CertificateRequest } from "../../transport/tls/issue.ts";
+import { checkPairs } from "../../transport/tls/load-material.ts";
 import { certificatesIn } from "../../transport/tls/read-pem.ts";
 import { selfSigned } from "../../transport/tls/self-signed.ts";
 import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
@@ -56,6 +57,7 @@ async function clientTls(
   dir: string,
   trust?: ClusterTrust,
 ): Promise<TlsIdentity | undefined> {
+  checkClientTls(config);
   const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
   const settings = await withAutoTls(withClusterSecret(clientSettings(config), config, trust), {
     enabled: config.autoTls,
@@ -65,27 +67,12 @@ async function clientTls(
     logger,
   });
   warnOnPlaintext(urls, settings, logger);
-  const secureUrl = urls.find(isSecure);
-  const isNeeded = secureUrl !== undefined || config.listenMetricsUrls.some(isSecure);
-  if (settings.certFile !== "" || settings.keyFile !== "") {
-    // As in etcd, certificate files need not exist if no listener uses them.
-    if (!isNeeded) return undefined;
-
-    checkAllowedNames(settings.allowedCommonNames, settings.allowedHostnames);
-    return open(settings, logger);
-  }
-  if (secureUrl !== undefined) {
-    throw new ConfigError(
-      `TLS key/cert (--cert-file, --key-file) must be provided for client url ${secureUrl.href} with HTTPS scheme`,
-    );
-  }
-  if (isNeeded) {
-    throw new ConfigError(
-      "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
-    );
-  }
-  return undefined;
+  // As in etcd, certificate files need not exist if no listener uses them.
+  return needsClientTls(config) ? open(settings, logger) : undefined;
 }
+
+const needsClientTls = ({ listenClientUrls, listenClientHttpUrls, listenMetricsUrls }: Config): boolean =>
+  [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls].some(isSecure);
 
 /** Returns the identity for the peer listener and for outgoing peer connections. */
 async function peerTls(
@@ -94,6 +81,7 @@ async function peerTls(
   dir: string,
   trust?: ClusterTrust,
 ): Promise<TlsIdentity | undefined> {
+  checkPeerTls(config);
   const urls = config.listenPeerUrls;
   const settings = await withAutoTls(withClusterSecret(peerSettings(config), config, trust), {
     enabled: config.peerAutoTls,
@@ -103,14 +91,63 @@ async function peerTls(
     logger,
   });
   warnOnPlaintext(urls, settings, logger);
-  if (settings.certFile !== "" || settings.keyFile !== "") {
-    const identity = await open(settings, logger);
-    await checkKeyUsage(identity, config, logger);
-    return identity;
+  if (!hasFiles(settings)) return undefined;
+
+  const identity = await open(settings, logger);
+  await checkKeyUsage(identity, config, logger);
+  return identity;
+}
+
+const hasFiles = ({ certFile, keyFile }: TlsSettings): boolean => certFile !== "" || keyFile !== "";
+
+/**
+ * Rejects what `openTls` could not use, whatever the files contain.
+ * @throws ConfigError, or an Error with etcd's message.
+ */
+export function checkTls(config: Config): void {
+  checkPeerTls(config);
+  checkClientTls(config);
+}
+
+function checkPeerTls(config: Config): void {
+  const settings = withClusterSecret(peerSettings(config), config);
+  if (hasFiles(settings)) {
+    checkFileSettings(settings);
+    return;
   }
-  const secureUrl = urls.find(isSecure);
-  if (secureUrl === undefined) return undefined;
+
+  if (config.peerAutoTls) {
+    checkAllowedNames(settings);
+    return;
+  }
+
+  const secureUrl = config.listenPeerUrls.find(isSecure);
+  if (secureUrl === undefined) return;
   throw new ConfigError(`cannot listen on TLS for ${secureUrl.href}: KeyFile and CertFile are not presented`);
+}
+
+function checkClientTls(config: Config): void {
+  if (!needsClientTls(config)) return;
+
+  const settings = withClusterSecret(clientSettings(config), config);
+  if (hasFiles(settings)) {
+    checkFileSettings(settings);
+    return;
+  }
+  if (config.autoTls) return;
+
+  const secureUrl = [...config.listenClientUrls, ...config.listenClientHttpUrls].find(isSecure);
+  throw new ConfigError(
+    secureUrl === undefined
+      ? "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"
+      : `TLS key/cert (--cert-file, --key-file) must be provided for client url ${secureUrl.href} with HTTPS scheme`,
+  );
+}
+
+function checkFileSettings(settings: TlsSettings): void {
+  checkAllowedNames(settings);
+  checkRuntime(settings);
+  checkPairs(settings);
 }
 
 export const isSecure = ({ scheme }: EtcdUrl): boolean => scheme === "https" || scheme === "unixs";
@@ -184,7 +221,10 @@ function clientSettings(config: Config): TlsSettings {
 }
 
 /** @throws ConfigError with etcd's text if both lists are set. */
-function checkAllowedNames(commonNames: readonly string[], hostnames: readonly string[]): void {
+function checkAllowedNames({
+  allowedCommonNames: commonNames,
+  allowedHostnames: hostnames,
+}: TlsSettings): void {
   if (commonNames.length === 0 || hostnames.length === 0) return;
 
   const formatList = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
@@ -194,11 +234,6 @@ function checkAllowedNames(commonNames: readonly string[], hostnames: readonly s
 }
 
 function peerSettings(config: Config): TlsSettings {
-  const { peerCertAllowedCn, peerCertAllowedHostname } = config;
-  // As in etcd, the conflict is an error only if peer TLS is used.
-  const usesTls = config.peerAutoTls || config.peerCertFile !== "" || config.peerKeyFile !== "";
-  if (usesTls) checkAllowedNames(peerCertAllowedCn, peerCertAllowedHostname);
-
   return {
     side: "peer",
     certFile: config.peerCertFile,
@@ -208,8 +243,8 @@ function peerSettings(config: Config): TlsSettings {
     trustedCaFile: config.peerTrustedCaFile,
     clientCertAuth: config.peerClientCertAuth,
     crlFile: config.peerCrlFile,
-    allowedCommonNames: peerCertAllowedCn,
-    allowedHostnames: peerCertAllowedHostname,
+    allowedCommonNames: config.peerCertAllowedCn,
+    allowedHostnames: config.peerCertAllowedHostname,
     verifyClientAddress: !config.peerSkipClientSanVerification,
     ...common(config),
     // Without a CA bundle, peers found through DNS are verified against the discovery domain.
@@ -282,7 +317,7 @@ interface AutoTls {
 async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSettings> {
   if (!auto.enabled) return settings;
   const { side } = settings;
-  if (settings.certFile !== "" || settings.keyFile !== "") {
+  if (hasFiles(settings)) {
     auto.logger.at("tls").warn(`ignoring ${side} auto TLS since certs given`);
     return settings;
   }

@@ -52,6 +52,12 @@ export interface JwtKeySettings {
 
 export const isSignMethod = (method: string): boolean => Object.hasOwn(families, method);
 
+/** Whether the settings name no file from which their method could get a key. */
+export function lacksKeyFile({ method, publicPath, privatePath }: JwtKeySettings): boolean {
+  const verifyPath = families[method] === "HMAC" ? privatePath : (publicPath ?? privatePath);
+  return verifyPath === undefined;
+}
+
 /** The error names the setting and not its value, which may be the key itself instead of a path. */
 async function readKey(files: KeyFiles, setting: string, path: string | undefined): Promise<Uint8Array> {
   if (path === undefined) return noBytes;

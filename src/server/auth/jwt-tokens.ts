@@ -11,7 +11,7 @@ import { parseGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenGrant, TokenIdentity } from "../../state/auth/caller.ts";
 import { WorkSlots } from "../work-slots.ts";
-import { isSignMethod, type JwtKeySettings, type JwtKeys, loadJwtKeys } from "./jwt-keys.ts";
+import { isSignMethod, type JwtKeySettings, type JwtKeys, lacksKeyFile, loadJwtKeys } from "./jwt-keys.ts";
 import { endorse, isVouchedFor } from "./token-endorsement.ts";
 import {
   type KeyFiles,
@@ -104,9 +104,7 @@ export class JwtTokens implements TokenProvider {
       });
     } catch (error) {
       watcher?.close();
-      if (error instanceof TokenOptionsError) throw error;
-      logger.error("problem loading JWT options", { error: (error as Error).message });
-      throw new TokenOptionsError(tokenErrorMessages.invalidOptions);
+      throw asOptionsError(error, logger);
     }
   }
 
@@ -234,6 +232,24 @@ export class JwtTokens implements TokenProvider {
       this.#logger.info("reloaded JWT keys", { "sign-method": this.#keys.method });
     });
   }
+}
+
+/** @throws TokenOptionsError if the options are invalid, whatever their files contain. */
+export function checkJwtOptions(tokenOptions: TokenOptions, logger: Logger): void {
+  try {
+    const { settings } = jwtSettings(tokenOptions, defaultTtlMs);
+    if (lacksKeyFile(settings)) throw new TokenOptionsError(tokenErrorMessages.missingKey);
+  } catch (error) {
+    throw asOptionsError(error, logger);
+  }
+}
+
+/** As in etcd, only the log has the cause of most errors. */
+function asOptionsError(error: unknown, logger: Logger): TokenOptionsError {
+  if (error instanceof TokenOptionsError) return error;
+
+  logger.error("problem loading JWT options", { error: (error as Error).message });
+  return new TokenOptionsError(tokenErrorMessages.invalidOptions);
 }
 
 function jwtSettings(

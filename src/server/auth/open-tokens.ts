@@ -1,6 +1,6 @@
 /** Creates the token provider that `--auth-token` selects. */
 import { errors } from "../../codec/errors/table.ts";
-import { PresharedSecret, PresharedToken } from "./preshared-token.ts";
+import { literalSecretOf, PresharedSecret, PresharedToken, variableIn } from "./preshared-token.ts";
 import { SimpleTokens, type SimpleTokensOptions, ttlMsOf } from "./simple-tokens.ts";
 import { type KeyFiles, parseTokenOptions, TokenOptionsError } from "./token-options.ts";
 import type { TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
@@ -43,6 +43,27 @@ export async function openTokens(options: OpenTokensOptions): Promise<TokenProvi
   }
   const secret = await PresharedSecret.open({ ...options, text: authToken });
   return (host) => new PresharedToken(secret, simple(host));
+}
+
+/**
+ * Rejects with the `TokenOptionsError` of `openTokens`, unless that depends on a file or on an unset variable.
+ */
+export async function checkTokenOptions(
+  options: Pick<OpenTokensOptions, "authToken" | "authTokenPersistent" | "environment" | "logger">,
+): Promise<void> {
+  const { authToken, authTokenPersistent, environment, logger } = options;
+  const kind = authToken.split(",", 1)[0];
+  if (authTokenPersistent && kind !== "jwt") throw new TokenOptionsError(needsKey);
+
+  if (kind === "simple" || kind === "jwt") {
+    const tokenOptions = parseTokenOptions(authToken, logger);
+    if (kind === "jwt") (await import("./jwt-tokens.ts")).checkJwtOptions(tokenOptions, logger);
+    return;
+  }
+
+  const variable = variableIn(authToken);
+  const isKnown = variable === undefined ? !/^$|^file:./s.test(authToken) : Boolean(environment[variable]);
+  if (isKnown) literalSecretOf(authToken, environment);
 }
 
 const needsKey =

@@ -23,11 +23,8 @@ export interface TlsMaterial {
   readonly revoked: readonly RevocationList[];
 }
 
-/**
- * Loads the files named in `settings`. Rejects if they are unusable, with Go's message where there is one.
- */
-export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> {
-  const { certFile, keyFile, clientCertFile, clientKeyFile, crlFile } = settings;
+/** @throws Error with etcd's message if a certificate or a key lacks the other. */
+export function checkPairs({ certFile, keyFile, clientCertFile, clientKeyFile }: TlsSettings): void {
   if (certFile === "" || keyFile === "") {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`);
   }
@@ -37,6 +34,14 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
         `cert: ${clientCertFile}`,
     );
   }
+}
+
+/**
+ * Loads the files named in `settings`. Rejects if they are unusable, with Go's message where there is one.
+ */
+export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> {
+  const { certFile, keyFile, clientCertFile, clientKeyFile, crlFile } = settings;
+  checkPairs(settings);
 
   const issued = await settings.issue?.();
   const serverPair = issued ?? (await readPair(certFile, keyFile));
