@@ -2,7 +2,7 @@
 # flags and ETCD_* environment variables are then ignored. The keys are the same as etcd's, except for those marked
 # "etclite only". Each key has the name of its flag, unless its comment names a different flag.
 #
-# Durations are strings such as '10s' or '1h30m', or integers in nanoseconds (the only form that etcd accepts). Lists
+# Durations are strings such as '10s' or '1h30m'. etcd accepts only integers in nanoseconds, which also work in its keys. Lists
 # can also be comma-separated strings. A key without a value keeps its default. To find unknown keys, run
 # "etclite check-config --config-file FILE".
 #

@@ -1,4 +1,4 @@
-/** Parses `s3://bucket/prefix`. It is outside `s3/`, so that a check of the settings does not load the SDK. */
+/** Parses `s3://bucket/prefix`. It is outside `s3/`, so that a check of the settings loads no SDK. */
 
 export interface S3Location {
   readonly bucket: string;

@@ -11,19 +11,19 @@ import {
   type Config,
   entries,
   type FieldName,
-  fieldOfFlag,
-  type IgnoredSetting,
   type LoggingSettings,
   type Notice,
   options,
   type SettingLocations,
   type Settings,
 } from "./config.ts";
+import { type DisplacedSetting, displacedNotices } from "./displaced-settings.ts";
 import { gateEntries } from "./feature-gates.ts";
-import { decidesBootstrap, ignoredNotice } from "./ignored-settings.ts";
+import { ignoredNotice } from "./ignored-settings.ts";
 import { withoutMistakenPaths } from "./mistaken-paths.ts";
 import type { Option } from "./option.ts";
 import { variableOf } from "./option.ts";
+import { idleSettingNotices, judgeIgnored, sameValue } from "./unapplied-settings.ts";
 
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
@@ -32,6 +32,8 @@ export interface AssembleOptions {
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
   readonly locations?: SettingLocations;
+  /** The flags and variables of etclite's own that `configFile` replaces. */
+  readonly displaced?: readonly DisplacedSetting[];
   readonly bitnamiVariables?: readonly string[];
   /** Returns the host's default address, if it has one. Called only when needed. */
   readonly defaultHost?: () => string | undefined;
@@ -47,17 +49,17 @@ export interface AssembleOptions {
  */
 export function assembleConfig(input: AssembleOptions): Config {
   const { explicit, notices } = input;
-  const settings = withRules(withoutMistakenPaths(settingsOf(input.values), input), input);
+  const given = withRules(withoutMistakenPaths(settingsOf(input.values), input), input);
+  notices.push(...ignoredBeside(given, input));
+
+  const { settings, ignoredSettings, awaitsAuthentication, warnings } = judgeIgnored(given, notices);
+  notices.push(...warnings);
   const { logging, notices: loggingNotices } = checkLogging(settings);
   input.onLogging?.(logging);
   notices.push(...loggingNotices, ...raiseTimeouts(settings, explicit));
   notices.push(...checkSettings(settings, input));
   notices.push(...noEffectWarnings(settings), ...noEffectGateWarnings(settings));
   notices.push(...deprecations(explicit));
-  if (settings.discoveryFallback === "proxy")
-    notices.push(
-      ignoredNotice("--discovery-fallback=proxy has no effect: the v2 proxy was removed; remove it"),
-    );
   const advertised = withDefaultHost(settings, input);
   const resolved = applyFinalDefaults(advertised, notices);
   const used = [...explicit].map(variableOf);
@@ -69,23 +71,21 @@ export function assembleConfig(input: AssembleOptions): Config {
     explicit: Object.freeze([...explicit].sort()),
     configFile: input.configFile,
     locations: Object.freeze(input.locations ?? {}),
-    ignoredSettings: Object.freeze(ignoredSettingsOf(notices, settings)),
+    ignoredSettings: Object.freeze(ignoredSettings),
+    ...(awaitsAuthentication && { awaitsAuthentication }),
     bitnamiVariables: Object.freeze((input.bitnamiVariables ?? []).filter((name) => !used.includes(name))),
   });
 }
 
-function ignoredSettingsOf(notices: readonly Notice[], settings: Settings): IgnoredSetting[] {
-  const isSet = (flag: string) => {
-    const field = fieldOfFlag(flag)!;
-    return settings[field] !== "" && !sameValue(settings[field], options[field].default);
-  };
-  return notices
-    .flatMap(({ ignored }) => ignored ?? [])
-    .map(({ text, setting, isMistake = false }) => ({
-      text,
-      decidesBootstrap: isMistake || (setting !== undefined && decidesBootstrap(setting, isSet)),
-      isMistake,
-    }));
+/** Reports the settings that only the complete `settings` show to be ignored. */
+function ignoredBeside(settings: Settings, { configFile, displaced = [] }: AssembleOptions): Notice[] {
+  const notices = idleSettingNotices(settings, configFile !== undefined);
+  if (configFile !== undefined) notices.push(...displacedNotices(displaced, settings, configFile));
+  if (settings.discoveryFallback === "proxy")
+    notices.push(
+      ignoredNotice("--discovery-fallback=proxy has no effect: the v2 proxy was removed; remove it"),
+    );
+  return notices;
 }
 
 function settingsOf(values: ReadonlyMap<FieldName, unknown>): Settings {
@@ -169,8 +169,6 @@ function noEffectGateWarnings({ featureGates }: Settings): Notice[] {
     return [{ level: "warn", message: `feature gate ${setting} has no effect: ${gate.accepted}`, fields }];
   });
 }
-
-const sameValue = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 function deprecations(explicit: ReadonlySet<string>): Notice[] {
   return entries.flatMap(([, { flag, status }]: readonly [FieldName, Option]): Notice[] =>

@@ -67,6 +67,11 @@ interface Derived {
   /** The flags, variables and keys that are unknown, removed or unusable. */
   readonly ignoredSettings: readonly IgnoredSetting[];
   /**
+   * Set if an ignored setting has requested authentication. The member then serves clients only while its
+   * cluster has that enabled.
+   */
+  readonly awaitsAuthentication?: true;
+  /**
    * The names of the variables of Bitnami's image that are set, and give no setting its value. See
    * bitnami.ts.
    */
@@ -95,8 +100,19 @@ export interface IgnoredSetting {
   readonly text: string;
   /** Whether a member without data must not start. */
   readonly decidesBootstrap: boolean;
-  /** Whether it is a problem: data is not written where the setting was meant to put it. */
+  /** Whether it is a problem, and not only a notice. */
   readonly isMistake: boolean;
+  /** Set if it is, or was meant to be, a setting of etclite's own. */
+  readonly field?: FieldName;
+}
+
+/** A setting of etclite's own that was given, and has no effect. See unapplied-settings.ts. */
+export interface Unapplied {
+  readonly field: FieldName;
+  /** Its value, if that is usable. */
+  readonly requested?: unknown;
+  /** Set if it never prevents a start. */
+  readonly isOnlyProblem?: true;
 }
 
 export type AutoCompaction =
@@ -123,7 +139,9 @@ export interface Notice {
   readonly ignored?: {
     readonly text: string;
     readonly setting?: UnusedSetting | undefined;
+    /** Set if it is a problem that also stops a member without data. */
     readonly isMistake?: true;
+    readonly own?: Unapplied | undefined;
   };
 }
 

@@ -7,6 +7,7 @@ import {
   intendedFlag,
   invalidValueMessage,
   mayIgnoreValue,
+  unappliedValue,
   unusedSetting,
 } from "./ignored-settings.ts";
 import { type Kind, variableOf } from "./option.ts";
@@ -56,7 +57,9 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
 
   for (const { flag, variable, text, value, problem } of parseVariables(env)) {
     if (problem !== undefined && mayIgnoreVariable(flag, text, hasBackup)) {
-      notices.push(ignoredNotice(invalidValueMessage(variable, problem)));
+      const field = fieldOfFlag(flag);
+      const own = field && unappliedValue(field, text);
+      notices.push(ignoredNotice(invalidValueMessage(variable, problem), { own }));
       continue;
     }
 

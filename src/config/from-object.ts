@@ -5,7 +5,9 @@ import { nearMiss } from "../lib/near-miss.ts";
 import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
+import { backupMistake } from "./mistaken-paths.ts";
 import type { Kind } from "./option.ts";
+import { redactValue } from "./redact.ts";
 import { finishValue } from "./schema.ts";
 
 /**
@@ -77,7 +79,17 @@ export function localConfig(input: SettingsInput): Config {
 
 const isLocal = ({ scheme, hostname }: EtcdUrl): boolean => scheme.startsWith("unix") || isLoopback(hostname);
 
-/** Like `localConfig`, for a server that an application starts. */
+/**
+ * Like `localConfig`, for a server that an application starts.
+ * @throws ConfigError also for a mistaken `backupTo`: an application has no operator who lists its problems.
+ */
 export function libraryConfig(input: SettingsInput): Config {
+  const { backupTo } = input;
+  const mistake = typeof backupTo === "string" && backupMistake(backupTo, false);
+  if (mistake) {
+    const displayed = JSON.stringify(redactValue(options.backupTo.flag, backupTo));
+    throw new ConfigError(`backupTo is ${displayed}, and ${mistake}`);
+  }
+
   return Object.freeze({ ...localConfig(input), library: true });
 }

@@ -12,6 +12,7 @@ import {
   fieldOfFlag,
   type Notice,
   options,
+  type Unapplied,
   type UnusedSetting,
 } from "./config.ts";
 import { adviceFor, formerlyExperimentalFields } from "./removed-flags.ts";
@@ -19,7 +20,8 @@ import { adviceFor, formerlyExperimentalFields } from "./removed-flags.ts";
 /** Whether the setting with this flag name has a value other than its default. */
 export type IsSet = (flag: string) => boolean;
 
-const isOff = (text: string | undefined): boolean => text !== undefined && /^(?:|false|off|no)$/i.test(text);
+export const isOff = (text: string | undefined): boolean =>
+  text !== undefined && /^(?:|false|off|no)$/i.test(text);
 
 /** `text` is undefined for a list that has items. */
 export function unusedSetting(name: string, text: string | undefined): UnusedSetting {
@@ -104,6 +106,17 @@ export function intendedFlag(name: string): string | undefined {
   return byKey?.[1].flag;
 }
 
+/** Returns the setting of etclite's own that an unknown key or variable misspells, unless that is set too. */
+export function misspelledField({ name, value }: UnusedSetting, isSet: IsSet): FieldName | undefined {
+  if (value === "off") return undefined;
+
+  const meant = entries.filter(([, { flag, isExtension }]) => isExtension && resembles(name, flag));
+  const distanceTo = ([, { flag }]: (typeof meant)[number]) =>
+    editDistance(lettersOf(name), lettersOf(flag), 3);
+  const [nearest] = meant.toSorted((a, b) => distanceTo(a) - distanceTo(b));
+  return nearest === undefined || isSet(nearest[1].flag) ? undefined : nearest[0];
+}
+
 /**
  * Whether a member without data could form or join the wrong cluster, or miss its data, if it ignored the
  * setting.
@@ -169,6 +182,12 @@ export function mayIgnoreValue(field: FieldName, text: string | undefined, hasBa
   return isOffByDefault && isOff(text);
 }
 
+/** Undefined for a setting of etcd, and for a word that turns off what is off anyway. */
+export function unappliedValue(field: FieldName, text: string | undefined): Unapplied | undefined {
+  const { isExtension, default: byDefault } = options[field];
+  return isExtension && !(byDefault === "" && isOff(text)) ? { field } : undefined;
+}
+
 /** Describes an invalid value that is ignored. `source` is the variable or key. */
 export const invalidValueMessage = (source: string, reason: string): string =>
   `${source} is ignored, because etclite cannot use its value: ${reason}`;
@@ -177,8 +196,11 @@ export const invalidValueMessage = (source: string, reason: string): string =>
  * Returns the warning for an ignored setting. `text` names the setting and its location, and contains no
  * secret.
  */
-export function ignoredNotice(text: string, setting?: UnusedSetting): Notice {
-  return { level: "warn", message: text, ignored: { text, setting } };
+export function ignoredNotice(
+  text: string,
+  about: { setting?: UnusedSetting; own?: Unapplied | undefined } = {},
+): Notice {
+  return { level: "warn", message: text, ignored: { text, ...about } };
 }
 
 /** Describes a flag without a replacement. `written` is the flag, variable or key as it was written. */
@@ -187,10 +209,11 @@ export const removedMessage = (written: string, flag: string): string =>
 
 /**
  * Checks the ignored settings of a member that has no data.
- * @throws ConfigError if one of them was meant to decide its cluster, its role or one of its directories.
+ * @throws ConfigError if one of them was meant to decide its cluster, its role or one of its directories, or
+ * to protect its data.
  */
 export function checkIgnoredSettings({ ignoredSettings }: Pick<Config, "ignoredSettings">): void {
-  const mistakes = ignoredSettings.filter(({ isMistake }) => isMistake);
+  const mistakes = ignoredSettings.filter((ignored) => ignored.isMistake && ignored.decidesBootstrap);
   if (mistakes.length > 0) throw new ConfigError(mistakes.map(({ text }) => text).join("; "));
 
   const deciding = ignoredSettings.filter((ignored) => ignored.decidesBootstrap).map(({ text }) => text);

@@ -17,7 +17,7 @@ export function expectation(kind: Kind): string {
       return `expected an integer${least}${most}${kind.unit ? `, or ${quantityOf(kind.unit)}` : ""}`;
     }
     case "duration":
-      return 'expected a duration, such as "5s" or "1h30m", or an integer number of nanoseconds';
+      return 'expected a duration with a unit, such as "5s" or "1h30m"';
     case "size":
       return sizeExpectation;
     case "urls":

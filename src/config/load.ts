@@ -19,6 +19,7 @@ import {
   options,
   withLocation,
 } from "./config.ts";
+import { displacedSettings } from "./displaced-settings.ts";
 import {
   configFileVariable,
   type Environment,
@@ -33,6 +34,7 @@ import {
   invalidValueMessage,
   mayIgnoreValue,
   removedMessage,
+  unappliedValue,
   unusedSetting,
 } from "./ignored-settings.ts";
 import { type HasData, keepLiteralDirs } from "./literal-dirs.ts";
@@ -139,7 +141,7 @@ async function fromSources(
     notices.push({ level: "warn", message: replacedMessage(name, setting) });
   }
   for (const [name, value] of line.removed)
-    notices.push(ignoredNotice(removedMessage(`--${name}`, name), unusedSetting(name, value)));
+    notices.push(ignoredNotice(removedMessage(`--${name}`, name), { setting: unusedSetting(name, value) }));
 
   const values = await finishAll(withLegacy(old.values(), [...fromEnv.values, ...line.values]));
   const explicit = new Set([...line.given, ...fromEnv.given].map(currentFlagName));
@@ -167,10 +169,11 @@ async function fromFile(
   notices.push(...configFileNotices(configFile, line, unused), ...file.notices);
 
   const { given, locations, isPartial } = file;
+  const displaced = displacedSettings(line, unused);
   const values = hasData ? await keepLiteralDirs(file, hasData, notices) : file.values;
   const assemble = (chosen: ReadonlyMap<FieldName, unknown>): Config =>
     assembleLeniently(
-      { ...shared, values: chosen, explicit: new Set(given), configFile, locations },
+      { ...shared, values: chosen, explicit: new Set(given), configFile, locations, displaced },
       locations,
     );
   try {
@@ -216,11 +219,13 @@ function assembleLeniently(input: AssembleOptions, sources: ValueSources): Confi
     if (source === undefined || !input.values.has(field)) throw cause;
 
     const hasBackup = Boolean(input.values.get("backupTo"));
-    const mayIgnore = mayIgnoreValue(field, String(input.values.get(field)), hasBackup);
-    if (!mayIgnore && !bitnamiVariables.includes(source)) throw cause;
+    const text = String(input.values.get(field));
+    const isBitnamis = bitnamiVariables.includes(source);
+    if (!mayIgnoreValue(field, text, hasBackup) && !isBitnamis) throw cause;
 
     notices.splice(earlierNoticeCount);
-    notices.push(ignoredNotice(invalidValueMessage(source, cause.message)));
+    const own = isBitnamis ? undefined : unappliedValue(field, text);
+    notices.push(ignoredNotice(invalidValueMessage(source, cause.message), { own }));
 
     const values = new Map(input.values);
     values.delete(field);

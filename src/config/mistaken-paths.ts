@@ -35,7 +35,11 @@ export function withoutMistakenPaths(settings: Settings, context: PathContext): 
     const { flag } = options[field];
     const source = context.locations?.[field] ?? `--${flag}`;
     const text = `${source} is ${goQuote(redactValue(flag, settings[field]))}, and ${mistake}; ${effect}`;
-    context.notices.push({ level: "warn", message: text, ignored: { text, isMistake: true } });
+    context.notices.push({
+      level: "warn",
+      message: text,
+      ignored: { text, isMistake: true, own: { field } },
+    });
   };
 
   const inAuditLog = pathMistake(settings.auditLog, isExpanded);

@@ -58,6 +58,12 @@ const special: Partial<Record<FieldName, Sample>> = {
 /** Settings that are valid only together with others. */
 const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   discoveryToken: { discoveryEndpoints: ["a"] },
+  clientCertAllowedCn: {
+    listenMetricsUrls: "https://127.0.0.1:1",
+    certFile: "a.crt",
+    trustedCaFile: "ca.crt",
+  },
+  peerServerName: { peerCertFile: "a.crt" },
   discoveryEndpoints: { discoveryToken: "t" },
   listenClientUrls: { advertiseClientUrls: ["http://localhost:2379"] },
   enableLogRotation: { logOutputs: ["a.log"] },
@@ -72,7 +78,7 @@ const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   initialCluster: {},
 };
 
-function sampleOf(field: FieldName, { kind, default: byDefault }: Option): Sample {
+function sampleOf(field: FieldName, { kind, default: byDefault, isExtension }: Option): Sample {
   const chosen = special[field];
   if (chosen) return chosen;
   switch (kind.type) {
@@ -92,7 +98,7 @@ function sampleOf(field: FieldName, { kind, default: byDefault }: Option): Sampl
     case "integer":
       return number(7);
     case "duration":
-      return { text: "1m1.5s", yaml: "61500000000", plain: 61_500, value: 61_500 };
+      return { text: "1m1.5s", yaml: isExtension ? "1m1.5s" : "61500000000", plain: 61_500, value: 61_500 };
     case "urls": {
       const urls = [url("http://10.0.0.1:1", "10.0.0.1", 1), url("http://10.0.0.2:2", "10.0.0.2", 2)];
       const text = "http://10.0.0.2:2,http://10.0.0.1:1,http://10.0.0.2:2";

@@ -14,7 +14,7 @@ const spellings: Record<string, string[]> = {
   "enable-console": ["false", "no", "Off", "N"],
   recovery: ["off", "'off'"],
   "snapshot-count": ["4096", "4_096", "0x1000", "4096.0", "0b1000000000000"],
-  "backup-retention": ["8760h", "31536000000000000"],
+  "corrupt-check-time": ["8760h", "31536000000000000"],
   cors: [
     "http://a,http://b",
     "[http://a, http://b]",

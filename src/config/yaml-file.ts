@@ -16,7 +16,6 @@ import {
   type Notice,
   options,
   type SettingLocations,
-  type UnusedSetting,
 } from "./config.ts";
 import { hasCredentials } from "./credentials.ts";
 import type { Environment } from "./environment.ts";
@@ -27,6 +26,7 @@ import {
   losesProtection,
   mayIgnoreValue,
   removedMessage,
+  unappliedValue,
   unusedSetting,
 } from "./ignored-settings.ts";
 import { expectation } from "./kind-descriptions.ts";
@@ -189,9 +189,9 @@ class SettingsReader {
     for (const [key, pair] of this.#unknownKeys) this.#unknown(key, pair);
   }
 
-  #ignore(at: Position, message: string, setting?: UnusedSetting): void {
+  #ignore(at: Position, message: string, about: Omit<NonNullable<Notice["ignored"]>, "text"> = {}): void {
     const location = this.#location(at);
-    const ignored = { text: `${location}: ${message}`, setting };
+    const ignored = { text: `${location}: ${message}`, ...about };
     this.#notices.push({ level: "warn", message, fields: { at: location }, ignored });
   }
 
@@ -262,6 +262,14 @@ class SettingsReader {
     this.#locations[field] = `${this.#location(value.at)}: ${key}`;
     // A null value keeps the default, as does an empty string for types where it has no meaning.
     if (isNull(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
+
+    // An error would also stop a member that has data, and that can run safely without the setting.
+    if (lacksUnit(field, value)) {
+      const why = `${unusedValue(value)} has no unit: write a duration such as 30s, 12h or 30d`;
+      this.#ignore(value.at, invalidValueMessage(`"${key}"`, why), { own: { field } });
+      return;
+    }
+
     try {
       const plain = plainValue(kind, value);
       if (replacement) this.addWarning(at, replacedMessage(`"${key}"`, { replacement, value: plain }));
@@ -273,7 +281,8 @@ class SettingsReader {
       // etcd 3.7 does not read a legacy key.
       const mayIgnore =
         replacement !== undefined || mayIgnoreValue(field, unusedValue(value), this.#hasBackup);
-      if (mayIgnore) this.#ignore(value.at, invalidValueMessage(`"${key}"`, why));
+      const own = unappliedValue(field, unusedValue(value));
+      if (mayIgnore) this.#ignore(value.at, invalidValueMessage(`"${key}"`, why), { own });
       else this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
   }
@@ -305,7 +314,7 @@ class SettingsReader {
     const name = key.toLowerCase().replace(/^etcd[-_]/, "");
     const setting = unusedSetting(name, unusedValue(value));
     if (adviceFor(setting.name)) {
-      if (unusedValue(value) !== "") this.#ignore(at, removedMessage(`"${key}"`, setting.name), setting);
+      if (unusedValue(value) !== "") this.#ignore(at, removedMessage(`"${key}"`, setting.name), { setting });
       return;
     }
 
@@ -317,7 +326,7 @@ class SettingsReader {
         at,
         `${message} (it requests protection that no other key provides: correct or remove it)`,
       );
-    else this.#ignore(at, message, setting);
+    else this.#ignore(at, message, { setting });
   }
 }
 
@@ -336,6 +345,16 @@ function unusedValue(node: YamlNode): string | undefined {
 function legacyFirst(pairs: readonly YamlPair[]): YamlPair[] {
   const isLegacy = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
   return [...pairs.filter(isLegacy), ...pairs.filter((pair) => !isLegacy(pair))];
+}
+
+/** Only in the durations that etcd has does a bare number count nanoseconds. */
+function lacksUnit(field: FieldName, node: YamlNode): boolean {
+  const { isExtension, kind } = options[field];
+  if (!isExtension || kind.type !== "duration" || node.kind !== "scalar") return false;
+
+  // Quotes add no unit.
+  const scalar = scalarValue({ text: node.text, plain: true });
+  return scalar.type === "float" || (scalar.type === "integer" && scalar.value !== 0n);
 }
 
 /** A value does not have the setting's type. */

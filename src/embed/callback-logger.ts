@@ -1,5 +1,6 @@
 import { messageOf } from "../lib/caught.ts";
 import { createLogger, type Logger, type LogLevel, type LogSink, silentLogger } from "../lib/logger.ts";
+import type { Problem, ProblemKind } from "../lib/problems.ts";
 import { preciseWallMs } from "../runtime/wall-clock.ts";
 
 /** The logger of an embedded server, which passes each line to the application's `onLog`, if there is one. */
@@ -47,6 +48,35 @@ export function recoveryPrinter(logger: Logger, dataDir: string): ((text: string
     hasPrinted = true;
     // biome-ignore lint/suspicious/noConsole: the application has given no other destination.
     console.error(`etclite: the store in ${dataDir} ${text}`);
+  };
+}
+
+/** The kinds of problem with which a requested protection is not in effect. */
+const printedKinds: ReadonlySet<string> = new Set<ProblemKind>([
+  "configuration",
+  "backup",
+  "audit-log",
+  "witness",
+]);
+
+/**
+ * Returns a function that prints each mistaken setting of the store, and its first problem of each other kind
+ * in `printedKinds`. If `logger` has an `onLog`, they go there.
+ */
+export function problemPrinter(logger: Logger, dataDir: string): (problems: readonly Problem[]) => void {
+  const printed = new Set<string>();
+
+  return (problems) => {
+    for (const { kind, text, remedy } of problems) {
+      const key = kind === "configuration" ? text : kind;
+      if (!printedKinds.has(kind) || printed.has(key)) continue;
+      printed.add(key);
+
+      if (logger !== silentLogger)
+        logger.warn("a requested setting is not in effect", { problem: text, remedy });
+      // biome-ignore lint/suspicious/noConsole: the application has given no other destination.
+      else console.error(`etclite: the store in ${dataDir} has a problem: ${text} (${remedy})`);
+    }
   };
 }
 

@@ -34,8 +34,9 @@ export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
    */
   readonly listenPeerUrls?: string | readonly string[];
   /**
-   * Receives each server log line as JSON. Without it, only the first loss of writes or repair is printed, to
-   * stderr. A guest does not get the holder's lines.
+   * Receives each server log line as JSON. Without it, stderr gets only the first loss of writes or repair,
+   * each setting that has no effect, and the first failure of the backup, the audit log and the witness. A
+   * guest does not get the holder's lines.
    */
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;

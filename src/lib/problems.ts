@@ -69,6 +69,8 @@ export interface Fault {
   readonly text: string | undefined;
   /** Replaces the remedy of the kind. */
   readonly remedy?: string | undefined;
+  /** Set if a healthy member has it too for a short time, as after its start. */
+  readonly isUsualAtFirst?: boolean;
 }
 
 export interface Problem {
@@ -85,6 +87,9 @@ const problemsMax = 32;
 
 /** For how long `observeCount` lists a fault after its last occurrence. */
 const countedFaultMs = 60_000;
+
+/** From this age, `listUnusual` has every problem. */
+const usualMsMax = 30_000;
 
 const keyOf = ({ kind, subject = "" }: Fault): string => `${kind} ${subject}`;
 
@@ -140,6 +145,15 @@ export class Problems {
 
   /** The critical problems are first. */
   list(): Problem[] {
+    return this.#list(() => true);
+  }
+
+  /** Like `list`, without the problems that are about to end by themselves. */
+  listUnusual(): Problem[] {
+    return this.#list(({ isUsualAtFirst }, ageMs) => !isUsualAtFirst || ageMs >= usualMsMax);
+  }
+
+  #list(isWanted: (fault: Fault, ageMs: number) => boolean): Problem[] {
     const nowMs = this.#clock.monotonicMs();
     const observed = this.#sources.flatMap((source) => source()).filter(({ text }) => text !== undefined);
     const current = new Map(observed.map((fault) => [keyOf(fault), fault]));
@@ -153,8 +167,10 @@ export class Problems {
       if (!this.#sinceMs.has(key)) this.#sinceMs.set(key, nowMs);
     }
 
+    const ageOf = (key: string) => nowMs - this.#sinceMs.get(key)!;
     return [...current]
-      .map(([key, fault]) => problemOf(fault, nowMs - this.#sinceMs.get(key)!))
+      .filter(([key, fault]) => isWanted(fault, ageOf(key)))
+      .map(([key, fault]) => problemOf(fault, ageOf(key)))
       .sort((a, b) => Number(b.isCritical) - Number(a.isCritical))
       .slice(0, problemsMax);
   }

@@ -49,6 +49,7 @@ import { BackendCorruptError } from "../storage/backend/errors.ts";
 import { MemberList } from "./auto/member-list.ts";
 import type { BackupRecovery } from "./backup/backup-recovery.ts";
 import { type MemberOptions, openMember, type RunningMember, rejoinMember } from "./member.ts";
+import { checkStart } from "./start-checks.ts";
 import { StartError } from "./start-error.ts";
 import { whileStarting } from "./startup/startup-probes.ts";
 
@@ -63,6 +64,7 @@ export interface SuperviseOptions
     | "faults"
     | "startKind"
     | "replacesEtcd"
+    | "onProblems"
   > {
   /** Requests a shutdown. */
   readonly signal: AbortSignal;
@@ -95,6 +97,7 @@ export function superviseMember(options: SuperviseOptions): Promise<void> {
 
 async function supervise(options: SuperviseOptions): Promise<void> {
   const { config, logger, signal, onWait } = options;
+  await checkStart(config, process.env, logger);
   await checkBootstrapSettings(config);
 
   const members = await MemberList.open(config, logger);
@@ -120,7 +123,7 @@ async function supervise(options: SuperviseOptions): Promise<void> {
 
 /**
  * @throws ConfigError if the member has no data, and ignores a setting that was meant to decide where it
- * belongs.
+ * belongs, or to protect its data.
  */
 async function checkBootstrapSettings(config: Config): Promise<void> {
   if (!config.ignoredSettings.some(({ decidesBootstrap }) => decidesBootstrap)) return;

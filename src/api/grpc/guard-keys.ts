@@ -1,6 +1,5 @@
 /**
- * Keeps other hosts from the keys of a member whose operator has set a root password, while authentication is
- * off. It prevents an accident, and no attack: the calls that set up authentication stay open to anyone.
+ * Keeps callers from the keys of a member whose operator has requested authentication, while that is off.
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
@@ -11,7 +10,14 @@ import { rangeMethod } from "./kv/range.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
 
 /** Returns the error for a caller that must not reach the keys now. */
-export type KeyDenial = (peer: Peer) => EtcdError | undefined;
+export interface KeyDenial {
+  (peer: Peer): EtcdError | undefined;
+  /**
+   * Set if that caller may only ask for the member's status. Otherwise the denial prevents an accident, and
+   * no attack: the calls that set up authentication stay open to anyone.
+   */
+  readonly coversAdministration?: true;
+}
 
 interface ReadingServer {
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
@@ -26,13 +32,25 @@ const openPrefixes = [
   "/grpc.",
 ];
 
+/** What probes and `ctl status` call. None of it changes anything. */
+const statusPrefixes = [
+  "/etcdserverpb.Auth/AuthStatus",
+  "/etcdserverpb.Auth/Authenticate",
+  "/etcdserverpb.Cluster/MemberList",
+  "/etcdserverpb.Maintenance/Status",
+  "/etclitepb.Admin/CheckCluster",
+  "/etclitepb.Admin/ClusterState",
+  "/grpc.",
+];
+
 export function guardKeys(
   server: ReadingServer,
   denialOf: KeyDenial,
   path: string,
   handler: GrpcHandler,
 ): GrpcHandler {
-  const isOpen = path !== snapshotMethod.path && openPrefixes.some((prefix) => path.startsWith(prefix));
+  const prefixes = denialOf.coversAdministration ? statusPrefixes : openPrefixes;
+  const isOpen = path !== snapshotMethod.path && prefixes.some((prefix) => path.startsWith(prefix));
   if (isOpen) return handler;
 
   if (handler.kind === "stream") {

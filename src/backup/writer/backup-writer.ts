@@ -166,7 +166,7 @@ export class BackupWriter {
     const text = error
       ? `cannot back up to ${this.#deps.target.location}: ${error}`
       : this.#describeLag(latestMs);
-    return [{ kind: "backup", text }, ...this.#housekeeper.faults];
+    return [{ kind: "backup", text, isUsualAtFirst: !error }, ...this.#housekeeper.faults];
   }
 
   /** Returns undefined unless the backup is late, and no other fault explains that. */

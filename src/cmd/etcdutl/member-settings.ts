@@ -79,7 +79,7 @@ export async function readConfigFlag(
   if (flags.string("config-file") === "") return undefined;
 
   const config = await loadFile(flags, uses, process.env);
-  const mistake = config.ignoredSettings.findLast(({ isMistake }) => isMistake);
+  const mistake = config.ignoredSettings.find(({ field }) => field === "backupTo");
   if (mistake && uses.includes("backupTo") && config.backupTo === "")
     throw new Error(`${mistake.text}. To read a backup under that literal name, pass it as --from`);
   return config;

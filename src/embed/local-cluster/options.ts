@@ -62,7 +62,7 @@ export interface EtcdClusterOptions extends Omit<SettingsInput, "dataDir" | "log
    * and users enable authentication.
    */
   readonly seed?: string | readonly string[] | readonly SeedKey[] | SeedSections | undefined;
-  /** Receives each server log line as JSON. Without it, nothing is logged. */
+  /** Receives each server log line as JSON. Without it, only problems are printed, as for `Etcd`. */
   readonly onLog?: ((line: string) => void) | undefined;
   readonly logLevel?: LogLevel | undefined;
   /**

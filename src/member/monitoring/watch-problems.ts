@@ -22,6 +22,8 @@ export interface Watched {
   readonly metrics: Metrics;
   readonly monitor: { readonly splitBrain: string | undefined } | undefined;
   readonly data: Pick<DataDir, "diskMonitor">;
+  /** @see MemberOptions.onProblems */
+  readonly onProblems?: ((problems: readonly Problem[]) => void) | undefined;
 }
 
 export function watchProblems(problems: Problems, watched: Watched): { stop(): void } {
@@ -30,6 +32,7 @@ export function watchProblems(problems: Problems, watched: Watched): { stop(): v
   registerProblemMetric(watched.metrics, () => problems.list());
 
   const { tickTimers, log } = watched.server;
+  const report = () => watched.onProblems?.(problems.listUnusual());
   const poll = () => {
     timer = tickTimers.after(pollIntervalMs, poll);
     // A shared log monitors its own store.
@@ -37,9 +40,16 @@ export function watchProblems(problems: Problems, watched: Watched): { stop(): v
 
     const [first] = problems.list();
     watched.logger.status?.problem(first?.text);
+    report();
   };
   let timer = tickTimers.after(pollIntervalMs, poll);
-  return { stop: () => timer.cancel() };
+  return {
+    stop() {
+      timer.cancel();
+      // A short run ends before the first poll.
+      report();
+    },
+  };
 }
 
 /** Anyone can read metrics, so they have only the kind. */
@@ -140,6 +150,7 @@ function faultsOf(
     },
     {
       kind: "witness",
+      isUsualAtFirst: true,
       text: when(
         lacksWitness,
         `could not take over from its peer: ${witness?.problem ?? "no witness is in use"}`,

@@ -46,7 +46,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<TokenProvi
 }
 
 /**
- * Rejects with the `TokenOptionsError` of `openTokens`, unless that depends on a file or on an unset variable.
+ * Rejects with the `TokenOptionsError` of `openTokens`, unless that depends on a file or an unset variable.
  */
 export async function checkTokenOptions(
   options: Pick<OpenTokensOptions, "authToken" | "authTokenPersistent" | "environment" | "logger">,
