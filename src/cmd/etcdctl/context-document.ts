@@ -11,6 +11,7 @@ import { diskForOwner } from "../../runtime/files/dir-owner.ts";
 import { unlessMissing } from "../../runtime/files/exists.ts";
 import { readText } from "../../runtime/files/read-user-file.ts";
 import { rejectStreamPath } from "../../runtime/files/stream-path.ts";
+import { credentialFlags } from "./global-flags.ts";
 
 export interface ContextFile {
   /** For edits that keep the comments. */
@@ -21,8 +22,6 @@ export interface ContextFile {
 }
 
 type Value = Node | null | undefined;
-
-const credentials: readonly string[] = ["user", "password", "auth-jwt-token"];
 
 /** A missing file is an empty one. Rejects with the system's error, or with the position of a mistake. */
 export async function readContextFile(path: string): Promise<ContextFile> {
@@ -104,6 +103,6 @@ function textOf(parsed: OneDocument, name: string, given: Value): string {
   };
 
   const node = resolved(parsed, given);
-  const isList = isSeq<Node>(node) && !credentials.includes(name);
+  const isList = isSeq<Node>(node) && !credentialFlags.includes(name);
   return isList ? node.items.map(scalarText).join(",") : scalarText(node);
 }

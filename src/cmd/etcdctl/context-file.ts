@@ -4,8 +4,9 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Flag, FlagValues } from "../flags/flags.ts";
 import type { ContextFile } from "./context-document.ts";
-import { configVariable } from "./environment.ts";
+import { configVariable, variableOf } from "./environment.ts";
 import { badArguments } from "./exit.ts";
+import { credentialFlags } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
 
 /**
@@ -62,9 +63,64 @@ export async function applyContext(
 
   // This must precede `setFlags`, because the flags that it sets also count as given.
   const hasOtherEndpoints = flags.isGiven("endpoints") || flags.isGiven("discovery-srv");
-  setFlags(flags, known, settings, `context ${name} in ${path}`);
+  const hasOwnCa = suppliesCa(settings, flags);
+
+  const where = `context ${name} in ${path}`;
+  const only = (isWanted: (key: string) => boolean) =>
+    new Map([...settings].filter(([key]) => isWanted(key)));
+  const credentials = only((key) => credentialFlags.includes(key));
+  setFlags(
+    flags,
+    known,
+    only((key) => !credentials.has(key)),
+    where,
+  );
+
+  // A variable outlasts the command for which it was set, as the current context does.
+  const isChosen = requested !== "" && !io.env[variableOf("context")];
+  const mayLeak = hasOtherEndpoints && !isChosen && suppliesSecret(credentials, flags);
+  if (mayLeak && !(await reachesOwnServers(settings, hasOwnCa, { flags, io }))) {
+    io.err(
+      `not signing in with the context ${name}, which has other endpoints: to use its credentials here, pass --context ${name}\n`,
+    );
+  } else setFlags(flags, known, credentials, where);
 
   return hasOtherEndpoints ? undefined : settings.get(hostConfigKey);
+}
+
+type Settings = ReadonlyMap<string, string>;
+
+const isOverridden = (name: string, flags: FlagValues): boolean =>
+  [name, ...(replacedBy[name] ?? [])].some((one) => flags.isGiven(one));
+
+const supplies = (settings: Settings, name: string, flags: FlagValues): boolean =>
+  Boolean(settings.get(name)) && !isOverridden(name, flags);
+
+const suppliesCa = (settings: Settings, flags: FlagValues): boolean =>
+  supplies(settings, "cacert", flags) || supplies(settings, "cluster-secret-file", flags);
+
+function suppliesSecret(settings: Settings, flags: FlagValues): boolean {
+  if (supplies(settings, "password", flags) || supplies(settings, "auth-jwt-token", flags)) return true;
+
+  const hasPassword = settings.get("user")?.includes(":") === true && !flags.isGiven("password");
+  return hasPassword && supplies(settings, "user", flags);
+}
+
+async function reachesOwnServers(
+  settings: Settings,
+  hasOwnCa: boolean,
+  call: { readonly flags: FlagValues; readonly io: CtlIo },
+): Promise<boolean> {
+  const namesServers = ["endpoints", "discovery-srv", hostConfigKey].some((key) => settings.get(key));
+  if (!namesServers) return true;
+
+  const { reachesOnly } = await import("./context-servers.ts");
+  const { memberEndpoints } = await import("./connect.ts");
+
+  const listed = settings.get("endpoints")?.split(",") ?? [];
+  const members = await memberEndpoints({ ...call, hostConfigFile: settings.get(hostConfigKey) });
+  const endpoints = [...listed, ...(members ?? [])];
+  return reachesOnly({ endpoints, domain: settings.get("discovery-srv") ?? "", hasOwnCa }, call.flags);
 }
 
 /** @throws Exit if the user has named the missing file, or a context in it. */
@@ -83,9 +139,7 @@ function setFlags(
   where: string,
 ): void {
   // Compute this first, because flags set by the loop below also count as given.
-  const isOverridden = (name: string) =>
-    [name, ...(replacedBy[name] ?? [])].some((one) => flags.isGiven(one));
-  const overridden = new Set([...settings.keys()].filter(isOverridden));
+  const overridden = new Set([...settings.keys()].filter((name) => isOverridden(name, flags)));
 
   for (const [name, value] of settings) {
     if (name === hostConfigKey) continue;

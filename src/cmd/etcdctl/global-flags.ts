@@ -13,6 +13,8 @@ const bytes = (name: string, usage: string): Flag => ({
 
 export const formats = ["fields", "json", "protobuf", "simple", "table"] as const;
 
+export const credentialFlags: readonly string[] = ["user", "password", "auth-jwt-token"];
+
 const flags: readonly Flag[] = [
   {
     ...text(

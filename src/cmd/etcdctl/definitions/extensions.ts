@@ -109,7 +109,7 @@ export function extensionCommands(run: Runner): readonly Command[] {
     {
       use: "context [name]",
       short: "Lists the contexts in the configuration file, or sets the current context",
-      long: "A context is a named set of flags, stored in the YAML file specified by ETCDCTL_CONFIG\n(by default ~/.config/etclite/ctl.yaml):\n\n  current-context: home\n  contexts:\n    home: { endpoints: [127.0.0.1:2379] }\n    work: { endpoints: [https://etcd.example:2379], cacert: /etc/etcd/ca.crt, user: me }\n\nFlags and ETCDCTL_* variables override the context. --context selects a context for one command.\nWith the key config-file, which `etclite init` sets, the endpoints are the members that this host knows.",
+      long: "A context is a named set of flags, stored in the YAML file specified by ETCDCTL_CONFIG\n(by default ~/.config/etclite/ctl.yaml):\n\n  current-context: home\n  contexts:\n    home: { endpoints: [127.0.0.1:2379] }\n    work: { endpoints: [https://etcd.example:2379], cacert: /etc/etcd/ca.crt, user: me }\n\nFlags and ETCDCTL_* variables override the context. --context selects a context for one command.\nWithout --context, its password or token goes only to its own endpoints, or over TLS that its CA verifies.\nWith the key config-file, which `etclite init` sets, the endpoints are the members that this host knows.",
       group,
       run: run(async () => (await import("../commands/context.ts")).context),
     },
