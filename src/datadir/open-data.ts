@@ -333,8 +333,9 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
   await rejectIncomplete(dirs.dataDir, "automatic restore");
   await ensureAccessibleDir("member", member, logger);
 
-  const lock = await lockDir(member, { isEmbedded: config.library !== undefined });
-  const claim = claimDirs(dirs);
+  const isEmbedded = config.library !== undefined;
+  const lock = await lockDir(member, { isEmbedded, onTaken: () => claim.forfeit(member) });
+  const claim: DirClaim = claimDirs(dirs);
   let walLock: DirLock | undefined;
   const release = () => {
     claim.release();
@@ -345,7 +346,7 @@ async function lockDataDir(config: Config, logger: Logger): Promise<LockedDir> {
     if (walLock !== undefined) return;
 
     await nodeDisk.makeDir(log);
-    walLock = await lockWalDir(log, member);
+    walLock = await lockWalDir(log, member, { isWatched: isEmbedded, onTaken: () => claim.forfeit(log) });
     claim.pin(log);
   };
 

@@ -17,7 +17,7 @@ import { writeTextFile } from "../lib/disk.ts";
 import { crc32 } from "../runtime/crc32.ts";
 import { DirClaim } from "../runtime/disk/dir-claim.ts";
 import { nodeDisk } from "../runtime/disk/disk.ts";
-import { type DirLock, lockDir } from "../runtime/files/dir-lock.ts";
+import { type DirLock, type LockOptions, lockDir } from "../runtime/files/dir-lock.ts";
 import { resolveLinks } from "../runtime/files/mounts.ts";
 import { readState } from "../runtime/files/read-state.ts";
 import { type DataPaths, type MemberDirs, memberDirOf, names } from "./layout.ts";
@@ -45,11 +45,11 @@ export function claimDirs({ dataDir, walDir }: MemberDirs): DirClaim {
  * Locks an existing WAL directory. The caller holds the lock of `member`, which may be the same directory.
  * @throws DirInUseError if another server or tool holds the lock.
  */
-export async function lockWalDir(walDir: string, member: string): Promise<DirLock> {
+export async function lockWalDir(walDir: string, member: string, options?: LockOptions): Promise<DirLock> {
   const realWalDir = await resolveLinks(walDir);
   const realMember = await resolveLinks(member);
   if (realWalDir === realMember) return { release: () => {} };
-  return lockDir(walDir);
+  return lockDir(walDir, options);
 }
 
 export async function readBinding({ stores, log }: DataPaths): Promise<WalBinding> {

@@ -38,10 +38,8 @@ const checkAfterWriteMs = 1_000;
 const timeStepMs = 2_000;
 
 export class DirReplacedError extends Error {
-  constructor(path: string) {
-    super(
-      `${path} was moved, deleted or replaced while it was in use: this process writes nothing there, and must be restarted`,
-    );
+  constructor(path: string, event = "was moved, deleted or replaced") {
+    super(`${path} ${event} while it was in use: this process writes nothing there, and must be restarted`);
     this.name = "DirReplacedError";
   }
 }
@@ -122,6 +120,13 @@ export class DirClaim {
 
     this.#replaced.resolve(this.#error);
     throw this.#error;
+  }
+
+  /** Fails all later checks, because another process has taken the lock of `dir`. */
+  forfeit(dir: string): void {
+    const event = "was locked by another server, after this process had lost the lock by reading its files,";
+    this.#error ??= new DirReplacedError(dir, event);
+    this.#replaced.resolve(this.#error);
   }
 
   /** Like `checkBlocking`, but blocks the thread only if something has changed. */

@@ -6,16 +6,17 @@
  * includes it. The lock is therefore an exclusive transaction on an empty database that is never written.
  *
  * fcntl locks are per process: if other code in the process opens and closes the lock file, the lock is lost.
- * second-lock.ts covers that.
+ * lock-watch.ts notices that, and second-lock.ts covers the time until then.
  */
-import { closeSync, existsSync, openSync } from "node:fs";
-import { join } from "node:path";
+import { closeSync, existsSync, openSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { messageOf } from "../../lib/caught.ts";
-import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "../sqlite/sqlite.ts";
+import { SqliteCode, type SqliteDatabase, type SqliteDriver, sqliteCodeOf } from "../sqlite/sqlite.ts";
 import { sqliteDriver } from "../sqlite/sqlite-driver.ts";
 import { diagnoseDatabaseAccess } from "./access-error.ts";
 import { chownFileToDirOwner } from "./dir-owner.ts";
-import { secondLockHolder, takeSecondLock } from "./second-lock.ts";
+import { LockWatch, type Relocked } from "./lock-watch.ts";
+import { readHolderFile, secondLockHolder, takeSecondLock } from "./second-lock.ts";
 
 /** The lock file is never removed, because two processes could then lock two different files. */
 export const lockFileName = "lock";
@@ -23,7 +24,7 @@ export const lockFileName = "lock";
 /**
  * Keeps the databases referenced. Otherwise the garbage collector would close them and release their locks.
  */
-const held = new Set<SqliteDatabase>();
+const held = new Set<FirstLock>();
 
 export interface DirLock {
   /** Releases the lock. The operating system also releases it when the process exits for any reason. */
@@ -56,31 +57,30 @@ function holderAndRemedy(pid: number | undefined, explanation: string | undefine
   return `, or its file system has no locks: ${remedy}`;
 }
 
+export interface LockOptions {
+  /** Also takes the second lock. */
+  readonly isEmbedded?: boolean;
+  /** On Linux, takes the lock again whenever this process has lost it. Default: `isEmbedded`. */
+  readonly isWatched?: boolean;
+  /** Called once if a watched lock was lost, and another process has taken it. */
+  readonly onTaken?: () => void;
+}
+
 /**
- * Locks an existing directory without waiting. With `isEmbedded`, also takes its second lock.
+ * Locks an existing directory without waiting.
  * @throws DirInUseError if it is already locked, the system error if the lock file cannot be created, or
  *   LockFailedError.
  */
-export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise<DirLock> {
+export async function lockDir(dir: string, options: LockOptions = {}): Promise<DirLock> {
+  const { isEmbedded = false, isWatched = isEmbedded, onTaken } = options;
   const driver = await sqliteDriver();
   const path = join(dir, lockFileName);
   // Create the file first, so that an unwritable directory fails with the system error instead of SQLite's.
   // Skip this if the file exists: closing it would release a lock held by another server in this process.
   if (!existsSync(path)) createLockFile(dir, path);
-  let database: SqliteDatabase | undefined;
-  try {
-    // SQLite's usual way upgrades a read lock, which SMB rejects.
-    database = driver.open(path, { readOnly: false, vfs: "unix-excl" });
-    // Create no journal file, and do not wait for the lock.
-    database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
-  } catch (error) {
-    database?.close();
-    if (isBusy(error)) throw new DirInUseError(dir, secondLockHolder(path));
-    const failure = diagnoseDatabaseAccess(path);
-    const reason = failure?.reason ?? messageOf(error);
-    throw new LockFailedError(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
-  }
-  const lock = database;
+
+  const lock = new FirstLock(driver, path);
+  if (!lock.take()) throw new DirInUseError(dir, secondLockHolder(path));
 
   // SQLite remembers the locks of this process, so its own ID is that of an earlier process.
   const holder = secondLockHolder(path);
@@ -90,14 +90,78 @@ export async function lockDir(dir: string, { isEmbedded = false } = {}): Promise
   }
 
   const releaseSecond = isEmbedded ? takeSecondLock(path) : undefined;
-  held.add(lock);
+  const canWatch = isWatched && process.platform === "linux";
+  const watch = canWatch ? new LockWatch({ path, relock: relockerOf(lock, onTaken), onTaken }) : undefined;
+
+  let isReleased = false;
   return {
     release: () => {
-      if (!held.has(lock)) return;
-      held.delete(lock);
+      if (isReleased) return;
+      isReleased = true;
+      watch?.stop();
       releaseSecond?.();
       lock.close();
     },
+  };
+}
+
+class FirstLock {
+  /** Absolute, because the working directory may change. */
+  readonly path: string;
+  readonly #givenPath: string;
+  readonly #driver: SqliteDriver;
+  #database: SqliteDatabase | undefined;
+
+  constructor(driver: SqliteDriver, path: string) {
+    this.path = resolve(path);
+    this.#givenPath = path;
+    this.#driver = driver;
+  }
+
+  /** Returns false if the file is locked already. @throws LockFailedError */
+  take(): boolean {
+    try {
+      // SQLite's usual way upgrades a read lock, which SMB rejects.
+      this.#database = this.#driver.open(this.path, { readOnly: false, vfs: "unix-excl" });
+      // Create no journal file, and do not wait for the lock.
+      this.#database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
+    } catch (error) {
+      this.close();
+      if (isBusy(error)) return false;
+
+      const failure = diagnoseDatabaseAccess(this.#givenPath);
+      const reason = failure?.reason ?? messageOf(error);
+      throw new LockFailedError(`cannot lock ${failure?.path ?? this.#givenPath}: ${reason}`, {
+        cause: error,
+      });
+    }
+    held.add(this);
+    return true;
+  }
+
+  close(): void {
+    held.delete(this);
+    this.#database?.close();
+    this.#database = undefined;
+  }
+}
+
+/** SQLite believes that it still has the lock, so only a new connection requests it again. */
+function relockerOf(lock: FirstLock, onTaken: LockOptions["onTaken"]): () => Relocked {
+  const inodeAtPath = () => statSync(lock.path, { bigint: true, throwIfNoEntry: false })?.ino;
+  const inode = inodeAtPath();
+  const ownRecord = readHolderFile(lock.path);
+
+  return () => {
+    if (inodeAtPath() !== inode) return "gone";
+
+    // Another embedded server has rewritten the record, and may have changed the data and ended since.
+    const record = readHolderFile(lock.path);
+    const wasTaken = ownRecord !== undefined && record !== undefined && record !== ownRecord;
+    if (wasTaken && onTaken !== undefined) return "taken";
+
+    lock.close();
+    return lock.take() ? "locked" : "taken";
   };
 }
 

@@ -43,6 +43,10 @@ function unlessError<T>(action: () => T): T | undefined {
   }
 }
 
+/** Returns undefined if the file cannot be read. */
+export const readHolderFile = (lockFile: string): string | undefined =>
+  unlessError(() => readFileSync(holderFileOf(lockFile), "utf8"));
+
 /** The caller must hold the first lock on `lockFile`. Returns the function that releases the second. */
 export function takeSecondLock(lockFile: string): () => void {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW;
@@ -67,7 +71,7 @@ export function takeSecondLock(lockFile: string): () => void {
  */
 export function secondLockHolder(lockFile: string): number | undefined {
   const holderFile = holderFileOf(lockFile);
-  const pid = Number(unlessError(() => readFileSync(holderFile, "utf8")));
+  const pid = Number(readHolderFile(lockFile));
   if (!(pid > 0)) return undefined;
 
   if (process.platform === "linux") return confirmedByProc(pid, lockFile);
