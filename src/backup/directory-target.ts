@@ -324,7 +324,7 @@ function unlessMissing<T>(call: Promise<T>): Promise<T | undefined> {
 }
 
 /** Creates `dir` and its missing parents. Each is shared with the group if its own parent is. */
-async function makeSharedDir(dir: string): Promise<void> {
+export async function makeSharedDir(dir: string): Promise<void> {
   const existing = await unlessMissing(stat(dir));
   const isRoot = dirname(dir) === dir;
   if (existing !== undefined || isRoot) return;

@@ -2,6 +2,7 @@
 
 import type { Revision } from "../lib/ids.ts";
 import { type Catalog, forkIndexOf, historyEndingAt, listErrorsOf } from "./catalog.ts";
+import type { ExpectedWriter } from "./expected-writer.ts";
 import {
   type Chain,
   describeHole,
@@ -133,14 +134,27 @@ export function candidateHistories(
 export function planAutomaticRestore(
   catalog: Catalog,
   location: string,
-  tokenDigest: string | undefined,
+  { tokenDigest, memberNames }: ExpectedWriter,
 ): RestorePlan {
   const plan = planRestore(candidateHistories(catalog, location), {});
-  const info = plan.history.lineage.findLast(({ timeline }) => timeline.info)?.timeline.info;
-  if (info === undefined || info.tokenDigest === tokenDigest) return plan;
+  const writers = plan.history.lineage.flatMap(({ timeline }) => timeline.info ?? []);
+  const info = writers.at(-1);
+  if (info === undefined) return plan;
+
+  if (info.tokenDigest !== tokenDigest) {
+    throw new Error(
+      `the backup was written by ${describeWriter(info)} with another --initial-cluster-token: ` +
+        "if the configuration was copied from another site, correct --backup-to, and otherwise the token",
+    );
+  }
+
+  // The latest leader may have joined after this member was configured.
+  if (memberNames === undefined || writers.some(({ memberName }) => memberNames.includes(memberName)))
+    return plan;
   throw new Error(
-    `the backup was written by ${describeWriter(info)} with another --initial-cluster-token: ` +
-      "if the configuration was copied from another site, correct --backup-to, and otherwise the token",
+    `the backup was written by ${describeWriter(info)}, not by ${memberNames.join(" or ")}: ` +
+      "if that is another device, give each one its own --backup-to. " +
+      "If this member replaces it, give it that --name, or restore by hand",
   );
 }
 

@@ -45,6 +45,11 @@ export interface BackupPosition {
   readonly isFromPeer?: boolean | undefined;
   readonly generation?: Generation | undefined;
   readonly verified?: VerifiedFiles | undefined;
+  /**
+   * The location of the target, if it had a snapshot from which the uploads can be restored. It decides only
+   * how long an embedded store waits when it closes.
+   */
+  readonly restorableIn?: string | undefined;
   /** Only in the text for peers: whether this member encrypts. */
   readonly hasKey?: boolean | undefined;
 }
@@ -61,7 +66,7 @@ export const encodePosition = ({ written, parent, generation, ...rest }: BackupP
 export function decodePosition(text: string): BackupPosition {
   const fields = decodeState<Record<string, unknown> & Pick<BackupPosition, "verified" | "target">>(text);
   if (fields === undefined) return {};
-  const { written, parent, isFromPeer, verified, hasKey, target } = fields;
+  const { written, parent, isFromPeer, verified, hasKey, target, restorableIn } = fields;
   return {
     target: typeof target?.id === "string" ? target : undefined,
     written: linkFromJson(written),
@@ -69,6 +74,7 @@ export function decodePosition(text: string): BackupPosition {
     isFromPeer: isFromPeer === true,
     generation: generationFromJson(fields),
     verified: typeof verified?.last === "string" ? verified : undefined,
+    restorableIn: typeof restorableIn === "string" ? restorableIn : undefined,
     hasKey: hasKey === true || undefined,
   };
 }

@@ -55,7 +55,7 @@ describe("replaced histories", () => {
       const catalog = await readCatalog(target);
       const current = withoutReplaced(catalog.histories).map(({ tip }) => tip.id);
       assert.deepEqual(current, [own], `after ${allowed} files`);
-      assert.equal(planAutomaticRestore(catalog, "", undefined).history.tip.id, own);
+      assert.equal(planAutomaticRestore(catalog, "", { tokenDigest: undefined }).history.tip.id, own);
 
       target.remove = remove;
       await removeAll(backup);

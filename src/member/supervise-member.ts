@@ -205,8 +205,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     const { isUnlisted } = this.#members;
     const restored = this.#backup?.restored;
     const isBackupLagging = () => this.#backup?.isKnownToLag === true;
-    const runId = this.#runId;
-    return { ...this.#options, config, runId, isTargetEmpty, isUnlisted, restored, isBackupLagging };
+    const hasTargetResponded = () => this.#backup?.hasTargetResponded === true;
+    const backup = { isTargetEmpty, restored, isBackupLagging, hasTargetResponded };
+    return { ...this.#options, ...backup, config, runId: this.#runId, isUnlisted };
   }
 
   onServing(member: RunningMember, isReady: boolean): void {

@@ -30,6 +30,7 @@ import { Readiness } from "./readiness.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
 import { FileGoneError } from "./upload.ts";
+import { whileProgressing } from "./while-progressing.ts";
 
 /** How often the member records what it has applied, which is the resolution of a restore to a time. */
 const pollIntervalMsMax = 1000;
@@ -77,10 +78,11 @@ export class BackupWriter {
   #logGap: LogGap | undefined;
   /** When this member last was not the leader, on the monotonic clock. */
   #followedAtMs: number;
-  /** What `startNow` has left of the time that `stop` may take. */
+  /** What `prepareToStop` has left of the time that `stop` may take. */
   #stopTimeoutMs = stopTimeoutMs;
   /** The entries up to this index do not wait for `--backup-delay`. */
   #overdueIndex = 0;
+  #preparedToStop: Promise<void> | undefined;
   #isStopping = false;
   #hasStopped = false;
 
@@ -227,11 +229,50 @@ export class BackupWriter {
   }
 
   /**
-   * Starts a leader's timeline without waiting for the next poll, because `stop` uploads nothing without one.
-   * Call it just before the member stops, while the recovery loop can still permit a first upload. Its time
-   * counts towards the limit of `stop`. Never rejects.
+   * Call it just before the member stops, while the recovery loop can still permit a first upload. If the
+   * target has no snapshot from which this leader's data can be restored, it waits for one, for as long as
+   * the upload makes progress. Acts only once, and never rejects.
+   * @param hasResponded Whether the target has responded to this process before the writer started.
    */
-  async startNow(): Promise<void> {
+  prepareToStop(hasResponded: boolean): Promise<void> {
+    this.#preparedToStop ??= this.#prepareToStop(hasResponded);
+    return this.#preparedToStop;
+  }
+
+  async #prepareToStop(hasResponded: boolean): Promise<void> {
+    const { clock, server, activity, directory } = this.#deps;
+    await this.#startNow();
+    if (!server.isLeaderReady) return;
+
+    if (this.#mayLackSnapshot) {
+      this.#overdueIndex = server.applied.index;
+      const uploaded = this.#completeNewRound();
+      const isReachable = hasResponded || activity.hasResponded;
+      const isOver = () => !isReachable || this.#failures.isBackingOff || this.#isStopping;
+      await whileProgressing({ clock, activity, isBucket: directory === "", isOver }, uploaded);
+    }
+
+    const isRecorded = this.#position.restorableIn === this.#restorableIn;
+    if (this.#timeline === undefined || isRecorded) return;
+    await this.#savePosition({ ...this.#position, restorableIn: this.#restorableIn });
+  }
+
+  /** Only a timeline knows, and a slow target may delay that beyond the end of each short run. */
+  get #mayLackSnapshot(): boolean {
+    const restorableIn = this.#timeline === undefined ? this.#position.restorableIn : this.#restorableIn;
+    return restorableIn !== this.#deps.target.location;
+  }
+
+  /** @see BackupPosition.restorableIn */
+  get #restorableIn(): string | undefined {
+    return this.#timeline?.chain === undefined ? undefined : this.#deps.target.location;
+  }
+
+  /**
+   * Starts a leader's timeline without waiting for the next poll, because `stop` uploads nothing without one.
+   * Its time counts towards the limit of `stop`.
+   */
+  async #startNow(): Promise<void> {
     const { clock, server } = this.#deps;
     if (this.#timeline !== undefined || !server.isLeaderReady) return;
 
@@ -459,6 +500,7 @@ export class BackupWriter {
           ...position,
           verified: this.#position.verified,
           target: this.#position.target,
+          restorableIn: this.#restorableIn,
         }),
       prepareTarget: (startsTimeline: boolean) => this.#prepareTarget(startsTimeline),
       verifiedFiles: () => this.#position.verified,

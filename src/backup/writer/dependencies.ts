@@ -8,6 +8,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
+import type { TargetActivity } from "../observed-target.ts";
 import type { IsRejected } from "../redact-entries.ts";
 import type { BackupTarget } from "../target.ts";
 import type { TimelineInfo } from "../timeline-file.ts";
@@ -55,6 +56,7 @@ export interface BackedUpServer {
 export interface BackupDependencies {
   readonly settings: BackupSettings;
   readonly target: BackupTarget;
+  readonly activity: TargetActivity;
   /** The absolute path of `target`; empty if it is not a directory. */
   readonly directory: string;
   /** The keys with which `target` decrypts. It encrypts with the first; empty if it does not encrypt. */

@@ -4,19 +4,101 @@ import { parseName } from "../names.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { TestMember } from "./testing/test-member.ts";
 
+async function backedUpOnce(target: MemoryTarget): Promise<TestMember> {
+  const member = await TestMember.start(target);
+  await member.write(5);
+  await member.startWriter();
+  await member.writer.prepareToStop(false);
+  await member.writer.stop();
+  return member;
+}
+
+/** Returns how long the stop has taken on the member's clock. */
+async function timeStop(member: TestMember, hasResponded = false): Promise<number> {
+  let hasStopped = false;
+  void member.writer
+    .prepareToStop(hasResponded)
+    .then(() => member.writer.stop())
+    .then(() => (hasStopped = true));
+
+  let passedMs = 0;
+  for (; !hasStopped && passedMs < 60_000; passedMs += 500) await member.advance(500);
+  return passedMs;
+}
+
+/** Delays the requests that a writer makes. */
+function slowDown(target: MemoryTarget, member: TestMember, delayMs: number): () => void {
+  const { create, directories } = target;
+  const delay = () => new Promise<void>((resolve) => member.clock.after(delayMs, resolve));
+  target.create = (...args) => delay().then(() => create.apply(target, args));
+  target.directories = () => delay().then(() => directories.call(target));
+  return () => Object.assign(target, { create, directories });
+}
+
+describe("a backup writer that stops without a recovery point", () => {
+  async function newMember(target: MemoryTarget, directory = "") {
+    const member = await TestMember.start(target);
+    member.directory = directory;
+    await member.write(5);
+    await member.startWriter();
+    return member;
+  }
+
+  for (const [delayMs, hasResponded] of [
+    [600, false],
+    [4000, true],
+  ] as const) {
+    it(`waits for a target that takes ${delayMs} ms for each request, but only in the first run`, async () => {
+      const target = new MemoryTarget();
+      const member = await newMember(target);
+      const speedUp = slowDown(target, member, delayMs);
+      await timeStop(member, hasResponded);
+
+      await member.write(1);
+      await member.startWriter();
+      assert.ok((await timeStop(member, hasResponded)) <= 1500);
+      speedUp();
+      assert.equal((await member.chains())[0]?.[0], 5);
+    });
+  }
+
+  it("waits one second for a target that has never responded", async () => {
+    const target = new MemoryTarget();
+    const member = await newMember(target);
+    slowDown(target, member, 3_600_000);
+    assert.ok((await timeStop(member)) <= 1500);
+  });
+
+  it("does not wait for a target that rejects its uploads", async () => {
+    const target = new MemoryTarget();
+    target.create = () => Promise.reject(new Error("denied"));
+    assert.ok((await timeStop(await newMember(target))) <= 1500);
+  });
+
+  it("gives up a snapshot that has stalled", async () => {
+    const target = new MemoryTarget();
+    const create = target.create.bind(target);
+    target.create = (name, ...rest) =>
+      parseName(name)?.kind === "snapshot" ? new Promise(() => {}) : create(name, ...rest);
+
+    const tookMs = await timeStop(await newMember(target, "/backups"));
+    assert.ok(tookMs >= 10_000 && tookMs <= 13_000, `${tookMs} ms`);
+  });
+});
+
 describe("a backup writer that has no timeline yet", () => {
-  it("uploads everything when it stops before its first poll, after `startNow`", async () => {
+  it("uploads everything when it stops before its first poll, after `prepareToStop`", async () => {
     const member = await TestMember.start(new MemoryTarget());
     await member.write(5);
     await member.startWriter();
-    await member.writer.startNow();
+    await member.writer.prepareToStop(false);
     await member.write(3);
     await member.writer.stop();
     assert.deepEqual(await member.chains(), [[5, 8]]);
   });
 
-  it("waits one second in all for `startNow` and `stop`, and then leaves its position alone", async () => {
-    const member = await TestMember.start(new MemoryTarget());
+  it("waits one second in all for `prepareToStop` and `stop`, and then leaves its position alone", async () => {
+    const member = await backedUpOnce(new MemoryTarget());
     const permission = Promise.withResolvers<boolean>();
     member.history = { beforeUpload: () => permission.promise, clear: async () => {} };
     await member.write(5);
@@ -24,7 +106,7 @@ describe("a backup writer that has no timeline yet", () => {
 
     let hasStopped = false;
     void member.writer
-      .startNow()
+      .prepareToStop(false)
       .then(() => member.writer.stop())
       .then(() => (hasStopped = true));
     await member.advance(1500);

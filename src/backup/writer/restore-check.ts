@@ -40,7 +40,7 @@ export function findRestoreProblem(
   const remedy = actionFor(catalog, own);
 
   try {
-    const { history } = planAutomaticRestore(catalog, target.location, member.tokenDigest);
+    const { history } = planAutomaticRestore(catalog, target.location, { tokenDigest: member.tokenDigest });
     if (history !== own) {
       return {
         error: `the history of ${describeTimeline(history.tip)} has replaced that of this cluster`,

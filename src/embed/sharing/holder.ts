@@ -139,6 +139,9 @@ export class Holder implements Role {
 
   async stop(): Promise<void> {
     const embedded = this.#embedded!;
+    // A first snapshot can take longer than the calls of dismissed guests would wait.
+    await embedded.prepareToStop();
+
     const guests = this.#guests;
     const servesGuests = this.hasGuests && embedded.isServing;
     if (servesGuests) await waitAtMost(systemClock, lingerMs, guests.untilEmpty());

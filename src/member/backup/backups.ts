@@ -8,6 +8,7 @@ import { enqueue, requireWritable } from "../../backup/directory-target.ts";
 import type { EncryptedTarget } from "../../backup/encrypted-target.ts";
 import { bytesOf } from "../../backup/histories.ts";
 import { keyIdReader } from "../../backup/keys.ts";
+import { ObservedTarget } from "../../backup/observed-target.ts";
 import { openTarget } from "../../backup/open-target.ts";
 import { decodePosition } from "../../backup/position.ts";
 import type { BackupTarget } from "../../backup/target.ts";
@@ -172,6 +173,7 @@ async function startWriter(
   const { id, localId } = server.cluster;
   const [clusterId, memberId] = [formatId(id), formatId(localId)];
   const readKeyIds = keyIdReader(config.backupKeyFile);
+  const observed = new ObservedTarget(target);
   const writer = await BackupWriter.start({
     settings: {
       delayMs: config.backupDelayMs,
@@ -180,7 +182,8 @@ async function startWriter(
       snapshotsMax: config.backupKeep,
       timelineFilesMax: 4096,
     },
-    target,
+    target: observed,
+    activity: observed,
     directory: directoryOf(config.backupTo),
     keyIds: target.keyIds,
     commandLineOf: (command) => backupCommand(config, command),
@@ -214,7 +217,7 @@ async function startWriter(
       `${memberId} in ${clusterId}`,
     ),
     position: textFileAt(join(storesDirOf(config.dataDir), names.backupPosition)),
-    history: backupHistoryOf({ config, target, server, hooks }),
+    history: backupHistoryOf({ config, target: observed, server, hooks }),
     peerPositions: () => peerPositions(server, peerPort),
     member: { clusterId, memberId, ...timelineSettingsOf(config) },
     clock: systemClock,

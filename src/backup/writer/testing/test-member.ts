@@ -14,6 +14,7 @@ import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { readCatalog } from "../../catalog.ts";
 import { EncryptedTarget } from "../../encrypted-target.ts";
 import type { BackupKeys } from "../../keys.ts";
+import { ObservedTarget } from "../../observed-target.ts";
 import type { BackupTarget } from "../../target.ts";
 import { BackupWriter } from "../backup-writer.ts";
 import type { BackedUpServer, BackupDependencies, BackupSettings } from "../dependencies.ts";
@@ -88,9 +89,11 @@ export class TestMember {
   /** Starts a new writer, as after a start or restart of the server. */
   async startWriter(changes: Partial<BackupSettings> = {}): Promise<void> {
     this.problems = new Problems(this.clock);
+    const target = new ObservedTarget(new EncryptedTarget(this.target, this.keys, true));
     this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
-      target: new EncryptedTarget(this.target, this.keys, true),
+      target,
+      activity: target,
       directory: this.directory,
       ...(this.history && { history: this.history }),
       keyIds: this.keys?.ids ?? [],

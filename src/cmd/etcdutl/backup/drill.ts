@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Catalog, readCatalog } from "../../../backup/catalog.ts";
 import type { EncryptedTarget } from "../../../backup/encrypted-target.ts";
+import { expectedWriterOf } from "../../../backup/expected-writer.ts";
 import {
   candidateHistories,
   type Goal,
@@ -29,7 +30,6 @@ import { humanBytes } from "../../../lib/human-bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { OnProgress } from "../../../lib/progress-bar.ts";
 import { policyOf } from "../../../recovery/policy.ts";
-import { tokenDigest } from "../../../replication/raft/auto/protocol.ts";
 import { diskSpace } from "../../../runtime/disk/disk-space.ts";
 import { exists } from "../../../runtime/files/exists.ts";
 import { isWithin, resolveLinks } from "../../../runtime/files/mounts.ts";
@@ -288,11 +288,7 @@ async function checkAutomaticRestore(drill: Drill, restored: Restored, dataDir: 
   if (overridesConfig) return untested("not tested with --from, --key-file or --allow-plaintext");
 
   try {
-    const plan = planAutomaticRestore(
-      catalog,
-      target.location,
-      tokenDigest("backup", config.initialClusterToken),
-    );
+    const plan = planAutomaticRestore(catalog, target.location, expectedWriterOf(config));
     const isSamePoint =
       plan.history.tip === restored.plan.history.tip && plan.chain.to.index === restored.point.index;
     if (!isSamePoint)

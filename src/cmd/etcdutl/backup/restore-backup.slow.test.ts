@@ -197,6 +197,7 @@ describe("a restore from a backup", () => {
     const settings = {
       member,
       timeline: { memberName: "b" },
+      expectedWriter: { tokenDigest: undefined },
       enablesAuth: false,
       backupDelayMs: 0,
     };
