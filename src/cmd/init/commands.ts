@@ -47,7 +47,8 @@ directory or port, it also writes a drop-in for the unit.
 List all members, or none for a single device that serves only localhost. PORT is the client port (default 2379), and the
 peer port is the next one.
 
-With --from-token, it rebuilds a lost cluster from its token and its backup, at the listed addresses or else at the old ones.`,
+With --from-token, it rebuilds a lost cluster from its token and its backup, at the listed addresses or else at the old ones.
+If that backup is a directory, it must be mounted. --backup-to chooses another one.`,
     example: "  etclite init\n  etclite init node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",
     flags: [
       ...hostFlags,

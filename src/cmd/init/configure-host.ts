@@ -18,6 +18,7 @@ import { readHostConfig } from "../etcdctl/host-config.ts";
 import { createFiles, type NewFile, requireSameOrMissing } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { formatPlacements, isSamePlacement, type Placement, placementsOf, urlsOf } from "./addresses.ts";
+import { type BackupUse, checkBackupDir, createBackupDir } from "./backup-dir.ts";
 import { addContext } from "./context.ts";
 import {
   grantServiceAccess,
@@ -36,7 +37,12 @@ export function configFileOf({ flags }: CommandCall): string {
 }
 
 /** @throws Error with a remedy. No file has been changed then. */
-export async function configureHost(setup: ClusterSetup, local: Placement, call: CommandCall): Promise<void> {
+export async function configureHost(
+  setup: ClusterSetup,
+  local: Placement,
+  call: CommandCall,
+  backupUse: BackupUse = "member",
+): Promise<void> {
   const { flags, output } = call;
   const configFile = configFileOf(call);
   const dir = dirname(configFile);
@@ -61,7 +67,7 @@ export async function configureHost(setup: ClusterSetup, local: Placement, call:
   // The configuration is last, so that it exists only if the set is complete.
   const files = [...carried, { name: basename(configFile), text }];
   const config = await parseConfig(configFile, text);
-  const notes = await writeMember(configFile, config, files);
+  const notes = await writeMember(configFile, config, files, backupUse);
 
   const names = files.map(({ name }) => name).join(", ");
   output.err(`Configured ${local.name} at ${local.host}: wrote ${names} to ${dir}.\n`);
@@ -121,7 +127,12 @@ export async function parseConfig(
  * Writes `files` beside `configFile`, and prepares the service if that is its file. Resolves with lines for
  * the user.
  */
-async function writeMember(configFile: string, config: Config, files: readonly NewFile[]): Promise<string[]> {
+async function writeMember(
+  configFile: string,
+  config: Config,
+  files: readonly NewFile[],
+  backupUse: BackupUse,
+): Promise<string[]> {
   const isService = configFile === service.configFile;
   const isNew = !existsBlocking(configFile);
   try {
@@ -129,12 +140,17 @@ async function writeMember(configFile: string, config: Config, files: readonly N
     const wasMember = (await readMembersRecord(config)) !== undefined;
     if (isNew && !wasMember) await requireNoData(config.dataDir);
 
+    // The cluster of a repeated `init` may have a backup by now.
+    const use = backupUse === "new cluster" && !isNew ? "member" : backupUse;
+    await checkBackupDir(config, use);
+
     const access = isService && isUnitInstalled() ? await planServiceAccess(config) : undefined;
     const remedy = "choose a --config-file in another directory";
     // The drop-in of a configured member must stay, and a refusal must leave no configuration that would
     // block the next attempt.
     await requireSameOrMissing(dirname(configFile), files, remedy);
-    const notes = access === undefined ? [] : await grantServiceAccess(access);
+    const notes = await createBackupDir(config, use, isService);
+    if (access !== undefined) notes.push(...(await grantServiceAccess(access)));
 
     const ownerId = isService ? serviceUserId() : undefined;
     await createFiles(dirname(configFile), files, remedy, ownerId);

@@ -25,6 +25,7 @@ import {
   placementsIn,
   placementsOf,
 } from "./addresses.ts";
+import type { BackupUse } from "./backup-dir.ts";
 import { configFileOf, configureHost } from "./configure-host.ts";
 import { probeMembers } from "./connect.ts";
 import { printSetup, printToken } from "./current-token.ts";
@@ -44,8 +45,9 @@ export async function init(call: CommandCall): Promise<void> {
   const local = await findListedMember(members, flags.string("name"));
 
   const host = isRebuild ? await readConfiguredHost(setup, call) : undefined;
-  if (host === undefined) await configureHost(setup, local, call);
-  else await updateHost(host, setup, local, call, { isRebuild });
+  const backupUse = backupUseOf(call);
+  if (host === undefined) await configureHost(setup, local, call, backupUse);
+  else await updateHost(host, setup, local, call, { isRebuild, backupUse });
 
   if (members.length === 2 && !setup.settings["witness"])
     output.err("Without --witness, two members stop when either fails.\n");
@@ -56,6 +58,11 @@ export async function init(call: CommandCall): Promise<void> {
   // The cluster of a repeated `init` may have grown.
   await (isRebuild ? printSetup(setup, call) : printToken(call));
   await startMember(call);
+}
+
+function backupUseOf({ flags }: CommandCall): BackupUse {
+  if (!flags.bool("from-token")) return "new cluster";
+  return flags.string("backup-to") === "" ? "restore" : "other target";
 }
 
 async function newSetup(listed: readonly Placement[], call: CommandCall): Promise<ClusterSetup> {

@@ -31,7 +31,10 @@ const dropIn = { dir: "/etc/systemd/system/etclite.service.d", name: "10-init.co
 const firstUnprivilegedPort = 1024;
 
 export interface ServiceAccess {
-  /** The directories that the server writes to, apart from the unit's own. Links are resolved. */
+  /**
+   * The directories that the server writes to, apart from the unit's own and the backup's (backup-dir.ts).
+   * Links are resolved.
+   */
   readonly dirs: readonly string[];
   /** The lines of the drop-in's `[Service]` section. */
   readonly settings: readonly string[];
@@ -66,7 +69,7 @@ export async function planServiceAccess(config: Config): Promise<ServiceAccess> 
     await requireDisks([given]);
     const existing = await existingDir(dir);
     requirePermission(existing, existing === dir ? "write to" : "enter");
-    dirs.push(dir);
+    if (given !== config.backupTo) dirs.push(dir);
     // systemd would bind a directory below a mount point, and the service would then keep a disk that the
     // host has unmounted.
     writable.add((await mountPointsOf(dir)).at(-1) ?? dir);
@@ -88,8 +91,7 @@ export async function grantServiceAccess({ dirs, settings }: ServiceAccess): Pro
   for (const dir of dirs) {
     if (existsBlocking(dir)) continue;
     await makeServiceDir(dir);
-    const disk = (await mountPointsOf(dir)).at(-1);
-    notes.push(`Created ${dir} on ${disk === undefined ? "the root file system" : `the disk at ${disk}`}.`);
+    notes.push(await describeCreated(dir));
   }
 
   // The disks of an earlier member must not delay this one.
@@ -107,6 +109,14 @@ export async function grantServiceAccess({ dirs, settings }: ServiceAccess): Pro
   if (isSystemdRunning && spawnSync("systemctl", ["daemon-reload"]).status !== 0)
     notes.push("Failed to reload systemd. Run: systemctl daemon-reload");
   return notes;
+}
+
+export async function describeCreated(dir: string): Promise<string> {
+  // Only Linux has a table of mounts.
+  if (process.platform !== "linux") return `Created ${dir}.`;
+
+  const disk = (await mountPointsOf(dir)).at(-1);
+  return `Created ${dir} on ${disk === undefined ? "the root file system" : `the disk at ${disk}`}.`;
 }
 
 /** Quotes one item of a list. `%` would begin a specifier. @see systemd.syntax(7). */
@@ -164,9 +174,16 @@ function requirePermission(path: string, action: keyof typeof testFlags): void {
   );
 }
 
-/** Creates `dir` for the service's user, and its missing parents so that all users can enter them. */
-async function makeServiceDir(dir: string): Promise<void> {
-  await makePublicDir(dirname(dir));
+/**
+ * Creates `dir` for the service's user. Missing parents within the unit's own directories become that user's
+ * too, and all users can enter the others.
+ */
+export async function makeServiceDir(dir: string): Promise<void> {
+  const parent = dirname(dir);
+  const isOwnParent = service.writableDirs.some((own) => isWithin(parent, own));
+  if (isOwnParent && !existsBlocking(parent)) await makeServiceDir(parent);
+
+  await makePublicDir(parent);
   await nodeDisk.makeDir(dir);
 
   const [userId, groupId] = [serviceUserId(), serviceUserId("-g")];

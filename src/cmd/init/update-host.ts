@@ -37,6 +37,7 @@ import {
 import { createFiles, replaceOwnedFile } from "../etcdctl/host-files.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { formatPlacements, isSamePlacement, type Placement, placementsIn, urlsOf } from "./addresses.ts";
+import { type BackupUse, checkBackupDir, createBackupDir } from "./backup-dir.ts";
 import { configFileOf, hasData, initialClusterFor, parseConfig } from "./configure-host.ts";
 import { addContext } from "./context.ts";
 import {
@@ -100,6 +101,12 @@ export function placementOf(host: HostConfig): Placement {
   throw new Error(`${host.file} has no initial-advertise-peer-urls with a host and a port: add that setting`);
 }
 
+interface UpdateOptions {
+  readonly isRebuild?: boolean;
+  readonly isMove?: boolean;
+  readonly backupUse?: BackupUse;
+}
+
 /**
  * Resolves with whether a running member needs a restart for the changes.
  * @throws Error with a remedy if the token must not be applied. No file has been changed then.
@@ -109,7 +116,7 @@ export async function updateHost(
   setup: ClusterSetup,
   local: Placement,
   { output }: CommandCall,
-  { isRebuild = false, isMove = false } = {},
+  { isRebuild = false, isMove = false, backupUse }: UpdateOptions = {},
 ): Promise<boolean> {
   if (local.name !== host.name) {
     throw new Error(
@@ -134,9 +141,13 @@ export async function updateHost(
   const text = withSettings(oldText, changes);
   const config = await parseConfig(host.file, text);
 
+  const use = await backupUseOn(host, backupUse);
+  await checkBackupDir(config, use);
+
   // A running member ignores the list, and needs no restart for it.
   const changedKeys = changes.map(([key]) => key).filter((key) => key !== "initial-cluster");
-  const notes = changedKeys.length > 0 ? await prepareService(host, config) : [];
+  const needsPaths = changedKeys.length > 0 || use === "other target";
+  const notes = needsPaths ? await preparePaths(host, config, use) : [];
 
   for (const file of files) notes.push(await writeCarriedFile(host, file));
   if (changes.length > 0) await replaceOwnedFile(host.file, text);
@@ -330,7 +341,14 @@ async function writeCarriedFile(host: HostConfig, { key, path, text, oldText }: 
 }
 
 /** Resolves with lines for the user. */
-async function prepareService(host: HostConfig, config: Config): Promise<string[]> {
-  if (host.file !== service.configFile || !isUnitInstalled()) return [];
-  return grantServiceAccess(await planServiceAccess(config));
+async function preparePaths(host: HostConfig, config: Config, use: BackupUse): Promise<string[]> {
+  const isService = host.file === service.configFile;
+  const access = isService && isUnitInstalled() ? await planServiceAccess(config) : undefined;
+
+  const notes = await createBackupDir(config, use, isService);
+  return access === undefined ? notes : [...notes, ...(await grantServiceAccess(access))];
 }
+
+/** A member with data restores nothing, and can tell its backup from an empty mount point. */
+const backupUseOn = async (host: HostConfig, use: BackupUse | undefined): Promise<BackupUse> =>
+  use === undefined || (await hasData(dataDirOf(host))) ? "member" : use;
