@@ -61,8 +61,13 @@ export const initChecks: Record<string, (host: Host) => Promise<void>> = {
     const badToken = await host.must("etclite utl join-token");
     await host.must(`${unconfigure}; rm -r /srv/backups ${dropIn}`);
 
-    await requireRejection(host, "etclite init --from-token", /cannot use \/tmp\/password/, badToken);
-    await host.must(`etclite init --from-token; ${startAndPut}`, token);
+    await requireRejection(host, "etclite init --from-token", /\/srv\/backups, which has no backup/, token);
+
+    // An empty /srv would look like the mount point of a missing drive.
+    await host.must("mkdir -p /srv/www");
+    const rebuild = "etclite init --from-token --backup-to /srv/backups";
+    await requireRejection(host, rebuild, /cannot use \/tmp\/password/, badToken);
+    await host.must(`${rebuild}; ${startAndPut}`, token);
     await host.eventually(
       "cat /srv/audit/audit.log; etclite utl backups --from /srv/backups",
       /"probe"[\s\S]*revisions/,
