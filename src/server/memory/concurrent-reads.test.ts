@@ -19,7 +19,8 @@ async function readAtOnce(random: Prng) {
   const clock = new FakeClock();
   const budget = new ServerSendBudget(clock, { connectionBytes: 2 * MiB, serverBytes: 4 * MiB });
   const connections = Array.from({ length: 1 + random.below(10) }, () => budget.open(noConnection));
-  const usedBytes = () => 60 * MiB + budget.usedBytes;
+  let heldBytes = 0;
+  const usedBytes = () => 60 * MiB + heldBytes + budget.pendingBytes;
   const gauge = { usedBytes, liveBytes: usedBytes, collect() {} };
   const heavyWork = new HeavyWork(clock, { limitBytes: 128 * MiB, systemBytes: 128 * MiB, gauge });
   const scheduler = new CooperativeScheduler(clock);
@@ -29,21 +30,30 @@ async function readAtOnce(random: Prng) {
   for (let count = 0; count < 10; count++) {
     const sendBudget = connections[random.below(connections.length)]!;
     const responseBytes = random.chance(0.7) ? 30 * stepBytes : (1 + random.below(30)) * stepBytes;
+    // The request budget admits three of the largest requests.
+    const requestBytes = count < 3 && random.chance(0.7) ? stepBytes : 10;
+    heldBytes += requestBytes;
     runUnaryRead(server, {
       call: { path: "read", peer: { sendBudget }, cancelled: false, onCancel() {} },
-      // The request budget admits three of the largest requests.
-      requestBytes: count < 3 && random.chance(0.7) ? stepBytes : 10,
+      requestBytes,
       *steps(reservation) {
         let bytes = 0;
-        for (; bytes < responseBytes; bytes += stepBytes) {
-          reservation.add(stepBytes);
-          result.peakBytes = Math.max(result.peakBytes, usedBytes());
-          clock.pause(1);
-          yield;
+        try {
+          while (bytes < responseBytes) {
+            bytes += stepBytes;
+            heldBytes += stepBytes;
+            reservation.add(stepBytes);
+            result.peakBytes = Math.max(result.peakBytes, usedBytes());
+            clock.pause(1);
+            yield;
+          }
+          return bytes;
+        } finally {
+          heldBytes -= bytes;
         }
-        return bytes;
       },
       done(bytes) {
+        heldBytes -= requestBytes;
         sendBudget.changePending(bytes);
         result.outcomes.push(bytes === responseBytes ? "served" : "incomplete");
       },

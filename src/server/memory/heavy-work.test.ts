@@ -200,6 +200,16 @@ describe("a large read", () => {
     assert.deepEqual(statesOf(read, reservation), ["tooManyRequests", "running"]);
   });
 
+  it("that keeps what it has read may wait for more than a minute in all", async () => {
+    const test = setUp({ state: 110 });
+    const read = test.read(48);
+    for (let round = 0; round < 25; round++) {
+      await test.pass(3000);
+      test.used.state -= 2;
+    }
+    assert.equal(read.state, "done");
+  });
+
   it("frees its memory when it is cancelled while it waits", async () => {
     const test = setUp({ state: 80 });
     const read = test.read(48);
@@ -248,11 +258,36 @@ describe("a read that can start again", () => {
     behind.held.isPaused = true;
     const ahead = test.restartable(48);
     await test.pass(1000);
-    assert.deepEqual([ahead.state, ahead.starts, behind.held.bytes], ["done", 1, 0]);
+    assert.deepEqual([ahead.state, ahead.starts, test.used.work], ["done", 1, 0]);
 
     behind.held.isPaused = false;
     await test.pass(1000);
     assert.deepEqual([behind.state, behind.starts], ["done", 2]);
+  });
+
+  it("stays paused once it was dropped, and so cannot keep a wait from failing", async () => {
+    const test = setUp({ state: 80 });
+    const behind = test.restartable(30);
+    Object.defineProperty(behind.held, "isPaused", { get: () => behind.held.bytes > MiB });
+    await test.pass(100);
+    const reservation = test.reserve(40);
+    await test.pass(4500);
+    assert.deepEqual([reservation.state, behind.starts], ["tooManyRequests", 1]);
+  });
+
+  it("fails a minute after its first wait, however often it has started again", async () => {
+    const test = setUp({ state: 80 });
+    test.reserve(2);
+    test.job("snapshot");
+    const read = test.restartable(48);
+    await test.pass(400);
+    test.used.state += 5;
+    await test.pass(40);
+    test.used.state -= 5;
+    await test.pass(59_000);
+    assert.equal(read.state, "waiting");
+    await test.pass(2000);
+    assert.deepEqual([read.state, test.used.work], ["tooManyRequests", 0]);
   });
 
   it("lets a job beside it complete first, if only one of them fits", async () => {

@@ -11,8 +11,10 @@ import type { RestartableSteps } from "./restartable-steps.ts";
 export const retryMs = 20;
 /** A wait fails after this long without progress. Shorter than the timeout of etcdctl. */
 const quietMsMax = 4_000;
-/** Limits a wait despite progress. Work that holds memory keeps other work waiting too. */
-const waitMsMax = { holding: 10_000, empty: 60_000 };
+/** Limits a wait despite progress if its work holds memory, because that keeps other work waiting too. */
+const holdingMsMax = 10_000;
+/** All waits of a call end this long after its first, however often it has started again. */
+const callMsMax = 60_000;
 /** After this long without progress, a read lets the work beside it go first, or tries again after that. */
 const brieflyMs = 400;
 /** After this long without progress, the memory in use is the member's state. */
@@ -44,6 +46,7 @@ export class MemoryWaits {
   readonly #clock: Pick<Clock, "monotonicMs" | "after">;
   /** In arrival order, with the time of arrival. */
   readonly #waits = new Map<Wait, number>();
+  readonly #deadlinesMs = new WeakMap<Wait["sender"], number>();
   #progressMs = Number.NEGATIVE_INFINITY;
   #stateMeasuredMs = Number.NEGATIVE_INFINITY;
   /** What counted as state may be a response that its client reads slowly. */
@@ -64,10 +67,17 @@ export class MemoryWaits {
       return;
     }
 
-    this.#waits.set(wait, this.#clock.monotonicMs());
+    const nowMs = this.#clock.monotonicMs();
+    this.#waits.set(wait, nowMs);
+    if (!this.#deadlinesMs.has(wait.sender)) this.#deadlinesMs.set(wait.sender, nowMs + callMsMax);
     countWaiting(wait.sender, 1);
     this.#lowestBytes = this.#ceiling.measure() ?? 0;
     this.#retryLater();
+  }
+
+  /** For a call that never repeats a step, and so may last for as long as it advances. */
+  clearDeadline(sender: Wait["sender"]): void {
+    this.#deadlinesMs.delete(sender);
   }
 
   /** Call when large work starts, grows or ends. */
@@ -125,13 +135,18 @@ export class MemoryWaits {
       this.progressed();
       return resume;
     }
-    if (fail === undefined) return this.#isOverdue(growth, sinceMs, brieflyMs) ? resume : undefined;
+
+    const isLate = this.#clock.monotonicMs() >= this.#deadlinesMs.get(sender)!;
+    if (fail === undefined) return isLate || this.#isOverdue(growth, sinceMs, brieflyMs) ? resume : undefined;
+    if (isLate) return this.#reject(fail, growth);
     if (this.#dropPausedReads()) return undefined;
     if (retreat !== undefined && this.#mustRetreat(growth, sinceMs)) return retreat;
 
     const mustFree = holdsMuch(growth) && this.#ceiling.isCritical;
-    if (!mustFree && !this.#isOverdue(growth, sinceMs, quietMsMax)) return undefined;
+    return mustFree || this.#isOverdue(growth, sinceMs, quietMsMax) ? this.#reject(fail, growth) : undefined;
+  }
 
+  #reject(fail: (error: EtcdError) => void, growth: Growth): () => void {
     // Its memory may be what the other waits need.
     if (holdsMuch(growth)) this.progressed();
     this.rejections++;
@@ -155,7 +170,7 @@ export class MemoryWaits {
     const nowMs = this.#clock.monotonicMs();
     const progressMs = this.#ceiling.exceedsRoom(bytes) ? this.#stateFellMs : this.#progressMs;
     const isQuiet = nowMs - Math.max(sinceMs, progressMs) >= quietMs;
-    return isQuiet || nowMs - sinceMs >= (ownBytes > 0 ? waitMsMax.holding : waitMsMax.empty);
+    return isQuiet || (ownBytes > 0 && nowMs - sinceMs >= holdingMsMax);
   }
 
   /**

@@ -41,14 +41,21 @@ export class RestartableSteps<T> {
     this.#steps = undefined;
   }
 
-  /** Discards the partial result. The next step is the first again. */
+  /**
+   * Discards the partial result. The next step is the first again. The bytes stay charged until `uncharge`:
+   * the send budget would otherwise resume the read at once, only to pause it at the same point.
+   */
   drop(): void {
     const bytes = this.held.bytes - this.#requestBytes;
     if (bytes <= 0) return;
 
     this.return(undefined as T);
     this.droppedBytes = bytes;
+  }
+
+  /** Call once between `drop` and the next step. */
+  uncharge(): void {
     this.held.neededBytes = 0;
-    this.held.add(-bytes);
+    this.held.add(-this.droppedBytes);
   }
 }

@@ -66,7 +66,8 @@ export class StepLimiter {
       const current = growthOf();
       if (current === undefined || current.bytes > 0 || this.#admits(current)) break;
     }
-    if (read?.droppedBytes) yield this.#waitForRestart(sender, read);
+    if (read === undefined) this.#waits.clearDeadline(sender);
+    else if (read.droppedBytes > 0) yield this.#waitForRestart(sender, read);
   }
 
   /** The send budget may pause a read before it asks again. */
@@ -105,11 +106,13 @@ export class StepLimiter {
   }
 
   /** What a read will need is unknown, so it starts again even if the room never comes. */
-  #waitForRestart(sender: Sender, { droppedBytes, held }: RestartableSteps<unknown>): Pause {
+  #waitForRestart(sender: Sender, read: RestartableSteps<unknown>): Pause {
+    const { droppedBytes, held } = read;
     const { limitBytes } = this.#ceiling;
     const bytes = Math.min(droppedBytes + limitBytes * restartRoomFraction, limitBytes * restartFractionMax);
     const growth: Wait["growth"] = () => ({ bytes, isSmall: false, ownBytes: 0, othersBytes: 0 });
 
+    read.uncharge();
     held.isIdle = true;
     return new Promise((resolve) => {
       // The send budget might never resume a read that is idle.
