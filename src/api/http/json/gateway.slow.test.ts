@@ -190,18 +190,51 @@ describe("JSON gateway", () => {
     await bare.stop();
   });
 
-  it("accepts plain text with ?keys=utf8 and prefixes binary values with base64:", async () => {
-    await request("/v3/kv/put?keys=utf8", { key: "plain/é", value: "text" });
-    await request("/v3/kv/put?keys=utf8", { key: "plain/x", value: "base64:/wA=" });
+  it("with ?keys=utf8, takes every string for text and an object for other bytes", async () => {
+    const large = Buffer.alloc(100_000, 0xff).toString("base64");
+    const pairs = [
+      { key: "plain/large", value: { base64: large } },
+      { key: "plain/prefixed", value: "base64:/wA=" },
+      { key: "plain/x", value: { base64: "/wA=" } },
+      { key: "plain/é", value: "\ufefftext" },
+      { key: { base64: Buffer.from("plain/\xff", "latin1").toString("base64") }, value: "binary key" },
+    ];
+    for (const pair of pairs) assert.equal((await request("/v3/kv/put?keys=utf8", pair)).status, 200);
+
     const { json } = await request("/v3/kv/range?keys=utf8", { key: "plain/", range_end: "plain0" });
-    const { kvs } = json as { kvs: { key: string; value: string }[] };
     assert.deepEqual(
-      kvs.map(({ key, value }) => [key, value]),
-      [
-        ["plain/x", "base64:/wA="],
-        ["plain/é", "text"],
-      ],
+      json.kvs.map(({ key, value }) => ({ key, value })),
+      pairs,
     );
+    const stored = await request("/v3/kv/range", { key: base64("plain/prefixed") });
+    assert.equal(stored.json.kvs[0].value, base64("base64:/wA="));
+  });
+
+  it("with ?keys=utf8, deletes nothing for a bound that could be text or base64", async () => {
+    await request("/v3/kv/put?keys=utf8", { key: "b/kept", value: "v" });
+    const ranges = [
+      { key: "a", range_end: "base64:Yf8=" },
+      { key: "a", rangeEnd: "base64:Yf8=" },
+      { key: "base64:/w==", range_end: "\0" },
+    ];
+    for (const range of ranges) {
+      const direct = await request("/v3/kv/deleterange?keys=utf8", range);
+      const nested = await request("/v3/kv/txn?keys=utf8", { success: [{ request_delete_range: range }] });
+      for (const { status, json } of [direct, nested]) {
+        assert.equal(status, 400);
+        assert.match(json.message, /starts with "base64:".* as \{"base64": /);
+      }
+    }
+    assert.equal((await request("/v3/kv/range?keys=utf8", { key: "b/kept" })).json.count, "1");
+  });
+
+  it("with ?keys=utf8, rejects a value that it would have to change or guess", async () => {
+    const values = ['"\\ud800"', "{}", '{"base64":"*"}', '{"base64":1}', '{"base64":"","hex":""}', "1"];
+    for (const value of [...values, '{"base64":"YQ==","base64":"Yg=="}']) {
+      const { status } = await request("/v3/kv/put?keys=utf8", `{"key":"guessed","value":${value}}`);
+      assert.equal(status, 400, value);
+    }
+    assert.equal((await request("/v3/kv/put", { key: { base64: "YQ==" } })).status, 400);
   });
 
   it("writes each message of a stream as one HTTP chunk", async () => {

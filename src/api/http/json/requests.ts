@@ -18,8 +18,13 @@ import { finish, type Steps } from "../../../lib/steps.ts";
 import { parseInSteps } from "./parse-in-steps.ts";
 import { type ElementCheck, invalidJson, type JsonText, ValueSplitter } from "./value-splitter.ts";
 
-/** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
-export type BytesOf = (text: string) => Uint8Array | undefined;
+/**
+ * Decodes the JSON value of the `bytes` field that the .proto file calls `field`. For an invalid value, it
+ * returns undefined, or throws an error that explains it.
+ */
+export type BytesOf = (json: unknown, field: string) => Uint8Array | undefined;
+
+export const bytesOfBase64: BytesOf = (json) => (typeof json === "string" ? fromBase64(json) : undefined);
 
 /** Converting a request within both limits takes less than a millisecond. */
 const small = { bytes: 8 * 1024, values: 64 };
@@ -93,7 +98,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * ignored.
  * @throws EtcdError InvalidArgument.
  */
-export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = fromBase64): Steps<Uint8Array> {
+export function* parseMessage(desc: DescMessage, json: JsonText, bytesOf = bytesOfBase64): Steps<Uint8Array> {
   const conversion = new Conversion(bytesOf);
   const isLarge = json.bytes.length > passBytesMax;
   try {
@@ -213,7 +218,8 @@ class Conversion {
 
     let value: unknown;
     if (scalar === ScalarType.BYTES) {
-      if (typeof json === "string") value = this.#bytesOf(json);
+      value = this.#bytesOf(json, name);
+      if (isObject(json)) this.memberCount++;
     } else if (typeof json !== "object") {
       value = integerOf(String(json))?.toString();
     }
@@ -224,7 +230,7 @@ class Conversion {
   }
 }
 
-function isObject(json: unknown): json is Record<string, unknown> {
+export function isObject(json: unknown): json is Record<string, unknown> {
   return typeof json === "object" && json !== null && !Array.isArray(json);
 }
 
