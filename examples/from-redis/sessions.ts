@@ -26,9 +26,12 @@ export class Sessions<Data> {
     const stored = await this.#kv.getJson<Stored<Data>>(id);
     if (stored === undefined) return undefined;
 
-    // An extension is a durable write, so most requests skip it.
+    // With `connect()`, a restart of the server gives the key its full TTL again.
     const nowMs = Date.now();
     const passedSeconds = (nowMs - stored.extendedAtMs) / 1000;
+    if (passedSeconds >= this.#ttlSeconds) return undefined;
+
+    // An extension is a durable write, so most requests skip it.
     if (passedSeconds < this.#ttlSeconds / 10) return stored.data;
 
     // Unlike a put, `expire` cannot undo a concurrent logout.

@@ -68,6 +68,11 @@ async function checkSessions() {
   assert.equal((await get("s")).user, "bob");
   assert.equal((await kv.get("s")).lease, extended.lease, "a change keeps the expiry");
 
+  // A server that restarts gives an ordinary lease its full TTL again.
+  await kv.putJson("outlived", { data: { user: "ada" }, extendedAtMs: nowMs - 1_000_000 }, { ttlSeconds: 1000 });
+  assert.equal(await get("outlived"), undefined, "a session ends although its key remains");
+  await destroy("outlived");
+
   nowMs += 101_000;
   await Promise.all([get("s"), destroy("s")]);
   await set("s", loaded);
