@@ -8,6 +8,7 @@ import {
   LeaseKind,
   leaseIdOf,
   ownerLeaseIdOf,
+  pastTest,
   timedPayloadOf,
 } from "./lease-id.ts";
 
@@ -18,6 +19,14 @@ describe("the layout of lease IDs", () => {
     assert.equal(leaseIdOf(LeaseKind.key, key, 1), 0x1e50c2abfn);
     assert.equal(leaseIdOf(LeaseKind.timedKey, key, 1), 0x180734cafn);
     assert.equal(expiryMsOf(0x180734cafn), Date.UTC(2025, 0, 1, 0, 0, 1));
+  });
+
+  it("counts an ID as past from its time of expiry on, whatever its checksum", () => {
+    for (const id of [77n << 32n, (78n << 32n) - 1n]) {
+      const results = [-1, 0, 999].map((afterMs) => pastTest(expiryMsOf(id) + afterMs)(id));
+      assert.deepEqual(results, [false, true, true]);
+    }
+    assert.deepEqual([1n, -1n].map(pastTest(Date.UTC(2030, 0))), [false, false]);
   });
 
   it("recognizes an ID only with its kind and its subject", () => {

@@ -58,6 +58,13 @@ export function isInPayloadRange(wallMs: number): boolean {
 /** Returns the Unix time in milliseconds at which a lease expires, provided that its kind is `timedKey`. */
 export const expiryMsOf = (id: bigint): number => epochMs + payloadOf(id) * 1000;
 
+/** Returns a test that is true if `expiryMsOf(id)` is a time of expiry up to `wallMs`. It allocates nothing. */
+export function pastTest(wallMs: number): (id: bigint) => boolean {
+  const firstId = 1n << 32n;
+  const endId = BigInt(Math.floor((wallMs - epochMs) / 1000) + 1) << 32n;
+  return (id) => id >= firstId && id < endId;
+}
+
 /** The low bits of an owner's payload count its leases, and wrap around. */
 const ownerCountBits = 20;
 

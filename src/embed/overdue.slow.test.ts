@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
+import { freePort } from "../../test/framework/ports.ts";
 import { readCatalog } from "../backup/catalog.ts";
 import { revisionOf } from "../backup/compare.ts";
 import { DirectoryTarget } from "../backup/directory-target.ts";
@@ -150,6 +151,61 @@ describe("overdue work", () => {
     advanceClock(hourMs);
     await using etcd = await Etcd.start({ dataDir });
     await assertGone(etcd);
+  });
+
+  it("does so on every member of a cluster, after a pause and after a start", slow, async () => {
+    const names = ["a", "b", "c"];
+    const urls = await Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
+    const initialCluster = names.map((name, at) => `${name}=${urls[at]}`).join();
+    const settings = names.map((name, at) => ({
+      name,
+      dataDir: newDataDir(),
+      initialCluster,
+      listenPeerUrls: urls[at],
+      initialAdvertisePeerUrls: urls[at],
+    }));
+    const finders = [
+      ({ kv }, key) => kv.get(key),
+      ({ kv }, key) => kv.get(key, { serializable: true }),
+      ({ kv }, key) => kv.count(key),
+      async ({ kv }, key) => !(await kv.txn().if(compare.missing(key)).commit()).succeeded,
+    ];
+    const calls = names.flatMap((name, member) =>
+      finders.map((find, at) => ({ member, find, key: `t/${name}${at}.` })),
+    );
+
+    async function fill([{ client }]: Etcd[]) {
+      const keys = [
+        ...Array.from({ length: 2000 }, (_, at) => `backlog/${at}`),
+        ...calls.map(({ key }) => key),
+      ];
+      for (let at = 0; at < keys.length; at += 500)
+        await Promise.all(
+          keys.slice(at, at + 500).map((key) => client.kv.put(key, "token", { ttlSeconds: 600 })),
+        );
+    }
+    async function assertGone(members: Etcd[]) {
+      const found = await Promise.all(
+        calls.map(({ member, find, key }) => find(members[member].client, key)),
+      );
+      assert.deepEqual(found.filter(Boolean), []);
+    }
+    async function withCluster(work: (members: Etcd[]) => Promise<void>) {
+      const members = await Promise.all(settings.map((options) => Etcd.start(options)));
+      await work(members).finally(() => Promise.all(members.map((member) => member.close())));
+    }
+
+    // The members need their timers, but no start waits for the revocations.
+    systemClock.after = (delayMs, callback) => after(delayMs === 2000 ? 0 : delayMs, callback);
+    await withCluster(async (members) => {
+      await fill(members);
+      await Promise.all(members.map(({ client }) => client.kv.count("")));
+      advanceClock(hourMs);
+      await assertGone(members);
+      await fill(members);
+    });
+    advanceClock(hourMs);
+    await withCluster(assertGone);
   });
 
   it("does so for `fetch` and for a port", slow, async () => {

@@ -72,7 +72,7 @@ export interface LocalMember {
   /** `--audit-log`. */
   readonly audit?: Pick<AuditLog, "linesAt"> | undefined;
   readonly hashes: Pick<StoreHashes, "forPeer">;
-  readonly leaseCalls: Pick<LeaseCalls, "renewHere" | "timesHere">;
+  readonly leaseCalls: Pick<LeaseCalls, "renewHere" | "timesHere" | "revokeOverdueHere">;
   /** Runs a task that a peer forwarded. Rejects with etcd's errors. */
   readonly maintenance: { runHere(task: MaintenanceTask): Promise<void> };
 

@@ -35,7 +35,7 @@ import { fetchPage, parseMembers, type RequestOptions, textOf } from "./requests
 import { atFirstUrl } from "./requests/first-url.ts";
 import { fetchHash } from "./requests/hash-kv.ts";
 import { requestJoin } from "./requests/join.ts";
-import { fetchLeaseTimes, promote, renewLeases } from "./requests/leader.ts";
+import { fetchLeaseTimes, promote, renewLeases, revokeOverdue } from "./requests/leader.ts";
 import { fetchReport } from "./requests/report.ts";
 import { fetchVersions } from "./requests/versions.ts";
 import type { SnapshotDir } from "./snapshot/snapshot-dir.ts";
@@ -336,6 +336,10 @@ export class PeerTransport implements Peers {
 
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes> {
     return fetchLeaseTimes(this.#routed(leader), id, withKeys, this.#limited(leader, "timeToLive", signal));
+  }
+
+  revokeOverdue(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<void> {
+    return revokeOverdue(this.#routed(leader), ids, this.#limited(leader, "timeToLive", signal));
   }
 
   promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]> {

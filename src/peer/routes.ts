@@ -23,7 +23,13 @@ import {
 import { auditLinesPath, handleAuditLines, handleReport, reportPath } from "./handlers/explore.ts";
 import { handleHashKv, hashKvPath } from "./handlers/hash-kv.ts";
 import { handleJoin, handleStatus } from "./handlers/join.ts";
-import { handleLeases, leaseBatchPath, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
+import {
+  handleLeases,
+  leaseBatchPath,
+  leasesInternalPath,
+  leasesPath,
+  overduePath,
+} from "./handlers/leases.ts";
 import { handlePipeline } from "./handlers/pipeline.ts";
 import { handlePromote, promotePath } from "./handlers/promote.ts";
 import { SnapshotHandler } from "./handlers/snapshot.ts";
@@ -128,6 +134,7 @@ function routeWithinCluster(exchange: Exchange, options: PeerRoutesOptions): voi
     case leasesPath:
     case leasesInternalPath:
     case leaseBatchPath:
+    case overduePath:
       return handleLeases(exchange, { member, clock, limits });
     case auditLinesPath:
       return handleAuditLines(exchange, member);

@@ -77,6 +77,11 @@ export interface PeerQueries {
    * `renewLeases` does.
    */
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes>;
+  /**
+   * Forwards `LeaseCalls.revokeOverdue` for up to `renewalBatchMax` leases. Rejects as `renewLeases` does, and
+   * if a revocation fails.
+   */
+  revokeOverdue(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<void>;
 }
 
 /** Everything that a Raft member needs from its peers. */
@@ -101,6 +106,7 @@ export const noPeers: Peers = {
   hashKv: unreachable,
   renewLeases: unreachable,
   leaseTimes: unreachable,
+  revokeOverdue: unreachable,
   promote: unreachable,
   join: unreachable,
   witnessStatus: unreachable,

@@ -2,16 +2,20 @@
 import { decodeDeleteRangeRequest } from "../../codec/delete-range.ts";
 import type { PutRequest, TxnRequest } from "../../codec/kv.ts";
 import { decodeLeaseId } from "../../codec/lease.ts";
+import { fromBinary } from "../../codec/messages.ts";
 import { decodePutRequest } from "../../codec/put.ts";
 import { decodeRangeRequest } from "../../codec/range.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
-import type { Target } from "../../server/leases/overdue-keys.ts";
+import type { CallTargets, Target } from "../../server/leases/overdue-keys.ts";
+import { isSerializable } from "./kv/txn.ts";
 
 interface MethodTargets {
   /** Whether it need not keep its order among other calls. */
   readonly isRead: boolean;
-  readonly decode: (message: Uint8Array, opsMax: number) => Target[];
+  readonly decode: (message: Uint8Array, opsMax: number) => CallTargets;
 }
+
+const throughLeader = (targets: Target[]): CallTargets => ({ targets, isSerializable: false });
 
 /** A second key would make an overdue lease an ordinary one, and so keep its first key. */
 function targetsOfPut({ key, lease }: PutRequest): Target[] {
@@ -19,17 +23,19 @@ function targetsOfPut({ key, lease }: PutRequest): Target[] {
   return lease === 0n ? [ofKey] : [ofKey, lease];
 }
 
-const allKeys: MethodTargets = {
+const allKeys = [{ key: new Uint8Array(), rangeEnd: Uint8Array.of(0) }];
+
+const explore = (type: "ListLevelRequest" | "ListSizesRequest" | "FindKeysRequest"): MethodTargets => ({
   isRead: true,
-  decode: () => [{ key: new Uint8Array(), rangeEnd: Uint8Array.of(0) }],
-};
+  decode: (message) => ({ targets: allKeys, isSerializable: fromBinary(type, message).serializable }),
+});
 
 const range: MethodTargets = {
   isRead: true,
   decode(message) {
     const request = decodeRangeRequest(message);
     // No deletion changes the past.
-    return request.revision > 0 ? [] : [request];
+    return { targets: request.revision > 0 ? [] : [request], isSerializable: request.serializable };
   },
 };
 
@@ -46,26 +52,41 @@ function* targetsOfTxn({ compare, success, failure }: TxnRequest): Generator<Tar
 const methods: Readonly<Record<string, MethodTargets>> = {
   "/etcdserverpb.KV/Range": range,
   "/etcdserverpb.KV/RangeStream": range,
-  "/etcdserverpb.KV/Put": { isRead: false, decode: (message) => targetsOfPut(decodePutRequest(message)) },
-  "/etcdserverpb.KV/DeleteRange": { isRead: false, decode: (message) => [decodeDeleteRangeRequest(message)] },
+  "/etcdserverpb.KV/Put": {
+    isRead: false,
+    decode: (message) => throughLeader(targetsOfPut(decodePutRequest(message))),
+  },
+  "/etcdserverpb.KV/DeleteRange": {
+    isRead: false,
+    decode: (message) => throughLeader([decodeDeleteRangeRequest(message)]),
+  },
   "/etcdserverpb.KV/Txn": {
     isRead: false,
-    decode: (message, opsMax) => [...targetsOfTxn(decodeTxnRequest(message, opsMax))],
+    decode(message, opsMax) {
+      const request = decodeTxnRequest(message, opsMax);
+      return { targets: [...targetsOfTxn(request)], isSerializable: isSerializable(request) };
+    },
   },
-  "/etcdserverpb.Lease/LeaseTimeToLive": { isRead: true, decode: (message) => [decodeLeaseId(message)] },
-  "/etcdserverpb.Lease/LeaseLeases": allKeys,
-  "/etclitepb.Explore/ListLevel": allKeys,
-  "/etclitepb.Explore/ListSizes": allKeys,
-  "/etclitepb.Explore/FindKeys": allKeys,
+  "/etcdserverpb.Lease/LeaseTimeToLive": {
+    isRead: true,
+    decode: (message) => throughLeader([decodeLeaseId(message)]),
+  },
+  "/etcdserverpb.Lease/LeaseLeases": {
+    isRead: true,
+    decode: () => ({ targets: allKeys, isSerializable: true }),
+  },
+  "/etclitepb.Explore/ListLevel": explore("ListLevelRequest"),
+  "/etclitepb.Explore/ListSizes": explore("ListSizesRequest"),
+  "/etclitepb.Explore/FindKeys": explore("FindKeysRequest"),
 };
 
 export const isRead = (path: string): boolean => methods[path]?.isRead === true;
 
 /** Returns none for a malformed request, which its handler rejects. */
-export function targetsOf(path: string, message: Uint8Array, opsMax: number): Target[] {
+export function targetsOf(path: string, message: Uint8Array, opsMax: number): CallTargets {
   try {
-    return methods[path]?.decode(message, opsMax) ?? [];
+    return methods[path]?.decode(message, opsMax) ?? throughLeader([]);
   } catch {
-    return [];
+    return throughLeader([]);
   }
 }

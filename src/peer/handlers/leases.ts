@@ -1,6 +1,7 @@
 /**
  * Lease requests that followers forward to the leader: etcd's POST /leases (one renewal) and /leases/internal
- * (TimeToLive), and the etclite extension POST /etclite/leases (a batch of renewals).
+ * (TimeToLive), and the etclite extensions POST /etclite/leases (a batch of renewals) and
+ * /etclite/leases/overdue.
  */
 
 import { EtcdError } from "../../codec/errors/etcd-error.ts";
@@ -22,6 +23,8 @@ export const leasesInternalPath = "/leases/internal";
  * values.
  */
 export const leaseBatchPath = "/etclite/leases";
+/** The request lists lease IDs in the same way, and the response is empty. */
+export const overduePath = "/etclite/leases/overdue";
 /** etcd's error texts. */
 export const leaseTexts = {
   behind: "waiting for node to catch up its applied index has timed out",
@@ -53,7 +56,7 @@ export async function handleLeases(exchange: Exchange, context: LeaseContext): P
     exchange.sendError(405, "Method Not Allowed");
     return;
   }
-  const isBatch = exchange.path === leaseBatchPath;
+  const isBatch = exchange.path === leaseBatchPath || exchange.path === overduePath;
   let body: Uint8Array;
   try {
     body = await exchange.readBody(isBatch ? 8 * renewalBatchMax : context.limits.smallBodyBytes);
@@ -62,7 +65,8 @@ export async function handleLeases(exchange: Exchange, context: LeaseContext): P
     else exchange.sendError(400, "error reading body");
     return;
   }
-  if (isBatch) await renewBatch(exchange, context, body);
+  if (exchange.path === overduePath) await revokeOverdue(exchange, context, body);
+  else if (isBatch) await renewBatch(exchange, context, body);
   else if (exchange.path === leasesPath) await renew(exchange, context, body);
   else await timeToLive(exchange, context, body);
 }
@@ -73,6 +77,18 @@ async function renewBatch(exchange: Exchange, { member }: LeaseContext, body: Ui
   try {
     const ttls = await member.leaseCalls.renewHere(ids);
     exchange.respond(200, { "Content-Type": "application/octet-stream" }, encodeInt64s(ttls.map(BigInt)));
+  } catch (error) {
+    reject(exchange, error, 400);
+  }
+}
+
+async function revokeOverdue(exchange: Exchange, { member }: LeaseContext, body: Uint8Array): Promise<void> {
+  const ids = decoded(exchange, () => decodeInt64s(body) as LeaseId[]);
+  if (ids === undefined) return;
+  try {
+    const error = await member.leaseCalls.revokeOverdueHere(ids);
+    if (error) exchange.sendError(500, error.message);
+    else respond(exchange, new Uint8Array());
   } catch (error) {
     reject(exchange, error, 400);
   }

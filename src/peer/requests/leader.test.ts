@@ -8,7 +8,7 @@ import { silentLogger as logger } from "../../lib/logger.ts";
 import type { ClientRequest } from "../../transport/http1/client/messages.ts";
 import { UrlPicker } from "../url-picker.ts";
 import type { RequestOptions } from "./cluster.ts";
-import { fetchLeaseTimes, promote, renewLeases } from "./leader.ts";
+import { fetchLeaseTimes, promote, renewLeases, revokeOverdue } from "./leader.ts";
 
 const peerUrls = ["http://dead:1", "http://unrelated:1", "http://etcd:1", "http://unused:1"];
 const leader = { id: 2n as MemberId, name: "", peerUrls, clientUrls: [], isLearner: false };
@@ -67,6 +67,13 @@ describe("a request to a leader whose third peer URL works", () => {
       message: errors.memberNotFound.text,
     });
     assert.deepEqual([...seen.hosts], ["dead", "unrelated", "etcd"]);
+  });
+
+  it("leaves overdue leases to a leader that lacks the endpoint, and fails without any leader", async () => {
+    const { seen, options } = network();
+    await revokeOverdue(leader, [1n], options);
+    assert.deepEqual([...seen.hosts], ["dead", "unrelated", "etcd"]);
+    await assert.rejects(revokeOverdue({ ...leader, peerUrls: peerUrls.slice(0, 2) }, [1n], options));
   });
 
   it("promotes a learner with the caller's token", async () => {

@@ -1,6 +1,6 @@
 /**
- * Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all
- * peer URLs.
+ * Requests that are forwarded to the leader: lease renewal, lease TTL, the revocation of overdue leases and
+ * learner promotion. Each tries all peer URLs.
  */
 
 import { parseReason } from "../../codec/errors/reasons.ts";
@@ -18,6 +18,7 @@ import {
   leasesInternalPath,
   leasesPath,
   leaseTexts,
+  overduePath,
 } from "../handlers/leases.ts";
 import { memberNotFoundText, promotePath } from "../handlers/promote.ts";
 import { parseMembers, type RequestOptions, textOf } from "./cluster.ts";
@@ -28,6 +29,7 @@ const responseBytesMax = 100 * 1024 * 1024;
 /** Concurrent requests for one batch when the leader renews only one lease per request. */
 const singleRenewalsMax = 128;
 const protobuf = { "Content-Type": "application/protobuf" };
+const octets = { "Content-Type": "application/octet-stream" };
 
 /**
  * Renews leases and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist.
@@ -40,8 +42,8 @@ export function renewLeases(
 ): Promise<number[]> {
   return atFirstUrl(leader.peerUrls, async (url) => {
     if (ids.length === 1) return renewSingly(url, ids, options);
-    const headers = { "Content-Type": "application/octet-stream" };
-    const response = await post(url, { path: leaseBatchPath, headers, body: encodeInt64s(ids) }, options);
+    const request = { path: leaseBatchPath, headers: octets, body: encodeInt64s(ids) };
+    const response = await post(url, request, options);
     if (response.status === 404) return renewSingly(url, ids, options);
     const ttls = decodeInt64s(leaseBody(response));
     if (ttls.length !== ids.length) throw new Error(`lease: ${ttls.length} TTLs for ${ids.length} leases`);
@@ -94,6 +96,23 @@ export function fetchLeaseTimes(
     if (found?.ID !== id) throw new Error("lease: TTL id mismatch");
     const { grantedTTL, TTL, keys } = found;
     return { grantedTtlSeconds: Number(grantedTTL), remainingSeconds: Number(TTL), keys };
+  });
+}
+
+/** Has no effect on a leader without the endpoint, such as etcd. */
+export function revokeOverdue(
+  leader: Member,
+  ids: readonly LeaseId[],
+  options: RequestOptions,
+): Promise<void> {
+  return atFirstUrl(leader.peerUrls, async (url) => {
+    const response = await post(
+      url,
+      { path: overduePath, headers: octets, body: encodeInt64s(ids) },
+      options,
+    );
+    const lacksEndpoint = response.status === 404 && errorText(response).includes("404 page not found");
+    if (!lacksEndpoint) leaseBody(response);
   });
 }
 

@@ -26,7 +26,7 @@ export function stubMember(changes: StubOverrides): LocalMember & LocalRaftLog {
     admission: undefined,
     linearizable: (ready) => queueMicrotask(ready),
     hashes: { forPeer: unknown },
-    leaseCalls: { renewHere: unknown, timesHere: unknown },
+    leaseCalls: { renewHere: unknown, timesHere: unknown, revokeOverdueHere: unknown },
     ...changes,
   };
   return stub;

@@ -196,7 +196,7 @@ describe("a call", () => {
 
   function beforeCall({ server }: Test, target: Target = everything): Promise<void> | undefined {
     const overdueKeys = server.leases.overdueKeys!;
-    return overdueKeys.check() ? overdueKeys.remove([target]) : undefined;
+    return overdueKeys.check() ? overdueKeys.remove({ targets: [target], isSerializable: false }) : undefined;
   }
 
   const pauses: Record<string, (test: Test) => void> = {
@@ -321,16 +321,15 @@ describe("a call", () => {
     assert.notEqual(beforeCall(test), undefined);
   });
 
-  it("revokes nothing in a cluster, which may have another leader by now", async () => {
+  it("fails, and revokes nothing, if the leadership is not confirmed", async () => {
     const test = await setUp();
     await test.putTimed("k", 60);
-    const { cluster } = test.server;
-    const voters = cluster.voters();
-    cluster.voters = () => [...voters, ...voters];
+    test.server.log.verifyLeader = (_ready, failed) => failed(errors.notLeader());
     test.setClock(hourMs);
 
-    assert.equal(beforeCall(test), undefined);
-    await test.run();
+    const rejection = assert.rejects(beforeCall(test)!, { reason: "timeout" });
+    await test.pass(30_000);
+    await rejection;
     assert.deepEqual(test.existing("k"), ["k"]);
   });
 

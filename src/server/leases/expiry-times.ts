@@ -2,7 +2,14 @@
  * Shortens the leases whose IDs carry a time of expiry, wherever the lessor has given them more time. These
  * are the leases of an embedded store's puts with a TTL. See state/lease/DESIGN.md.
  */
-import { belongsToKey, expiryMsOf, isInPayloadRange, isLeaseOf, LeaseKind } from "../../codec/lease-id.ts";
+import {
+  belongsToKey,
+  expiryMsOf,
+  isInPayloadRange,
+  isLeaseOf,
+  LeaseKind,
+  pastTest,
+} from "../../codec/lease-id.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -35,6 +42,8 @@ export class ExpiryTimes {
   #scannedOffsetMs: number | undefined;
   /** The same for the last scan that has ended. Undefined after a promotion or a step back. */
   #settledOffsetMs: number | undefined;
+  /** The leases that a follower's last search has found to be ordinary, although their IDs read as overdue. */
+  #ordinaryIds = new Set<LeaseId>();
   #isScanning = false;
   #isStopped = false;
   #endSearch: (() => void) | undefined;
@@ -156,9 +165,26 @@ export class ExpiryTimes {
     const wallMs = clock.wallMs();
     if (!isInPayloadRange(wallMs)) return;
 
+    const isPast = pastTest(wallMs);
     const candidates =
-      this.#peekExpired(wallMs) ?? (yield* lessor.find(({ id }) => expiryMsOf(id) <= wallMs && !isKnown(id)));
-    yield* this.#visitTimed(candidates, isKnown, visit);
+      this.#peekExpired(wallMs) ?? (yield* lessor.find(({ id }) => isPast(id) && !isKnown(id)));
+    if (lessor.isPrimary) return yield* this.#visitTimed(candidates, isKnown, visit);
+
+    // A follower has no deadlines, and would read the keys of the same leases every second.
+    const ordinaryIds = new Set<LeaseId>();
+    for (const id of candidates) {
+      if (!this.#ordinaryIds.has(id)) yield* this.#visitTimed([id], isKnown, visit);
+      if (!isKnown(id)) ordinaryIds.add(id);
+      yield;
+    }
+    this.#ordinaryIds = ordinaryIds;
+  }
+
+  /** Makes the lessor report those of `ids` as expired that are past their time of expiry. */
+  expireAmong(ids: readonly LeaseId[]): Steps<void> {
+    const { lessor, leaseClockMs } = this.#options;
+    const isExpired = (id: LeaseId) => lessor.isExpired(id, leaseClockMs());
+    return this.visitExpiredAmong(ids, isExpired, () => {});
   }
 
   /** Like `findExpired`, for only the given leases and those of the given keys. */

@@ -36,7 +36,7 @@ export interface LeaseCallsOptions {
   readonly settings: Pick<EtcdServerSettings, "heldResponseBytesMax">;
   readonly heavyWork: Pick<HeavyWork, "run" | "read">;
   readonly leaderCalls: LeaderCalls;
-  readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere">;
+  readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere" | "revokeOverdueHere">;
 }
 
 type Batch = Map<LeaseId, KeepAliveDone[]>;
@@ -114,6 +114,29 @@ export class LeaseCalls {
     if (isCutOff) return;
 
     await waitAtMost(clock, catchUpMsMax, linearize(log)).catch(() => {});
+  }
+
+  /**
+   * Has the leader revoke those of `ids` that are past their time of expiry on its clock, and resolves when
+   * this member has applied that. A leader that is no embedded store of this release revokes none.
+   * @throws EtcdError if a revocation fails, or as `LeaderCalls.query` does.
+   */
+  async revokeOverdue(ids: readonly LeaseId[]): Promise<undefined> {
+    const { machine, log, peers, leaderCalls } = this.#options;
+    const attempt = async (leader: Member, signal: AbortSignal): Promise<EtcdError | undefined> => {
+      if (leader.id === machine.cluster.localId) return this.revokeOverdueHere(ids);
+
+      await peers.revokeOverdue(leader, ids, signal);
+      await linearize(log);
+      return undefined;
+    };
+    const error = await leaderCalls.query(attempt, []);
+    if (error) throw error;
+  }
+
+  /** @see LeaseManager.revokeOverdueHere */
+  revokeOverdueHere(ids: readonly LeaseId[]): Promise<EtcdError | undefined> {
+    return this.#options.manager.revokeOverdueHere(ids);
   }
 
   /** Forwards a renewal to the leader, batched with the renewals of all other streams. */

@@ -26,7 +26,7 @@ import type { EtcdServerSettings } from "../server-options.ts";
 import type { CommittedRevocations } from "./committed-revocations.ts";
 import { ExpiryTimes, type ExpiryTimesOptions } from "./expiry-times.ts";
 import { LeaseClock } from "./lease-clock.ts";
-import { OverdueKeys } from "./overdue-keys.ts";
+import { OverdueKeys, type OverdueKeysOptions } from "./overdue-keys.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
 const pollIntervalMs = 500;
@@ -56,7 +56,8 @@ export interface LeaseManagerOptions {
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
   readonly scheduler: CooperativeScheduler;
-  readonly isSoleVoter: () => boolean;
+  readonly isLeaderless: OverdueKeysOptions["isLeaderless"];
+  readonly revokeOverdue: OverdueKeysOptions["revoke"];
   readonly random64: () => bigint;
   /** Forwards a renewal to the current leader. */
   readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
@@ -103,7 +104,7 @@ export class LeaseManager {
       const leaseClockMs = () => this.nowMs();
       const slackMs = 2 * electionTimeoutMs(settings);
       const expiryTimes = new ExpiryTimes({ ...options, slackMs, leaseClockMs });
-      const revoke = (id: LeaseId) => new Promise<EtcdError | undefined>((done) => this.#revoke(id, done));
+      const revoke = options.revokeOverdue;
       this.#expiryTimes = expiryTimes;
       this.overdueKeys = new OverdueKeys({ ...options, expiryTimes, revoke, batchSize: revocationsMax });
     }
@@ -147,6 +148,24 @@ export class LeaseManager {
     if (revoked) await waitAtMost(this.#options.clock, overdueWaitMsMax, revoked);
   }
 
+  /**
+   * Revokes those of `ids` that are past their time of expiry on this member's clock, or past their deadline.
+   * Resolves with the error if a revocation fails.
+   * @throws EtcdError `notLeader`, or another error if the leadership is not confirmed.
+   */
+  async revokeOverdueHere(ids: readonly LeaseId[]): Promise<EtcdError | undefined> {
+    const { lessor, log, scheduler } = this.#options;
+    if (this.#expiryTimes === undefined) return undefined;
+
+    await new Promise<void>((resolve, reject) => log.verifyLeader(resolve, reject, true));
+    await scheduler.toPromise(this.#expiryTimes.expireAmong(ids));
+    if (!lessor.isPrimary) throw errors.notLeader();
+
+    const error = await this.#revokeBatch(ids);
+    if (error?.reason === "notLeader") throw error;
+    return error;
+  }
+
   /** Resolves with the leases whose IDs pass `test`. Never settles if the server stops first. */
   find(test: (id: LeaseId) => boolean): Promise<LeaseId[]> {
     const { lessor, scheduler } = this.#options;
@@ -172,13 +191,16 @@ export class LeaseManager {
   /** Resolves with false at the first failure. The lessor returns the remaining leases as usual. */
   async #revokeAll(ids: readonly LeaseId[]): Promise<boolean> {
     for (let at = 0; at < ids.length; at += revocationsMax) {
-      const batch = ids.slice(at, at + revocationsMax);
-      const results = await Promise.all(
-        batch.map((id) => new Promise((resolve) => this.#revoke(id, resolve))),
-      );
-      if (results.some(Boolean)) return false;
+      const error = await this.#revokeBatch(ids.slice(at, at + revocationsMax));
+      if (error) return false;
     }
     return true;
+  }
+
+  /** Resolves with the first error. */
+  async #revokeBatch(ids: readonly LeaseId[]): Promise<EtcdError | undefined> {
+    const revoke = (id: LeaseId) => new Promise<EtcdError | undefined>((done) => this.#revoke(id, done));
+    return (await Promise.all(ids.map(revoke))).find(Boolean);
   }
 
   demote(): void {
@@ -244,6 +266,7 @@ export class LeaseManager {
 
   /** Call when the revocation of a lease has been applied. */
   revoked(id: LeaseId): void {
+    this.overdueKeys?.forget(id);
     const expired = this.#revocationWaiters.get(id) ?? [];
     const waiters = expired.concat(this.#resets.get(id)?.waiters ?? []);
     this.#revocationWaiters.delete(id);

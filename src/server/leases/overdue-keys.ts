@@ -1,6 +1,7 @@
 /**
- * Keeps the calls of a sole voter from seeing a key whose time of expiry has passed. It revokes all such
- * leases in the background, and first those that a call would see. See state/lease/DESIGN.md.
+ * Keeps the calls of a member from seeing a key whose time of expiry has passed on its clock. It has the
+ * leader revoke all such leases in the background, and first those that a call would see. See
+ * state/lease/DESIGN.md.
  */
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import type { RangeRequest } from "../../codec/kv.ts";
@@ -8,6 +9,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { waitAtMost } from "../../lib/wait-at-most.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import type { Lessor } from "../../state/lease/lessor.ts";
 import type { BinaryKey } from "../../storage/backend/backend.ts";
@@ -16,15 +18,21 @@ import type { ExpiryTimes } from "./expiry-times.ts";
 /** What a call reads or changes: a key, a range of keys, or the key of a lease. */
 export type Target = Pick<RangeRequest, "key" | "rangeEnd"> | LeaseId;
 
+export interface CallTargets {
+  readonly targets: readonly Target[];
+  /** Whether the call is served without a leader. */
+  readonly isSerializable: boolean;
+}
+
 export interface OverdueKeysOptions {
-  readonly lessor: Pick<Lessor, "isPrimary" | "size">;
+  readonly lessor: Pick<Lessor, "has" | "size">;
   readonly expiryTimes: Pick<ExpiryTimes, "mayHaveExpired" | "findExpired" | "visitExpiredAmong">;
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Pick<Clock, "wallMs" | "after">;
   readonly scheduler: Pick<CooperativeScheduler, "toPromise">;
-  /** Another member may be the leader by now, or have another time. */
-  readonly isSoleVoter: () => boolean;
-  /** Resolves with the error if the revocation fails. */
-  readonly revoke: (id: LeaseId) => Promise<EtcdError | undefined>;
+  /** Whether the member has peers, and knows no leader. */
+  readonly isLeaderless: () => boolean;
+  /** @see LeaseCalls.revokeOverdue */
+  readonly revoke: (ids: readonly LeaseId[]) => Promise<undefined>;
   readonly batchSize: number;
 }
 
@@ -33,9 +41,12 @@ interface Overdue {
   readonly key: BinaryKey;
   /** Set while its revocation is in flight. */
   revoked: Promise<EtcdError | undefined> | undefined;
+  /** Whether the leader has kept the lease, because its clock is behind, or because it is an older server. */
+  isDeclined: boolean;
 }
 
 const keysPerStep = 1000;
+const leaderCheckMs = 100;
 
 const isRange = (target: Target): boolean => typeof target !== "bigint" && target.rangeEnd.length > 0;
 
@@ -57,23 +68,54 @@ export class OverdueKeys {
 
   /** Whether a call must use `remove` first. It usually only reads the wall clock. */
   check(): boolean {
-    const { lessor, clock, isSoleVoter, expiryTimes } = this.#options;
+    const { lessor, clock, expiryTimes } = this.#options;
     if (lessor.size === 0) return false;
 
     const second = Math.floor(clock.wallMs() / 1000);
-    if (second !== this.#checkedSecond && lessor.isPrimary) {
+    if (second !== this.#checkedSecond) {
       this.#checkedSecond = second;
-      if (!isSoleVoter()) this.#forget();
-      else if (this.#byLease.size > 0 || expiryTimes.mayHaveExpired()) this.#queueSearch();
+      if (this.#byLease.size > 0 || expiryTimes.mayHaveExpired()) this.#queueSearch();
     }
     return this.#search !== undefined || this.#byLease.size > 0;
   }
 
   /**
-   * Resolves when the keys of `targets` that were overdue at the last `check` are deleted.
+   * Resolves when the leader has decided about the keys of a call that were overdue at the last `check`.
+   * Returns undefined if the call need not wait.
    * @throws EtcdError if a revocation fails.
    */
-  async remove(targets: readonly Target[]): Promise<void> {
+  remove({ targets, isSerializable }: CallTargets): Promise<void> | undefined {
+    const mayBeOverdue = (target: Target) =>
+      this.#search !== undefined || isRange(target) || this.#overdueOf(target) !== undefined;
+    if (!targets.some(mayBeOverdue)) return undefined;
+    if (!isSerializable) return this.#remove(targets);
+
+    return this.#options.isLeaderless() ? undefined : this.#whileLed(this.#remove(targets));
+  }
+
+  /** Call when a lease no longer exists. */
+  forget(id: LeaseId): void {
+    const overdue = this.#byLease.get(id);
+    if (overdue === undefined) return;
+
+    this.#byLease.delete(id);
+    if (this.#byKey.get(overdue.key) === overdue) this.#byKey.delete(overdue.key);
+  }
+
+  /** Waits for `work`, unless the member loses its leader first. */
+  async #whileLed(work: Promise<void>): Promise<void> {
+    const { clock, isLeaderless } = this.#options;
+    let isOver = false;
+    const end = () => {
+      isOver = true;
+    };
+    const ended = work.then(end, end);
+
+    while (!isOver && !isLeaderless()) await waitAtMost(clock, leaderCheckMs, ended);
+    if (!isLeaderless()) await work;
+  }
+
+  async #remove(targets: readonly Target[]): Promise<void> {
     const { scheduler, expiryTimes } = this.#options;
     if (targets.some(isRange)) await this.#search;
     else if (this.#search !== undefined) {
@@ -94,11 +136,6 @@ export class OverdueKeys {
     return { revoked: this.#revocations };
   }
 
-  #forget(): void {
-    this.#byLease.clear();
-    this.#byKey.clear();
-  }
-
   /** A search that is running has read an earlier time, so another follows it. */
   #queueSearch(): void {
     if (this.#isSearchQueued) return;
@@ -110,7 +147,7 @@ export class OverdueKeys {
       if (this.#search === search) this.#search = undefined;
 
       // After a failure, the next search starts them again.
-      this.#revocations ??= this.#revokeAll(this.#byLease.values()).then(() => {
+      this.#revocations ??= this.#revokeAll(this.#unaskedKeys()).then(() => {
         this.#revocations = undefined;
       });
     });
@@ -122,7 +159,7 @@ export class OverdueKeys {
   readonly #add = (id: LeaseId, key: Uint8Array): void => {
     if (this.#isKnown(id)) return;
 
-    const overdue = { id, key: toBinaryKey(key), revoked: undefined };
+    const overdue = { id, key: toBinaryKey(key), revoked: undefined, isDeclined: false };
     this.#byLease.set(id, overdue);
     this.#byKey.set(overdue.key, overdue);
   };
@@ -135,11 +172,15 @@ export class OverdueKeys {
         continue;
       }
 
-      const found =
-        typeof target === "bigint" ? this.#byLease.get(target) : this.#byKey.get(toBinaryKey(target.key));
+      const found = this.#overdueOf(target);
       if (found) selected.add(found);
     }
     return selected;
+  }
+
+  /** For a target that is not a range. */
+  #overdueOf(target: Target): Overdue | undefined {
+    return typeof target === "bigint" ? this.#byLease.get(target) : this.#byKey.get(toBinaryKey(target.key));
   }
 
   *#selectRange(from: BinaryKey, end: BinaryKey, selected: Set<Overdue>): Steps<void> {
@@ -152,34 +193,44 @@ export class OverdueKeys {
     }
   }
 
+  /** The leader revokes the others in its own time, unless a call asks again. */
+  *#unaskedKeys(): Generator<Overdue> {
+    for (const overdue of this.#byLease.values()) {
+      // A snapshot removes leases without a revocation.
+      if (!this.#options.lessor.has(overdue.id)) this.forget(overdue.id);
+      else if (!overdue.isDeclined) yield overdue;
+    }
+  }
+
   /** One batch follows the other, so a client's write waits for at most one. Stops at the first failure. */
   async #revokeAll(keys: Iterable<Overdue>): Promise<EtcdError | undefined> {
     const iterator = keys[Symbol.iterator]();
     for (;;) {
-      const batch: Promise<EtcdError | undefined>[] = [];
+      const batch: Overdue[] = [];
       while (batch.length < this.#options.batchSize) {
         const { value: overdue } = iterator.next();
         if (overdue === undefined) break;
-        batch.push(this.#revoke(overdue));
+        batch.push(overdue);
       }
       if (batch.length === 0) return undefined;
 
-      const error = (await Promise.all(batch)).find(Boolean);
+      this.#revoke(batch.filter(({ id, revoked }) => revoked === undefined && this.#isKnown(id)));
+      const error = (await Promise.all(new Set(batch.map(({ revoked }) => revoked)))).find(Boolean);
       if (error) return error;
     }
   }
 
-  #revoke(overdue: Overdue): Promise<EtcdError | undefined> {
-    overdue.revoked ??= this.#options.revoke(overdue.id).then((error) => {
-      if (error) {
-        overdue.revoked = undefined;
-        return error;
-      }
+  #revoke(batch: readonly Overdue[]): void {
+    if (batch.length === 0) return;
 
-      this.#byLease.delete(overdue.id);
-      if (this.#byKey.get(overdue.key) === overdue) this.#byKey.delete(overdue.key);
-      return undefined;
-    });
-    return overdue.revoked;
+    const settle = (error: EtcdError | undefined) => {
+      for (const overdue of batch) {
+        overdue.revoked = undefined;
+        overdue.isDeclined = error === undefined;
+      }
+      return error;
+    };
+    const revoked = this.#options.revoke(batch.map(({ id }) => id)).then(settle, settle);
+    for (const overdue of batch) overdue.revoked = revoked;
   }
 }

@@ -39,15 +39,26 @@ export interface Conditions {
   readonly authentication?: (clock: FakeClock) => AuthenticationOptions;
   /** The members that reach neither their peers nor a shared log. */
   readonly isolated?: ReadonlySet<MemberId>;
+  /** Makes the members embedded stores, whose wall clocks are ahead by this much. */
+  readonly aheadMs?: ReadonlyMap<MemberId, number>;
 }
 
 type CreateServer = (options: RaftServerOptions, id: MemberId) => Promise<EtcdServer>;
+
+function withWallError(clock: FakeClock, errorMs: () => number): FakeClock {
+  return new Proxy(clock, {
+    get(_, name) {
+      if (name === "wallMs") return () => clock.wallMs() + errorMs();
+      return typeof clock[name] === "function" ? clock[name].bind(clock) : clock[name];
+    },
+  });
+}
 
 async function startCluster(
   clock: FakeClock,
   create: CreateServer,
   transport: Partial<Peers>,
-  { authentication }: Conditions = {},
+  { authentication, aheadMs }: Conditions = {},
 ): Promise<TestCluster> {
   const fatal: Error[] = [];
   const servers = new Map<MemberId, EtcdServer>();
@@ -57,6 +68,10 @@ async function startCluster(
     activeSinceMs: (id) => (servers.get(id)?.isStopped === false ? Number.NEGATIVE_INFINITY : undefined),
     versions: async ({ id }) => servers.get(id)!.status.versions,
     renewLeases: ({ id }, ids) => servers.get(id)!.leaseCalls.renewHere(ids),
+    async revokeOverdue({ id }, ids) {
+      const error = await servers.get(id)!.leaseCalls.revokeOverdueHere(ids);
+      if (error) throw error;
+    },
     leaseTimes: ({ id }, lease, withKeys) => servers.get(id)!.leaseCalls.timesHere(lease, withKeys),
     ...transport,
   };
@@ -75,8 +90,10 @@ async function startCluster(
     }
   }
   for (const [at, { id, name }] of members.entries()) {
+    let server: EtcdServer | undefined;
+    const ahead = () => aheadMs?.get(server?.cluster.localId) ?? 0;
     const options: RaftServerOptions = {
-      ...testServerOptions(clock, fatal),
+      ...testServerOptions(aheadMs ? withWallError(clock, ahead) : clock, fatal),
       settings: {
         ...testSettings,
         name,
@@ -84,6 +101,7 @@ async function startCluster(
         logBytesMax: 20_000,
         maxWals: 1,
         retainedBytesMax,
+        hasExpiryTimes: aheadMs !== undefined,
       },
       initialCluster: async () => urlsByName,
       connect: () => peers,
@@ -91,7 +109,7 @@ async function startCluster(
       raft: { randomBelow: () => 3 * at, keepEntries: 0 },
       ...(authentication && { authentication: authentication(clock) }),
     };
-    const server = await until(create(options, id));
+    server = await until(create(options, id));
     servers.set(server.cluster.localId, server);
   }
   await until(Promise.all([...servers.values()].map((server) => server.start())));
