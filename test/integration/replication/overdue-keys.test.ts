@@ -1,10 +1,12 @@
 /** What a call waits for in a cluster of embedded stores, if it would see a key after its time of expiry. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { errors } from "../../../src/codec/errors/table.ts";
 import { LeaseKind, leaseIdOf, timedPayloadOf } from "../../../src/codec/lease-id.ts";
 import { noMember } from "../../../src/lib/ids.ts";
 import { encodeUtf8 } from "../../../src/lib/utf8.ts";
 import { linearize } from "../../../src/replication/log.ts";
+import { Proposer } from "../../../src/server/propose/proposer.ts";
 import { raftLog, sharedLog } from "./clusters.ts";
 
 const hourMs = 3_600_000;
@@ -80,6 +82,43 @@ describe("an overdue key", () => {
       await test.until(failure);
     });
   }
+
+  it("fails even a serializable read if the leader cannot revoke its lease", async () => {
+    const { members, leader, follower, until, advance } = await setUp();
+    leader.server.leaseCalls.revokeOverdueHere = async () => errors.noSpace();
+    leader.server.leases.tick = () => {};
+    advance(...members);
+    await assert.rejects(until(isFound(follower, true)), { reason: "timeout" });
+  });
+
+  it("is not taken for a live one by a leader that steps down after its confirmation", async () => {
+    const { members, leader, until, advance } = await setUp();
+    const { log, leases } = leader.server;
+    log.verifyLeader = (ready) => {
+      leases.demote();
+      ready();
+    };
+    advance(...members);
+    await assert.rejects(until(isFound(leader)), { reason: "timeout" });
+  });
+
+  it("is revoked by the next leader if the first can no longer propose that", async (context) => {
+    const { members, leader, until, advance } = await setUp();
+    const propose = context.mock.method(Proposer.prototype, "proposeHere");
+    propose.mock.mockImplementationOnce((_request, done) => done(errors.notLeader()));
+    advance(...members);
+    const found = await until(isFound(leader)).finally(() => propose.mock.restore());
+    assert.equal(found, false);
+  });
+
+  it("delays no call once a snapshot has removed its lease", async () => {
+    const { follower, until, advance } = await setUp();
+    advance(follower);
+    await until(isFound(follower));
+    follower.server.lessor.has = () => false;
+    await until(follower.server.leases.revokeOverdue());
+    assert.equal(beforeCall(follower), undefined);
+  });
 
   it("that the leader has kept is not sent to it again without a call for that key", async (context) => {
     const { leader, follower, until, advance } = await setUp();

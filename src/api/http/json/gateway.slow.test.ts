@@ -234,6 +234,8 @@ describe("JSON gateway", () => {
       const { status } = await request("/v3/kv/put?keys=utf8", `{"key":"guessed","value":${value}}`);
       assert.equal(status, 400, value);
     }
+    const withUnknownFields = { key: { base64: "YQ==", bytes: 2000 }, unknown: 1 };
+    assert.equal((await request("/v3/kv/put?keys=utf8", withUnknownFields)).status, 400);
     assert.equal((await request("/v3/kv/put", { key: { base64: "YQ==" } })).status, 400);
   });
 
