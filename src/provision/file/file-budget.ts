@@ -15,12 +15,12 @@ const textCost = 1.5;
 /** For each character of an entry whose value cannot share the memory of the text. */
 const copiedCost = 0.9;
 /** The entry of a file, and its part of the plan. */
-const keyCost = 370;
+const keyCost = 425;
 /** In addition, for a value that is a map or a list. */
 const nestedCost = 400;
 /** The part of `keyCost` that is allocated only after all files have been read. */
-const plannedKeyCost = 200;
-const yamlTokenCost = 190;
+const plannedKeyCost = 255;
+const yamlTokenCost = 205;
 
 const utf8MarkBytes = 3;
 const smallerFiles = "import smaller files one after the other, each with its own prefix, or add memory";

@@ -9,6 +9,7 @@ import { displayKey } from "../../../lib/binary-text.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { printableMessage } from "../../../lib/printable.ts";
 import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
+import { MiB } from "../../../lib/scales.ts";
 import { divide, findDenied } from "../../../provision/cluster/batches.ts";
 import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
@@ -18,6 +19,7 @@ import { ConflictError, writeBatch } from "../../../provision/cluster/transactio
 import type { Content } from "../../../provision/file/content.ts";
 import { readFiles } from "../../../provision/file/read-files.ts";
 import { ignoreBrokenPipes } from "../../../runtime/process/stdio.ts";
+import type { SpareMemory } from "../../../runtime/spare-memory.ts";
 import type { CtlCall } from "../call.ts";
 import { callerName } from "../caller-name.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -27,6 +29,8 @@ import { bytesOf } from "../words.ts";
 
 /** The largest message of gRPC. The server's limit is probed, and may exceed the client's default. */
 const messageBytesMax = 2 ** 31 - 1;
+/** What the comparison of one page of the cluster's keys allocates. */
+const pageGarbageBytes = 8 * MiB;
 
 /** Changes that are applied together or not at all. */
 interface Step {
@@ -63,7 +67,7 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const bar = progressBar(io, "Importing:");
   try {
     const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));
-    const plan = await orExit(makePlan(connection, content, prefixes, options, bar, memory.bytes()));
+    const plan = await orExit(makePlan(connection, content, prefixes, options, bar, memory));
     await carryOut(call, plan, bar, client.closed);
   } finally {
     bar.end();
@@ -86,12 +90,16 @@ async function makePlan(
   prefixes: readonly string[],
   options: ClientOptions,
   bar: ProgressBar,
-  spareBytes: number,
+  memory: SpareMemory,
 ): Promise<Plan> {
   const accounts = await accountChanges(connection, content, options);
 
-  const onProgress = (count: number): void => bar.at(count, content.keys.length, "comparing");
-  const keys = await planKeys(connection, content.keys, prefixes, onProgress, spareBytes);
+  const onProgress = (count: number): void => {
+    // The runtime would let the values that have been compared pile up to the size of the file.
+    memory.makeRoom(pageGarbageBytes);
+    bar.at(count, content.keys.length, "comparing");
+  };
+  const keys = await planKeys(connection, content.keys, prefixes, onProgress, memory.bytes());
   const batches = await divide(connection, keys.changes);
 
   const steps = [
