@@ -58,7 +58,7 @@ export function isInPayloadRange(wallMs: number): boolean {
 /** Returns the Unix time in milliseconds at which a lease expires, provided that its kind is `timedKey`. */
 export const expiryMsOf = (id: bigint): number => epochMs + payloadOf(id) * 1000;
 
-/** Returns a test that is true if `expiryMsOf(id)` is a time of expiry up to `wallMs`. It allocates nothing. */
+/** Returns a test for a time of expiry up to `wallMs`. Unlike `expiryMsOf`, it allocates nothing. */
 export function pastTest(wallMs: number): (id: bigint) => boolean {
   const firstId = 1n << 32n;
   const endId = BigInt(Math.floor((wallMs - epochMs) / 1000) + 1) << 32n;

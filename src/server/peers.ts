@@ -78,8 +78,8 @@ export interface PeerQueries {
    */
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes>;
   /**
-   * Forwards `LeaseCalls.revokeOverdue` for up to `renewalBatchMax` leases. Rejects as `renewLeases` does, and
-   * if a revocation fails.
+   * Forwards `LeaseCalls.revokeOverdue` for up to `renewalBatchMax` leases. Rejects as `renewLeases` does,
+   * and if a revocation fails.
    */
   revokeOverdue(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<void>;
 }

@@ -42,7 +42,7 @@ export class ExpiryTimes {
   #scannedOffsetMs: number | undefined;
   /** The same for the last scan that has ended. Undefined after a promotion or a step back. */
   #settledOffsetMs: number | undefined;
-  /** The leases that a follower's last search has found to be ordinary, although their IDs read as overdue. */
+  /** The ordinary leases whose IDs read as overdue, as of a follower's last search. */
   #ordinaryIds = new Set<LeaseId>();
   #isScanning = false;
   #isStopped = false;
