@@ -23,7 +23,7 @@ import { ignoredNotice } from "./ignored-settings.ts";
 import { withoutMistakenPaths } from "./mistaken-paths.ts";
 import type { Option } from "./option.ts";
 import { variableOf } from "./option.ts";
-import { idleSettingNotices, judgeIgnored, sameValue } from "./unapplied-settings.ts";
+import { idleSettingNotices, decideIgnored, sameValue } from "./unapplied-settings.ts";
 
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
@@ -52,7 +52,7 @@ export function assembleConfig(input: AssembleOptions): Config {
   const given = withRules(withoutMistakenPaths(settingsOf(input.values), input), input);
   notices.push(...ignoredBeside(given, input));
 
-  const { settings, ignoredSettings, awaitsAuthentication, warnings } = judgeIgnored(given, notices);
+  const { settings, ignoredSettings, awaitsAuthentication, warnings } = decideIgnored(given, notices);
   notices.push(...warnings);
   const { logging, notices: loggingNotices } = checkLogging(settings);
   input.onLogging?.(logging);

@@ -105,7 +105,7 @@ export interface Verdict {
 }
 
 /** Decides what follows from the settings that `notices` report as ignored. */
-export function judgeIgnored(given: Settings, notices: readonly Notice[]): Verdict {
+export function decideIgnored(given: Settings, notices: readonly Notice[]): Verdict {
   const isSet = isSetIn(given);
   const ignoredSettings: IgnoredSetting[] = [];
   const fallbacks: Fallback[] = [];

@@ -18,3 +18,15 @@ it("lists a problem with its age until it ends, the critical ones first", () => 
   assert.deepEqual(listAfter(59_000), ["memory 59000"]);
   assert.deepEqual(listAfter(1_000), []);
 });
+
+it("leaves out a problem that is usual at first, until it has lasted", () => {
+  let nowMs = 0;
+  const problems = new Problems({ monotonicMs: () => nowMs });
+  problems.set({ kind: "backup", text: "lags", isUsualAtFirst: true });
+  problems.set({ kind: "audit-log", text: "drops" });
+  const texts = () => problems.listUnusual().map(({ text }) => text);
+
+  assert.deepEqual(texts(), ["drops"]);
+  nowMs = 30_000;
+  assert.deepEqual(texts(), ["lags", "drops"]);
+});

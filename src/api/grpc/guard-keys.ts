@@ -13,7 +13,7 @@ import { snapshotMethod } from "./maintenance/snapshot.ts";
 export interface KeyDenial {
   (peer: Peer): EtcdError | undefined;
   /**
-   * Set if that caller may only ask for the member's status. Otherwise the denial prevents an accident, and
+   * Set if that caller may only request the member's status. Otherwise the denial prevents an accident, and
    * no attack: the calls that set up authentication stay open to anyone.
    */
   readonly coversAdministration?: true;

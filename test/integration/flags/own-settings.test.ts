@@ -47,7 +47,7 @@ const base = {
 
 const flagsOf = (texts: Texts) => Object.entries(texts).map(([flag, text]) => `--${flag}=${text}`);
 
-/** Numbers and booleans have no quotes, as people write them. */
+/** Numbers and booleans have no quotes, as in a hand-written file. */
 function fileOf(texts: Texts): LoadInput {
   const tree = {};
   for (const [flag, text] of Object.entries(texts)) {
