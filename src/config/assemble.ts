@@ -23,7 +23,7 @@ import { ignoredNotice } from "./ignored-settings.ts";
 import { withoutMistakenPaths } from "./mistaken-paths.ts";
 import type { Option } from "./option.ts";
 import { variableOf } from "./option.ts";
-import { idleSettingNotices, decideIgnored, sameValue } from "./unapplied-settings.ts";
+import { decideIgnored, idleSettingNotices, sameValue } from "./unapplied-settings.ts";
 
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
