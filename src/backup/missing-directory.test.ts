@@ -32,7 +32,7 @@ describe("a missing backup directory", () => {
     assert.equal(await why(join(drive, "a", "b")), undefined);
   });
 
-  it("is judged by the target of a link", {
+  it("is checked at the target of a link", {
     skip: process.platform === "win32" && "needs links",
   }, async () => {
     const { dir, drive, why } = newHost();

@@ -1,4 +1,4 @@
-/** Tells a backup directory that is yet to be created from one whose drive is not mounted. */
+/** Distinguishes a backup directory that is yet to be created from one whose drive is not mounted. */
 import { readdir, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
@@ -19,11 +19,11 @@ export async function whyNotToCreate({ backupTo, dataDir, recovery }: Settings):
   if (recovery !== "default") return `${backupTo} does not exist: ${waysOut}`;
 
   const ancestor = await existingDir(await resolveLinks(backupTo));
-  if (!(await looksUnmounted(ancestor, dataDir))) return undefined;
+  if (!(await mayBeUnmounted(ancestor, dataDir))) return undefined;
   return `${backupTo} does not exist, and ${ancestor} is empty, like a mount point without its drive: ${waysOut}, with \`mkdir -p\``;
 }
 
-async function looksUnmounted(dir: string, dataDir: string): Promise<boolean> {
+async function mayBeUnmounted(dir: string, dataDir: string): Promise<boolean> {
   // The data is on this file system, and a test's new directory is empty too.
   const holdsData = isWithin(await resolveLinks(dataDir), dir);
   const isTemporary = [dir, dirname(dir)].includes(await resolveLinks(tmpdir()));

@@ -69,12 +69,8 @@ export async function applyContext(
   const only = (isWanted: (key: string) => boolean) =>
     new Map([...settings].filter(([key]) => isWanted(key)));
   const credentials = only((key) => credentialFlags.includes(key));
-  setFlags(
-    flags,
-    known,
-    only((key) => !credentials.has(key)),
-    where,
-  );
+  const others = only((key) => !credentials.has(key));
+  setFlags(flags, known, others, where);
 
   // A variable outlasts the command for which it was set, as the current context does.
   const isChosen = requested !== "" && !io.env[variableOf("context")];

@@ -20,7 +20,7 @@ export function reachesOnly(own: ContextServers, flags: FlagValues): boolean {
   const domain = flags.string("discovery-srv");
   if (domain !== "" && domain === own.domain && !flags.isGiven("endpoints")) return true;
 
-  // With a CA, discovery drops the endpoints without TLS unless it is told to accept them.
+  // With a CA, discovery drops the endpoints without TLS unless the flag accepts them.
   const acceptsPlainRecords = flags.isGiven("insecure-discovery") && flags.bool("insecure-discovery");
   const isOtherDomain = domain !== "" && domain !== own.domain;
   if (isOtherDomain && (!verifiesWithOwnCa || acceptsPlainRecords)) return false;

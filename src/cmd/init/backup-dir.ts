@@ -28,7 +28,7 @@ export async function checkBackupDir(config: Config, use: BackupUse): Promise<vo
 
   throw new Error(
     `the token's cluster backs up to ${config.backupTo}, which has no backup: mount its file system, and try again. ` +
-      "If the backup is elsewhere, pass that place as --backup-to. If it is lost, pass any directory, also this one, to start empty",
+      "If the backup is elsewhere, pass that target as --backup-to. If it is lost, pass any directory, also this one, to start empty",
   );
 }
 
@@ -58,7 +58,7 @@ export async function createBackupDir(config: Config, use: BackupUse, isService:
 async function obstacleOf(config: Config, use: BackupUse): Promise<string | undefined> {
   if (use === "new cluster") return undefined;
 
-  // The flag asks for the directory, which `recovery` otherwise leaves to the operator.
+  // The flag requests the directory, which `recovery` otherwise leaves to the operator.
   return whyNotToCreate(use === "other target" ? { ...config, recovery: "default" } : config);
 }
 

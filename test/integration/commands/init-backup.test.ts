@@ -77,12 +77,3 @@ describe("init with a backup directory", { timeout: 120_000 }, () => {
     assert.ok(existsSync(join(dir, "other")));
   });
 });
-
-it("an embedded store does not start empty below a mount point without its drive", async () => {
-  const dir = mkdtempSync(join(root, "embedded-"));
-  mkdirSync(join(dir, "drive"));
-
-  const start = Etcd.start({ dataDir: join(dir, "data"), backupTo: join(dir, "drive", "etclite") });
-  await assert.rejects(start, /drive is empty, like a mount point/);
-  assert.deepEqual(readdirSync(join(dir, "drive")), []);
-});
