@@ -229,6 +229,21 @@ const failures: Readonly<Record<string, Row>> = {
       await site.waits(/another --initial-cluster-token/);
     },
   },
+  "A member with another name wrote the backup, and the token is the default": {
+    settings: { recovery: "automatic", "initial-cluster-token": "etcd-cluster" },
+    async run(site) {
+      const { settings, first } = site;
+      await site.loseDisks();
+      site.settings = { ...settings, name: "other", "initial-cluster": `other=${first.peerUrl}` };
+      await site.start();
+      await site.waits(/not by other: if that is another device/);
+
+      await first.stop();
+      site.settings = settings;
+      await site.start();
+      await site.serves("one");
+    },
+  },
   "The key is wrong or not configured": {
     async run(site) {
       const { settings, binary, first } = site;
