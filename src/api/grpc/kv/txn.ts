@@ -155,7 +155,8 @@ function failTxn(call: GrpcCall, job: TxnJob | undefined, error: EtcdError): voi
 }
 
 /**
- * The log keeps its callbacks until its own timeout, and must not keep a large cancelled request with them.
+ * The log keeps its callbacks until its own timeout, and the call keeps its own until it ends. Neither must
+ * keep a large request that is cancelled or applied.
  */
 function linearize(
   server: ServerView,
@@ -163,14 +164,15 @@ function linearize(
   job: TxnJob | undefined,
   waiter: { readonly ready: () => void; readonly failed: (error: EtcdError) => void } | undefined,
 ): void {
-  if (job !== undefined) {
-    call.onCancel(() => {
-      waiter = undefined;
-    });
-  }
+  const take = () => {
+    const taken = waiter;
+    waiter = undefined;
+    return taken;
+  };
+  if (job !== undefined) call.onCancel(take);
   server.linearizable(
-    () => waiter?.ready(),
-    (error) => waiter?.failed(error),
+    () => take()?.ready(),
+    (error) => take()?.failed(error),
   );
 }
 
