@@ -37,7 +37,7 @@ import { SqliteWriter } from "./write/writer.ts";
  */
 const idleAfterMs = 10_000;
 
-/** Bytes written since the last garbage collection. */
+/** An estimate of the garbage since the last collection. */
 let uncollectedBytes = 0;
 /** Bytes written between fsyncs of the WAL. */
 const syncBytes = 1024 * 1024;
@@ -93,7 +93,7 @@ async function open(message: WorkerStart): Promise<void> {
     const openWriter = async () => {
       const recovered = await recoverWal(driver, start.file);
       try {
-        return new SqliteWriter(driver, start.file, { ...start.options, writeBack, boot });
+        return new SqliteWriter(driver, start.file, { ...start.options, writeBack, boot, onGarbage });
       } finally {
         recovered?.close();
       }
@@ -165,7 +165,7 @@ function handle(request: Request): void {
   runMaintenance(() => writer?.checkpointIfDue());
   const writtenBytes = writer.bytesWritten - bytesBefore;
   syncAfter(writtenBytes);
-  collectAfter(writtenBytes, writer.cacheBytes);
+  onGarbage(writtenBytes);
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
 }
 
@@ -197,9 +197,9 @@ function syncAfter(writtenBytes: number): void {
  * Collects the garbage left by written rows. Pauses are harmless in this thread, but its memory counts toward
  * the process. The interval follows the size of the page cache, which is derived from the memory limit.
  */
-function collectAfter(writtenBytes: number, cacheBytes: number): void {
-  uncollectedBytes += writtenBytes;
-  if (uncollectedBytes < 2 * cacheBytes) return;
+function onGarbage(bytes: number): void {
+  uncollectedBytes += bytes;
+  if (uncollectedBytes < 2 * writer!.cacheBytes) return;
   uncollectedBytes = 0;
   collectNow();
 }

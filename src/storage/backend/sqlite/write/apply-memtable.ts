@@ -28,10 +28,15 @@ import { defaultKeysMax, ImportWriter } from "./import-writer.ts";
 import { RangeRemover } from "./range-remover.ts";
 import type { ValueWriter } from "./value-writer.ts";
 
+/** What `#applyKey` or `#appendLog` allocates, besides the row's bytes. */
+const garbageBytesPerRow = 256;
+const rowsPerReport = 2048;
+
 interface WriterParts {
   readonly meta: MetaWriter;
   readonly values: ValueWriter;
   readonly headroom: Headroom;
+  readonly onGarbage?: ((bytes: number) => void) | undefined;
 }
 
 interface VersionId {
@@ -56,12 +61,13 @@ export class MemtableWriter {
   readonly #meta: MetaWriter;
   readonly #values: ValueWriter;
   readonly #headroom: Headroom;
+  readonly #onGarbage: WriterParts["onGarbage"];
 
   constructor(
     db: SqliteDatabase,
     file: string,
     keys: KeyCollector,
-    { meta, values, headroom }: WriterParts,
+    { meta, values, headroom, onGarbage }: WriterParts,
     importKeysMax = defaultKeysMax,
   ) {
     this.#keys = keys;
@@ -74,6 +80,7 @@ export class MemtableWriter {
     this.#meta = meta;
     this.#values = values;
     this.#headroom = headroom;
+    this.#onGarbage = onGarbage;
   }
 
   get isImporting(): boolean {
@@ -137,12 +144,21 @@ export class MemtableWriter {
     const { memtable, firstSeq } = work;
     const lastRowOf = groupByKey(work, start, end);
     work.nextTombstone = "";
-    for (const key of [...lastRowOf.keys()].sort()) this.#applyKey(work, key, lastRowOf.get(key)!);
+    let keyCount = 0;
+    for (const key of [...lastRowOf.keys()].sort()) {
+      this.#applyKey(work, key, lastRowOf.get(key)!);
+      this.#reportGarbage(++keyCount);
+    }
 
     for (let row = start; row < end; row++) {
       const link = linkTo(work.prev[row]!, firstSeq + row, work.chain[row]!);
       this.#appendLog(memtable.key(row), memtable.fields(row, link), memtable.value(row));
+      this.#reportGarbage(row + 1);
     }
+  }
+
+  #reportGarbage(rowCount: number): void {
+    if (rowCount % rowsPerReport === 0) this.#onGarbage?.(rowsPerReport * garbageBytesPerRow);
   }
 
   #applyRange(range: RangeTombstone, firstSeq: number): void {

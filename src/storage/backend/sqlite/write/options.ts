@@ -19,6 +19,8 @@ export interface WriterOptions extends ConnectionOptions {
   readonly readEpoch?: SharedArrayBuffer;
   /** Paces what the syncs write. Default: each sync queues all of its data at once. */
   readonly writeBack?: WriteBack | undefined;
+  /** Receives an estimate of the garbage that a large memtable leaves, while it is written. */
+  readonly onGarbage?: (bytes: number) => void;
 }
 
 /** The options that follow the memory limit. */

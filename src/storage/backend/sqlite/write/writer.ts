@@ -155,7 +155,7 @@ export class SqliteWriter {
       const values = new ValueWriter(db, file, meta, { sync, writeBack, beforeReuse });
       this.#values = values;
       this.#headroom = new Headroom(db, file);
-      const parts = { meta, values, headroom: this.#headroom };
+      const parts = { meta, values, headroom: this.#headroom, onGarbage: options.onGarbage };
       this.#memtables = new MemtableWriter(db, file, this.#keys, parts, options.importKeysMax);
       this.#compactor = new Compactor(db, file, values);
       this.#prefetcher = new LogPrefetchReader(db, file);
