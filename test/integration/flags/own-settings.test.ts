@@ -102,7 +102,7 @@ async function run(config: Config): Promise<string[]> {
     mayWait: () => false,
     onServing(member, isReady) {
       if (!isReady) return;
-      void member.startBackupNow().then(() => {
+      void member.prepareBackupToStop().then(() => {
         problems = member.problems.listUnusual().map(({ kind, text }) => `${kind}: ${text}`);
         stopping.abort();
       });
