@@ -36,7 +36,8 @@ import { freePort } from "../../framework/ports.ts";
 
 const slow = { timeout: 120_000 };
 const root = mkdtempSync(join(tmpdir(), "etclite-trust-"));
-const newPath = (name: string) => join(mkdtempSync(join(root, "x-")), name);
+const newDir = () => mkdtempSync(join(root, "x-"));
+const newPath = (name: string) => join(newDir(), name);
 const cleanUps: (() => unknown)[] = [];
 afterEach(async () => {
   await Promise.all(cleanUps.splice(0).map((cleanUp) => cleanUp()));
@@ -460,7 +461,7 @@ describe("a restore", () => {
     "keeps revocations, also those after its recovery point, and does not serve under a retired secret",
     slow,
     async () => {
-      const [first, backupTo, snapshot] = [generateSecret(), newPath("backup"), newPath("snapshot")];
+      const [first, backupTo, snapshot] = [generateSecret(), newDir(), newPath("snapshot")];
       const host = await Host.start(first, { dataDir: newPath("data"), backupTo, backupDelayMs: 100 });
       await addApp(host);
       const oldFiles = await host.issue("app");
@@ -549,7 +550,7 @@ describe("a snapshot from before a revocation", () => {
   });
 
   it("is corrected by the backup's record on a new host", slow, async () => {
-    const backupTo = newPath("backup");
+    const backupTo = newDir();
     const { host, secret, snapshot, accepted } = await afterRevocation({ backupTo, backupDelayMs: 100 });
     await eventually("the backup has all three certificates", async () => {
       const [record] = await backupRecords(new DirectoryTarget(backupTo)).load(parseSecretFile(secret, ""));
@@ -581,7 +582,7 @@ describe("a snapshot from before a revocation", () => {
     "is reported by `status` if the backup's record is from a secret that the host lacks",
     slow,
     async () => {
-      const backupTo = newPath("backup");
+      const backupTo = newDir();
       const { host, secret, snapshot } = await afterRevocation({ backupTo, backupDelayMs: 100 });
       const second = await rotated(secret);
       host.setSecret(second);
