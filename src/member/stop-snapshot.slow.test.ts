@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, describe, it } from "node:test";
 import { databaseIn, occupantOf, snapDirIn, writeEtcdGuardFile } from "../datadir/etcd-guard-file.ts";
 import { storesDirIn } from "../datadir/layout.ts";
 import { type LogFields, silentLogger } from "../lib/logger.ts";
 import { fileSystemOf } from "../runtime/disk/file-system.ts";
-import { MemoryBackend } from "../storage/backend/memory/memory-backend.ts";
+import { openSqliteBackend } from "../storage/backend/sqlite/sqlite-backend.ts";
+import { HistoryBuilder } from "../storage/backend/testing/history-builder.ts";
 import { type StopSnapshotLimits, saveStopSnapshot } from "./stop-snapshot.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stop-"));
@@ -23,8 +24,11 @@ async function stoppedMember(inUseBytes = 0, parent = root) {
   mkdirSync(storesDir, { recursive: true });
   await writeEtcdGuardFile(memberDir);
 
-  const backend = new MemoryBackend();
-  backend.sizes = () => ({ totalBytes: inUseBytes, inUseBytes });
+  const store = await openSqliteBackend({ dir: join(storesDir, "store"), sync: false });
+  await store.write(new HistoryBuilder().put("large", "v".repeat(3 * mebibyte)).memtable());
+  await store.close();
+
+  const backend = { sizes: () => ({ totalBytes: inUseBytes, inUseBytes }) };
   const reasons: unknown[] = [];
   const logger = {
     ...silentLogger,
@@ -33,6 +37,7 @@ async function stoppedMember(inUseBytes = 0, parent = root) {
   };
   return {
     backend,
+    databaseFile: store.file,
     isComplete: true,
     memberId: "1",
     memberDir,
@@ -51,18 +56,18 @@ async function assertKeepsGuard(
   await saveStopSnapshot(member, { ...patient, ...limits });
   assert.match(member.reasons.join(), reason);
   assert.equal(await occupantOf(member.memberDir), "guard");
-  assert.deepEqual(readdirSync(member.storesDir), []);
+  assert.deepEqual(readdirSync(member.storesDir), ["store"]);
 }
 
 describe("the snapshot at a stop", () => {
   it("replaces the guard if it fits", async () => {
     const member = await stoppedMember(10 * mebibyte);
-    await saveStopSnapshot(member, { ...patient, freeBytes: async () => 13 * mebibyte });
+    await saveStopSnapshot(member, { ...patient, freeBytes: async () => 16 * mebibyte });
     assert.equal(await occupantOf(member.memberDir), "snapshot");
   });
 
   it("leaves the space for a repair", async () => {
-    const limits = { freeBytes: async () => 12 * mebibyte };
+    const limits = { freeBytes: async () => 15 * mebibyte };
     await assertKeepsGuard(await stoppedMember(10 * mebibyte), limits, /of free disk space/);
   });
 
@@ -83,6 +88,41 @@ describe("the snapshot at a stop", () => {
 
   it("is not taken of a database that lacks acknowledged writes", async () => {
     await assertKeepsGuard({ ...(await stoppedMember()), isComplete: false }, {}, /lacks entries/);
+  });
+
+  it("is not taken of a database that is known to be corrupt", async () => {
+    const alarm = { records: [{ event: "detected", error: "a row fails its checksum" }] };
+    for (const finding of [{ checkAtOpen: { kind: "unreadable" } }, { corruptionJournal: alarm }]) {
+      const member = await stoppedMember();
+      Object.assign(member.backend, finding);
+      await assertKeepsGuard(member, {}, /is corrupt/);
+    }
+  });
+
+  it("leaves no sign of an open database while it reads that", {
+    skip: process.platform === "win32" && "cannot remove open files",
+  }, async () => {
+    const member = await stoppedMember();
+    const files = () => readdirSync(dirname(member.databaseFile)).sort();
+    const before = { files: files(), content: readFileSync(member.databaseFile) };
+
+    let during: string[] = [];
+    const freeBytes = async () => {
+      during = files();
+      return Number.POSITIVE_INFINITY;
+    };
+    await saveStopSnapshot(member, { ...patient, freeBytes });
+
+    assert.equal(await occupantOf(member.memberDir), "snapshot");
+    assert.deepEqual([during, files()], [before.files, before.files]);
+    assert.ok(readFileSync(member.databaseFile).equals(before.content));
+  });
+
+  it("is given up before its timeout if it is too slow to finish", async () => {
+    // Each chunk takes a second, and no timer ever fires.
+    let nowMs = 0;
+    const clock = { monotonicMs: () => (nowMs += 1000), after: () => ({ cancel() {} }) };
+    await assertKeepsGuard(await stoppedMember(), { clock, timeoutMs: 5000 }, /takes more than 5s/);
   });
 
   it("does not wait for a disk that hangs", async () => {

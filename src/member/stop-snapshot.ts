@@ -1,6 +1,6 @@
 /**
  * Writes a snapshot into `member/snap/db` at a clean stop. etcd's and Kubernetes' guides allow a copy of that
- * file as a backup. See datadir/DESIGN.md.
+ * file as a backup, and a repair can use it as a base. See datadir/DESIGN.md.
  */
 import { join } from "node:path";
 import { contentBytes, snapshotContent } from "../backup/writer/snapshot-content.ts";
@@ -12,6 +12,7 @@ import { stopSnapshotHeader } from "../datadir/stop-snapshot-header.ts";
 import { readBinding } from "../datadir/wal-binding.ts";
 import { abortable } from "../lib/aborted.ts";
 import { messageOf } from "../lib/caught.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { DiskFile } from "../lib/disk.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
@@ -25,12 +26,15 @@ import { systemMemory } from "../runtime/memory/system-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
 import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
-import type { Backend } from "../storage/backend/backend.ts";
+import { type Backend, storedAlarm } from "../storage/backend/backend.ts";
 import { spaceToRun } from "../storage/backend/space.ts";
+import { type ClosedStore, readClosedStore } from "../storage/backend/sqlite/read-closed-store.ts";
+import { StopDeadline } from "./stop-deadline.ts";
 
 export interface StopSnapshotLimits {
   /** The time after which the stop continues without a snapshot. */
   readonly timeoutMs: number;
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
   /** A larger database would only waste that time. */
   readonly databaseBytesMax: number;
   readonly freeBytes: FreeBytes;
@@ -38,9 +42,10 @@ export interface StopSnapshotLimits {
   readonly memoryBytes: () => number;
 }
 
-/** Docker kills a container 10 s after it has asked it to stop. */
+/** By default, Docker Engine kills a container 10 s after it has asked it to stop. */
 const defaultLimits: StopSnapshotLimits = {
   timeoutMs: 5000,
+  clock: systemClock,
   databaseBytesMax: 256 * 1024 * 1024,
   freeBytes: freeOnDisk,
   memoryBytes: () => systemMemory().bytes,
@@ -50,8 +55,10 @@ const defaultLimits: StopSnapshotLimits = {
 const syncBytes = 4 * 1024 * 1024;
 
 export interface StoppedMember {
-  /** The database, to which nothing writes any more. */
-  readonly backend: Backend;
+  /** It is closed, so that a kill during the snapshot does not count as a crash. */
+  readonly backend: Pick<Backend, "sizes" | "checkAtOpen" | "corruptionJournal">;
+  /** The path of its database. */
+  readonly databaseFile: string;
   /** Whether it has every entry that the member has applied, also before its last start. */
   readonly isComplete: boolean;
   /** Hexadecimal. */
@@ -62,7 +69,10 @@ export interface StoppedMember {
   readonly logger: Logger;
 }
 
-/** Never rejects. Without a snapshot, the guard stays, and the log has the reason. */
+/**
+ * Never rejects. Without a snapshot, the guard stays, and the log has the reason. The caller must hold the
+ * lock on the data directory, or another server could change the data before the file has its name.
+ */
 export async function saveStopSnapshot(
   member: StoppedMember,
   overrides: Partial<StopSnapshotLimits> = {},
@@ -73,17 +83,21 @@ export async function saveStopSnapshot(
   const tempPath = join(storesDir, names.stopSnapshot);
 
   const startMs = systemClock.monotonicMs();
-  const timeout = new AbortController();
-  const tooSlow = new Error(`it takes more than ${formatGoDuration(limits.timeoutMs)}`);
-  const timer = systemClock.after(limits.timeoutMs, () => timeout.abort(tooSlow));
+  const deadline = new StopDeadline(limits.clock, limits.timeoutMs);
 
-  try {
-    const bytes = await abortable(writeSnapshot(member, tempPath, limits, timeout.signal), timeout.signal);
+  const save = async (store: ClosedStore) => {
+    const bytes = await abortable(writeSnapshot(member, store, limits, deadline), deadline.signal);
 
     // Someone may have put a file of their own there since the start.
     await restoreGuard(memberDir);
     await nodeDisk.rename(tempPath, path);
     await nodeDisk.syncDir(snapDirIn(memberDir));
+    return bytes;
+  };
+
+  try {
+    requireSuitable(member, limits);
+    const bytes = await readClosedStore(member.databaseFile, save);
 
     const took = formatGoDuration(systemClock.monotonicMs() - startMs);
     logger.info("saved a snapshot of the stopped member", { path, size: humanBytes(bytes), took });
@@ -96,31 +110,39 @@ export async function saveStopSnapshot(
     // The next start tries again.
     await rm(tempPath, { force: true }).catch(() => {});
   } finally {
-    timer.cancel();
+    deadline.cancel();
   }
 }
 
-/** Writes and syncs the file, and returns its size. */
-async function writeSnapshot(
-  member: StoppedMember,
-  path: string,
-  limits: StopSnapshotLimits,
-  signal: AbortSignal,
-): Promise<number> {
-  const { backend, storesDir, walDir } = member;
-  if (!member.isComplete) throw new Error("the database lacks entries of the log");
+function requireSuitable({ backend, isComplete }: StoppedMember, limits: StopSnapshotLimits): void {
+  if (!isComplete) throw new Error("the database lacks entries of the log");
+
+  // A corrupt page can hide a stale one. The snapshot would give such rows a valid checksum.
+  const hasAlarm = storedAlarm(backend.corruptionJournal?.records ?? []) !== undefined;
+  if (hasAlarm || backend.checkAtOpen?.kind === "unreadable") throw new Error("the database is corrupt");
 
   const { inUseBytes } = backend.sizes();
   if (inUseBytes > limits.databaseBytesMax) {
     const limit = humanBytes(limits.databaseBytesMax);
     throw new Error(`the database has ${humanBytes(inUseBytes)}, and more than ${limit} would take too long`);
   }
+}
+
+/** Writes and syncs the temporary file, and returns its size. */
+async function writeSnapshot(
+  member: StoppedMember,
+  store: ClosedStore,
+  limits: StopSnapshotLimits,
+  deadline: StopDeadline,
+): Promise<number> {
+  const { backend, storesDir, walDir } = member;
+  const { signal } = deadline;
 
   const scheduler = new CooperativeScheduler(systemClock);
   const runSteps = scheduler.run.bind(scheduler);
   const holdNothing = async () => () => {};
   const snapshot = await new SnapshotFactory({
-    backend,
+    backend: store,
     runSteps,
     holdWrites: holdNothing,
     holdCompaction: holdNothing,
@@ -128,15 +150,19 @@ async function writeSnapshot(
   }).open({ isCancelled: () => signal.aborted, onAborted() {} });
 
   try {
-    await requireSpace(storesDir, spaceNeeded(snapshot, inUseBytes), limits);
+    await requireSpace(storesDir, spaceNeeded(snapshot, backend.sizes().inUseBytes), limits);
 
     const { storeId } = await readBinding({ stores: storesDir, log: walDir });
     const header = stopSnapshotHeader(member.memberId, { storeId, position: snapshot.position });
 
     signal.throwIfAborted();
-    const file = await nodeDisk.open(path, "create");
+    deadline.startWriting();
+    const onProgress = (bytes: number) =>
+      deadline.recordProgress(bytes, header.length + contentBytes(snapshot));
+
+    const file = await nodeDisk.open(join(storesDir, names.stopSnapshot), "create");
     const content = snapshotContent({ runSteps }, snapshot, signal);
-    return await writeSynced(file, header, content).finally(() => file.close());
+    return await writeSynced(file, header, content, onProgress).finally(() => file.close());
   } finally {
     snapshot.close();
   }
@@ -172,6 +198,7 @@ async function writeSynced(
   file: DiskFile,
   header: Uint8Array,
   content: AsyncIterable<Uint8Array>,
+  onProgress: (writtenBytes: number) => void,
 ): Promise<number> {
   await file.write(header, 0);
   let written = header.length;
@@ -180,6 +207,7 @@ async function writeSynced(
   for await (const chunk of content) {
     await file.write(chunk, written);
     written += chunk.length;
+    onProgress(written);
     if (written - synced < syncBytes) continue;
 
     await file.sync();
